@@ -1,6 +1,6 @@
-//! Asks PAM whether a password is right: ricci for the system user `ricci`, luci for accounts that log in by the system. PAM blocks
-//! and may hang (LDAP, a delay after failures), so each check has a thread, a deadline and one of few places; a check that hangs
-//! keeps its place until PAM returns, and only logging in suffers.
+//! Checks passwords with PAM: ricci for the system user `ricci`, luci for accounts that use the system login. PAM
+//! blocks and can hang (LDAP, a delay after failures), so each check has a thread, a deadline and one of a few slots. A
+//! hung check keeps its slot until PAM returns, which affects only logins.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use pam_client2::{Context, ErrorCode, Flag};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// What PAM came to.
+/// The result of a password check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// The password is right and the account may log in.
     Right,
     Wrong,
-    /// PAM knows no such user.
+    /// The user does not exist.
     NoUser,
-    /// The check could not be made; why.
+    /// The check could not run. Contains the reason.
     Unknown(String),
 }
 
-/// Bounds the checks.
+/// Limits the number and duration of checks.
 #[derive(Debug)]
 pub struct PasswordChecks {
     places: Arc<Semaphore>,
@@ -31,12 +31,13 @@ pub struct PasswordChecks {
 }
 
 impl PasswordChecks {
-    /// At most `places` checks at the same time; each is given up after `deadline`. pam_unix itself waits about 2 s after a failure.
+    /// At most `places` checks at the same time; each times out after `deadline`. pam_unix itself waits about 2 s after
+    /// a failure.
     pub fn new(places: usize, deadline: Duration) -> Self {
         Self { places: Arc::new(Semaphore::new(places)), deadline }
     }
 
-    /// Is this the password of this user, by the rules of this PAM service?
+    /// Checks the user's password with this PAM service.
     pub async fn check(&self, service: &str, user: &str, password: String) -> Verdict {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             return Verdict::Unknown("earlier checks of a password have not ended yet".into());
@@ -56,7 +57,7 @@ impl PasswordChecks {
 }
 
 fn ask_pam(service: &str, user: &str, password: String) -> Verdict {
-    // An empty password opens accounts without one in some stacks.
+    // Some stacks accept an empty password for accounts that have none.
     if password.is_empty() || password.contains('\0') {
         return Verdict::Wrong;
     }

@@ -1,5 +1,5 @@
-//! True PAM with service files that the test makes under names of its own; nobody's login is touched. Root, because PAM reads its
-//! services from /etc/pam.d alone.
+//! Tests against real PAM, with uniquely named service files that affect no real login. Needs root, because PAM reads
+//! services only from /etc/pam.d.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 /// Longest wait for anything that must happen.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A service of PAM, gone when dropped.
+/// A PAM service that is removed on drop.
 struct Service {
     name: String,
     path: PathBuf,
@@ -31,7 +31,7 @@ impl Service {
         let path = folder.path().join(name);
         fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("script");
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("executable");
-        // As Debian's own stacks do it: the next line refuses, and is jumped over when the script agrees.
+        // As in Debian's stacks: the next line denies access, and is skipped if the script succeeds.
         let stack = format!(
             "auth [success=1 default=ignore] pam_exec.so quiet expose_authtok {}\nauth requisite pam_deny.so\n\
              auth required pam_permit.so\naccount required pam_permit.so\n",
@@ -52,7 +52,7 @@ async fn check(checks: &PasswordChecks, service: &Service, user: &str, password:
 }
 
 #[tokio::test]
-async fn the_stack_decides_about_name_and_password() {
+async fn pam_stack_checks_user_and_password() {
     let folder = tempfile::tempdir().expect("folder");
     let script = "read -r password; [ \"$PAM_USER\" = alice ] && [ \"$password\" = 'correct horse' ]";
     let service = Service::script("script", &folder, script);
@@ -63,7 +63,7 @@ async fn the_stack_decides_about_name_and_password() {
 }
 
 #[tokio::test]
-async fn an_empty_password_is_wrong_whatever_the_stack_says() {
+async fn empty_password_is_always_rejected() {
     let service = Service::new("permit", "auth required pam_permit.so\naccount required pam_permit.so\n");
     let checks = PasswordChecks::new(2, PATIENCE);
     assert_eq!(check(&checks, &service, "alice", "anything").await, Verdict::Right);
@@ -79,18 +79,18 @@ async fn an_account_that_may_not_log_in_is_refused_with_the_right_password() {
 }
 
 #[tokio::test]
-async fn a_stack_that_hangs_is_given_up_and_keeps_no_more_than_its_places() {
+async fn hung_pam_stack_times_out_and_uses_limited_slots() {
     let folder = tempfile::tempdir().expect("folder");
     let gate = folder.path().join("gate");
     let made = std::process::Command::new("mkfifo").arg(&gate).status().expect("mkfifo");
     assert!(made.success());
-    // Reading a pipe that nobody has opened for writing waits until somebody does.
+    // Reading the pipe blocks until a writer opens it.
     let service = Service::script("hangs", &folder, &format!("read -r line < {}", gate.display()));
     let checks = PasswordChecks::new(1, Duration::from_millis(200));
     let given_up = check(&checks, &service, "alice", "anything").await;
     assert!(matches!(&given_up, Verdict::Unknown(why) if why.contains("did not answer")), "{given_up:?}");
     let refused = check(&checks, &service, "alice", "anything").await;
     assert!(matches!(&refused, Verdict::Unknown(why) if why.contains("earlier checks")), "{refused:?}");
-    // Lets the hanging one end, so that the runtime can.
+    // Release the hung check, so that the runtime can shut down.
     tokio::task::spawn_blocking(move || fs::write(gate, "\n")).await.expect("ended").expect("written");
 }
