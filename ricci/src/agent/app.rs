@@ -1,4 +1,4 @@
-//! Everything a handler can reach, made once at start.
+//! The state that all handlers share, created once at startup.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,9 +20,9 @@ use super::socket::Rgmanager;
 use super::tokens::Tokens;
 use crate::secrets::Secrets;
 
-/// Status streams at the same time; each holds a connection to rgmanager.
+/// Maximum concurrent status streams; each holds a connection to rgmanager.
 const STREAMS_MAX: usize = 32;
-/// Fence tests at the same time; some devices accept one session only.
+/// Maximum concurrent fence tests; some devices accept one session only.
 const FENCE_TESTS_MAX: usize = 4;
 
 /// The parts of a running ricci.
@@ -71,7 +71,7 @@ pub(super) enum OpenError {
 }
 
 impl App {
-    /// Reads what earlier runs left in the state folder.
+    /// Loads the saved state from the state folder.
     pub(super) fn open(options: Options, own: OwnLines, stopping: watch::Receiver<bool>) -> Result<Self, OpenError> {
         let boot_id = std::fs::read_to_string(&options.boot_id_file)
             .map_err(|source| OpenError::BootId { path: options.boot_id_file.display().to_string(), source })?;

@@ -1,4 +1,4 @@
-//! The command line of the program `ricci`: what it reads, and what its completion and its manual page are made from.
+//! The command line of `ricci`. The parser, shell completion and manual page use this definition.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
-//! Slows down guessing at passwords and tokens: after each failure an address waits twice as long, and all addresses
-//! together may fail only so often. An attempt counts as failed from its beginning and is forgiven when it succeeds, so
-//! that many at the same time gain nothing. Time is handed in.
+//! Rate-limits password and token guessing. The delay for an address doubles after each failure, and the failures of
+//! all addresses together are limited too. An attempt counts as failed until it succeeds, so parallel attempts gain
+//! nothing. The caller supplies the time.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, Ipv6Addr};
@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 
 /// Longest wait of one address.
 const WAIT_MAX_S: u64 = 60;
-/// An address that kept quiet this long starts afresh.
+/// The failures of an address expire after this time without attempts.
 const FORGET_AFTER: Duration = Duration::from_secs(15 * 60);
-/// Addresses remembered; more fail together as one.
+/// Maximum number of tracked addresses. Further addresses share one counter.
 const ADDRESSES_MAX: usize = 1024;
 /// Failures of all addresses together within the window.
 const FAILURES_MAX: usize = 30;
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Who failed when.
+/// Failed attempts by address and time.
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
     state: Mutex<State>,
@@ -36,7 +36,7 @@ struct Failures {
 }
 
 impl Attempts {
-    /// Counts an attempt of `address` as failed and lets it happen, or says how long to wait.
+    /// Allows an attempt from `address` and counts it as failed, or returns how long to wait.
     pub(super) fn begin(&self, address: IpAddr, now: Instant) -> Result<(), Duration> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         while state.all.front().is_some_and(|at| now.duration_since(*at) >= WINDOW) {
@@ -62,7 +62,7 @@ impl Attempts {
         Ok(())
     }
 
-    /// The attempt begun last by `address` succeeded.
+    /// Records that the latest attempt from `address` succeeded.
     pub(super) fn forgive(&self, address: IpAddr) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let key = state.key(address);
@@ -72,7 +72,8 @@ impl Attempts {
 }
 
 impl State {
-    /// One IPv6 network counts as one address: its owner has all of it. When too many are known, newcomers share one.
+    /// An IPv6 network counts as one address, because it has one owner. If the table is full, new addresses share one
+    /// key.
     fn key(&self, address: IpAddr) -> IpAddr {
         let key = match address.to_canonical() {
             IpAddr::V6(six) => {
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn success_is_forgiven() {
+    fn successful_attempt_does_not_count_as_failure() {
         let attempts = Attempts::default();
         let now = Instant::now();
         assert_eq!(attempts.begin(address(1), now), Ok(()));
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn many_addresses_together_are_bounded() {
+    fn failures_of_all_addresses_are_limited() {
         let attempts = Attempts::default();
         let now = Instant::now();
         for last in 0..30 {

@@ -117,14 +117,14 @@ pub async fn status(options: Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes corosync.conf anew from cluster.conf, if it was made from one. Run by systemd before it starts corosync.
+/// Regenerates corosync.conf from cluster.conf, if it was generated from one. Run by systemd before it starts corosync.
 pub async fn refresh_corosync_conf(options: Options) -> anyhow::Result<()> {
     let (_stop, stopping) = watch::channel(false);
     let app = App::open(options, OwnLines::default(), stopping)?;
     conf::refresh(&app).await.map_err(|error| anyhow::anyhow!("corosync.conf was not changed: {}", error.told()))
 }
 
-/// The second half of starting a daemon; comes back only if that failed.
+/// The second stage of starting a daemon. Returns only on failure.
 pub fn become_daemon(pid_file: &Path, program: &OsString, arguments: &[OsString]) -> io::Error {
     detach::become_daemon(pid_file, program, arguments)
 }

@@ -1,6 +1,6 @@
-//! cluster.conf and the corosync.conf that follows from it, on this node's disk. While rgmanager runs it alone writes
-//! them, and a new version goes to it; this file writes them only for a cluster that does not run here. A version never
-//! goes down, one version has one content, and nothing is written that has an error in it.
+//! Stores cluster.conf and the generated corosync.conf on this node. While rgmanager runs, it receives new versions and
+//! is the only writer; this module writes only when the cluster is not running here. The version never decreases, the
+//! content of a version never changes, and a configuration with errors is never written.
 
 use std::path::Path;
 
@@ -24,14 +24,14 @@ use crate::corosync_conf;
 const CONF_MODE: u32 = 0o600;
 /// corosync's own commands read it as any user.
 const COROSYNC_CONF_MODE: u32 = 0o644;
-/// Below it stands what concerns services only.
+/// The section that affects only services.
 const SERVICES: &str = "/cluster/rm";
-/// Below it stand the fence devices; what a node says of fencing lies in its `<fence>` and `<unfence>`.
+/// The section of the fence devices. A node's own fencing settings are in its `<fence>` and `<unfence>`.
 const FENCE_DEVICES: &str = "/cluster/fencedevices";
-/// Longest cluster.conf taken.
+/// Maximum size of cluster.conf.
 const TEXT_MAX: usize = 1024 * 1024;
 
-/// What the first element says.
+/// The attributes of the root element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) cluster: Option<String>,
@@ -40,7 +40,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Of any text; a damaged one has no name and version 0.
+    /// Accepts any text. Malformed text has no name and version 0.
     fn of(text: &str) -> Self {
         let (document, _) = Document::parse(text);
         let attribute = |name| document.root().and_then(|root| document.attribute(root, name));
@@ -57,7 +57,7 @@ pub(super) async fn read(app: &App) -> Result<Option<(Head, String)>, ApiError> 
     let path = app.options.conf.clone();
     let bytes = files::off_loop(move || files::read(&path)).await?;
     Ok(bytes.map(|bytes| {
-        // What cannot be read is shown as far as it goes; its findings say what is wrong.
+        // Show as much of an undecodable file as possible. Its findings explain the problem.
         let text = decode(bytes.clone()).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
         (Head::of(&text), text)
     }))
@@ -80,20 +80,20 @@ pub(super) async fn document(app: &App) -> Result<ConfDocument, ApiError> {
     Ok(ConfDocument { version: head.version, digest: head.digest, text })
 }
 
-/// Everything that is to be said of a cluster.conf.
+/// All findings for a cluster.conf.
 pub(super) fn check(text: &str) -> Vec<Finding> {
     shared::conf::load(text).findings
 }
 
-/// What the agents of this node say of all resources of a cluster.conf, or of those that `present` has otherwise.
+/// Has this node's agents validate all resources of a cluster.conf, or only those that differ from `present`.
 pub(super) async fn ask_agents(app: &App, text: &str, present: Option<&str>) -> Vec<Finding> {
     crate::judge::judge(&app.options.ocf_root, &app.secrets, text, present).await
 }
 
-/// What a text without errors would change for services, compared with what is in force.
+/// How a valid text would change the services, compared with the active configuration.
 pub(super) fn preview(present: &ConfDocument, text: &str) -> Result<ConfPreview, ApiError> {
     let (next, findings) = shared::conf::load(text).accept_after(&present.text).map_err(ApiError::findings)?;
-    // What is in force may break a rule that is newer.
+    // The active configuration may violate a newer rule.
     let now = shared::conf::load(&present.text);
     let now = now.conf.ok_or_else(|| ApiError::findings(now.findings))?;
     Ok(ConfPreview { against: present.version, delta: Delta::between(&now, &next), findings })
@@ -123,7 +123,8 @@ pub(super) async fn put_offline(app: &App, who: &str, put: &PutConf) -> Result<C
         check_successor(present, &head)?;
     }
     takeover::make_room(app, who).await?;
-    // A cluster that does not run is written to node by node: a refusal by the agents of one would part them.
+    // A stopped cluster is updated node by node. A rejection by one node's agents would leave the nodes with different
+    // versions.
     let mut said = ask_agents(app, &put.text, present.as_deref()).await;
     judge::overrule(&mut said);
     findings.extend(said);
@@ -141,7 +142,7 @@ pub(super) fn check_length(text: &str) -> Result<(), ApiError> {
     Err(ApiError::new(ProblemCode::TooLarge, text))
 }
 
-/// The corosync.conf of a text without errors, or with none but those that `present` has too; and what is to be said.
+/// Returns the generated corosync.conf and the findings. The text may contain only errors that `present` has too.
 async fn render(app: &App, text: &str, present: Option<&str>) -> Result<(String, Vec<Finding>), ApiError> {
     check_length(text)?;
     let loaded = shared::conf::load(text);
@@ -155,8 +156,8 @@ async fn render(app: &App, text: &str, present: Option<&str>) -> Result<(String,
     Ok((rendered, findings))
 }
 
-/// Whether no corosync.conf may be rendered: services and fencing are nothing to corosync, but from nodes that are not
-/// understood nothing follows.
+/// Whether the finding prevents generating corosync.conf. Errors in services and fencing do not affect corosync, but
+/// invalid nodes do.
 fn is_fatal(finding: &Finding) -> bool {
     let path = finding.place.path.as_str();
     let of_fencing = path.starts_with(FENCE_DEVICES) || path.contains("]/fence") || path.contains("]/unfence");
@@ -169,7 +170,7 @@ pub(super) async fn may_follow(app: &App, next: &str) -> Result<bool, ApiError> 
     Ok(present.is_none_or(|(present, _)| check_successor(&present, &Head::of(next)).is_ok()))
 }
 
-/// May `next` follow what lies here?
+/// Checks that `next` may replace the version on disk.
 fn check_successor(present: &Head, next: &Head) -> Result<(), ApiError> {
     if let Some(cluster) = &present.cluster
         && Some(cluster) != next.cluster.as_ref()
@@ -206,7 +207,7 @@ async fn refuse_while_running(app: &App, advice: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// corosync.conf first: cluster.conf is the truth, so when it is there, what follows from it is there too.
+/// Writes corosync.conf first. cluster.conf is authoritative, so the generated file must exist once it does.
 async fn write(app: &App, corosync: String, text: String) -> Result<(), FileError> {
     let corosync_dir = app.options.corosync_dir.clone();
     let conf = app.options.conf.clone();
@@ -219,13 +220,14 @@ async fn write(app: &App, corosync: String, text: String) -> Result<(), FileErro
     .await
 }
 
-/// What is to be known of a configuration that is about to be started.
+/// Information needed to start the cluster with a configuration.
 pub(super) struct Prepared {
     /// corosync-qdevice must run, too.
     pub(super) has_qdevice: bool,
 }
 
-/// Before a start: corosync does not run for another cluster, a usable cluster.conf and a key are here, and corosync.conf says the same as cluster.conf.
+/// Ensures before a start that corosync is not running for another cluster, that a usable cluster.conf and a key exist,
+/// and that corosync.conf matches cluster.conf.
 pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
     let _one_at_a_time = app.changing_files.lock().await;
     takeover::make_room(app, "start of the cluster").await.map_err(|error| error.told())?;
@@ -247,7 +249,8 @@ pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
             first.hint,
         ));
     }
-    // It lies here already, perhaps since RHEL 6: whom an error does not concern is served, as in a cluster that runs.
+    // The file is already installed, perhaps since RHEL 6. As in a running cluster, an error disables only the parts
+    // that it affects.
     for finding in findings.iter().filter(|finding| finding.severity == Severity::Error) {
         tracing::warn!(place = finding.place.path, hint = finding.hint, "started despite an error: {}", finding.text);
     }
@@ -274,8 +277,9 @@ pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
     Ok(Prepared { has_qdevice: conf.is_some_and(|conf| conf.qdevice.is_some()) })
 }
 
-/// Writes corosync.conf anew if it was made from a cluster.conf: that file may have been replaced since, and names may have other
-/// addresses. Called before systemd starts corosync; leaves the configuration of any other cluster alone.
+/// Regenerates corosync.conf if it was generated from a cluster.conf: that file may have been replaced since, and names
+/// may resolve to other addresses. Called before systemd starts corosync; leaves the configuration of any other cluster
+/// alone.
 pub(super) async fn refresh(app: &App) -> Result<(), ApiError> {
     let Some((_, text)) = read(app).await? else { return Ok(()) };
     let path = app.options.corosync_dir.join("corosync.conf");
@@ -291,7 +295,7 @@ pub(super) async fn refresh(app: &App) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// This node leaves its cluster for good: configuration and key go, and nothing starts at boot.
+/// Removes this node from its cluster permanently: deletes the configuration and key, and disables the start at boot.
 pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     let _one_at_a_time = app.changing_files.lock().await;
     refuse_while_running(app, "stop it on this node before you remove the node").await?;
@@ -301,7 +305,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
         return Err(ApiError::new(ProblemCode::ClusterRunning, text));
     }
     app.host.set_enabled(false).await.map_err(|error| ApiError::internal(&error))?;
-    // cluster.conf last: as long as it is here, the node still belongs to the cluster and leaving can be asked again.
+    // Delete cluster.conf last. While it exists, the node belongs to the cluster and the request can be retried.
     let of_rgmanager = &app.options.cluster_state_dir;
     let [new_key, draft] = legacy::new_cluster(app);
     let all = [

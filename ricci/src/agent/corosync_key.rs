@@ -1,6 +1,6 @@
-//! The key that corosync encrypts with: made once per cluster on one node, handed on to the others by the manager over
-//! pinned channels. Never logged, never world-readable. A running corosync keeps the key it started with, so the file is
-//! not replaced under it.
+//! The corosync encryption key: generated once per cluster on one node, copied to the others by the manager over pinned
+//! channels. Never logged, never world-readable. A running corosync keeps the key it started with, so the file is not
+//! replaced while it runs.
 
 use std::path::PathBuf;
 
@@ -14,9 +14,9 @@ use super::host::Daemon;
 use super::problem::ApiError;
 use super::{takeover, tls};
 
-/// What `corosync-keygen` makes by default.
+/// The default key size of `corosync-keygen`.
 const MADE_BYTES: usize = 256;
-/// What corosync accepts (1024 bits to its buffer).
+/// Key sizes that corosync accepts (from 1024 bits to the size of its buffer).
 const BYTES: std::ops::RangeInclusive<usize> = 128..=4096;
 
 pub(super) fn path(app: &App) -> PathBuf {
@@ -30,7 +30,7 @@ pub(super) async fn read(app: &App) -> Result<Option<CorosyncKey>, ApiError> {
     Ok(bytes.map(|bytes| CorosyncKey { key_base64: STANDARD.encode(bytes) }))
 }
 
-/// The key of this node, made if there is none.
+/// The key of this node, generated if there is none.
 pub(super) async fn make(app: &App, who: &str) -> Result<CorosyncKey, ApiError> {
     let _one_at_a_time = app.changing_files.lock().await;
     // The key of another cluster must not be handed to the nodes of this one.

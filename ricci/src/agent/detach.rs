@@ -1,9 +1,9 @@
-//! Daemons that ricci starts itself, where no systemd does: a session of their own, output to a log file, process id and
-//! start time in a pid file, so that a restarted ricci knows them again and never signals a stranger that got the same
-//! id.
+//! Daemons that ricci starts itself on systems without systemd. Each has its own session, a log file, and a pid file
+//! with process ID and start time, so that a restarted ricci finds them and never signals an unrelated process that
+//! reuses the ID.
 //!
-//! `ricci detach` is the child's half: it runs between fork and exec, in a program of its own because only a fresh
-//! single-threaded process may make a session.
+//! `ricci detach` is the child's side, between fork and exec. It is a separate program because only a fresh
+//! single-threaded process may create a session.
 
 use std::ffi::OsString;
 use std::fs::{self, OpenOptions};
@@ -22,15 +22,15 @@ use tokio::time::timeout;
 
 use super::files::{self, FileError};
 
-/// A log of this size is set aside when the daemon starts anew; one older log is kept.
+/// A log of this size is rotated when the daemon starts; one older log is kept.
 const LOG_MAX_BYTES: u64 = 10 * 1024 * 1024;
 
-/// What to start and where it leaves its traces.
+/// The program to start, with its log and pid files.
 #[derive(Debug)]
 pub(super) struct Start<'a> {
     pub(super) program: &'a Path,
     pub(super) arguments: &'a [&'a str],
-    /// Beside what ricci itself was started with.
+    /// Added to ricci's own environment.
     pub(super) environment: &'a [(&'a str, &'a str)],
     pub(super) pid_file: &'a Path,
     pub(super) log_file: &'a Path,
@@ -52,7 +52,7 @@ pub(super) fn start(what: &Start<'_>) -> Result<(), FileError> {
     let log = OpenOptions::new().create(true).append(true).mode(0o640).open(log_file);
     let log = log.map_err(error("open", log_file))?;
     let log_again = log.try_clone().map_err(error("open", log_file))?;
-    // The running program itself, also when its file has been replaced by an upgrade.
+    // The running program itself, even if its file has been replaced by an upgrade.
     let mut command = tokio::process::Command::new("/proc/self/exe");
     command.arg("detach").arg("--pid-file").arg(pid_file).arg("--").arg(program).args(arguments);
     // The child outlives its handle on purpose; tokio reaps it if it ends while ricci lives.
@@ -65,11 +65,11 @@ pub(super) fn start(what: &Start<'_>) -> Result<(), FileError> {
         .kill_on_drop(false)
         .spawn()
         .map_err(error("start", program))?;
-    // The child writes the same; whoever comes first, the file is there when this returns.
+    // The child writes the same content. In either order, the file exists when this returns.
     child.id().map_or(Ok(()), |id| write_pid_file(pid_file, id))
 }
 
-/// The child's half: never returns if all goes well.
+/// The child's side. Does not return on success.
 pub(super) fn become_daemon(pid_file: &Path, program: &OsString, arguments: &[OsString]) -> io::Error {
     if let Err(error) = write_pid_file(pid_file, std::process::id()) {
         return io::Error::other(shared::chain(&error));
@@ -85,20 +85,20 @@ fn write_pid_file(path: &Path, pid: u32) -> Result<(), FileError> {
     files::write_atomic(path, format!("{pid} {started}\n").as_bytes(), 0o644)
 }
 
-/// The daemon of a pid file, if it still lives.
+/// The daemon of a pid file, if it is still running.
 pub(super) fn find(pid_file: &Path) -> Option<Daemon> {
     let text = fs::read_to_string(pid_file).ok()?;
     let (pid, started) = text.trim().split_once(' ')?;
     let (pid, started) = (pid.parse::<u32>().ok()?, started.parse::<u64>().ok()?);
     let handle = pidfd_open(Pid::from_raw(i32::try_from(pid).ok()?)?, PidfdFlags::empty()).ok()?;
-    // Compared after the handle is held: from here on the id cannot pass to another process unnoticed.
+    // Compare after opening the handle: from then on, the ID cannot be reused unnoticed.
     (start_time(pid) == Some(started)).then_some(Daemon { handle })
 }
 
 /// Field 22 of `/proc/<pid>/stat`; `None` if the process is gone or has ended.
 fn start_time(pid: u32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may hold anything, also parentheses.
+    // The name in parentheses can contain any character, including parentheses.
     let (_, fields) = stat.rsplit_once(") ")?;
     let mut fields = fields.split(' ');
     let state = fields.next()?;
@@ -112,7 +112,7 @@ pub(super) struct Daemon {
 }
 
 impl Daemon {
-    /// Asks it to end and waits; false if it still runs after `wait`.
+    /// Sends SIGTERM and waits; false if it still runs after `wait`.
     pub(super) async fn terminate(self, wait: Duration) -> io::Result<bool> {
         match pidfd_send_signal(&self.handle, Signal::TERM) {
             Ok(()) => {}
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pid_file_of_a_process_that_got_the_same_id_finds_nothing() {
+    fn pid_file_with_reused_pid_is_ignored() {
         let folder = tempfile::tempdir().unwrap();
         let pid_file = folder.path().join("x.pid");
         let me = std::process::id();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn terminating_waits_for_the_end() {
+    async fn terminate_waits_for_exit() {
         let folder = tempfile::tempdir().unwrap();
         let pid_file = folder.path().join("x.pid");
         let mut child = tokio::process::Command::new("/bin/sleep").arg("600").spawn().unwrap();

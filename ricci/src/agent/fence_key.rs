@@ -1,5 +1,5 @@
-//! The key that `fence_xvm` shows to the host of the virtual machines: made once on one node, handed on to the others by the
-//! manager, like corosync's key. Only its fingerprint is told otherwise.
+//! The key with which `fence_xvm` authenticates to the VM host. Like the corosync key, it is generated once on one node
+//! and copied to the others by the manager. Otherwise only its fingerprint is exposed.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ use super::files;
 use super::problem::ApiError;
 use super::tls;
 
-/// What fence_virtd reads at most.
+/// The maximum that fence_virtd reads.
 const BYTES_MAX: usize = 4096;
 /// Shorter ones can be guessed.
 const BYTES_MIN: usize = 32;
@@ -41,7 +41,7 @@ pub(super) async fn read(app: &App, who: &str) -> Result<FenceKey, ApiError> {
     Ok(FenceKey { key_base64: STANDARD.encode(bytes) })
 }
 
-/// Makes one if there is none, or a new one if that is wanted.
+/// Generates a key if there is none or a new one is requested.
 pub(super) async fn make(app: &App, who: &str, make: &MakeFenceKey) -> Result<FenceKey, ApiError> {
     let _one_at_a_time = app.changing_files.lock().await;
     if let Some(present) = bytes(app).await?.filter(|_| !make.replace) {

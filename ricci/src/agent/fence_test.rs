@@ -1,5 +1,5 @@
-//! Tries a fence device from this node: the agent runs with the given arguments on its standard input, as a fence would,
-//! but only for an action that switches nothing. What it prints comes back with the secrets masked.
+//! Tests a fence device from this node. The agent gets its arguments on standard input, as in real fencing, but only
+//! with an action that switches nothing. Returns its output with secrets masked.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::secrets::Resolved;
 const WAIT: Duration = Duration::from_secs(60);
 const ARGUMENTS_MAX: usize = 64;
 const VALUE_MAX: usize = 4096;
-/// What people can still read on a page.
+/// More output is not readable on a page.
 const OUTPUT_MAX_CHARS: usize = 16 * 1024;
 
 /// Runs the test.
@@ -25,7 +25,7 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     let program = app.catalogue.find(AgentClass::Fence, &test.agent).ok_or_else(|| {
         ApiError::new(ProblemCode::NotFound, format!("the fence agent {:?} is not installed on this node", test.agent))
     })?;
-    // Checked first: what is wrong with the arguments must not be told of a secret.
+    // Validate before resolving secrets, so that an error message cannot reveal anything about them.
     render_arguments(test)?;
     let (secrets, arguments) = (app.secrets.clone(), test.arguments.clone());
     let Resolved { arguments, secrets } = off_loop(move || secrets.resolve(&arguments)).await?;
@@ -55,7 +55,7 @@ fn word(action: FenceTestAction) -> &'static str {
     }
 }
 
-/// One `name=value` per line. A line break in a value would let it smuggle in another action.
+/// One `name=value` per line. A line break in a value could inject another action.
 fn render_arguments(test: &FenceTest) -> Result<String, ApiError> {
     if test.arguments.len() > ARGUMENTS_MAX {
         return Err(ApiError::bad_request(format!(
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_but_the_tests_own_action_can_be_smuggled_in() {
+    fn arguments_cannot_inject_another_action() {
         for arguments in
             [[("action", "off")], [("option", "off")], [("ip", "x\naction=off")], [("ip=x\naction", "off")]]
         {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_do_not_come_back() {
+    fn secrets_are_masked_in_output() {
         let arguments = test(&[("passwd", "geheim"), ("snmp_priv_passwd", "geheimnis"), ("login", "admin")]).arguments;
         assert_eq!(mask("admin geheimnis geheim", &arguments, &[]), format!("admin {MASK} {MASK}"));
     }

@@ -1,12 +1,12 @@
-//! Files that must never be half written: temporary file beside the target, fsync, rename, fsync of the folder.
-//! Called by everything that stores; the functions block and are short, callers in async code use `off_loop`.
+//! Atomic file writes: temporary file beside the target, fsync, rename, fsync of the folder. Used for all stored data.
+//! The functions block briefly, so async callers use `off_loop`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-/// A file operation that failed, with the file it was about.
+/// A failed file operation and its path.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {doing} {path}", path = path.display())]
 pub(super) struct FileError {
@@ -23,7 +23,7 @@ impl FileError {
     }
 }
 
-/// Replaces `path` by `bytes` in one step. The file never exists with another mode than `mode`.
+/// Atomically replaces the content of `path` with `bytes`. The file always has the mode `mode`.
 pub(super) fn write_atomic(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileError> {
     let folder = path.parent().unwrap_or(Path::new("/"));
     let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -32,7 +32,7 @@ pub(super) fn write_atomic(path: &Path, bytes: &[u8], mode: u32) -> Result<(), F
         .and_then(|()| fs::rename(&temporary, path))
         .and_then(|()| File::open(folder)?.sync_all());
     written.map_err(|source| {
-        // The error that is told is the first one; a temporary file that cannot be removed either changes nothing.
+        // Report the first error. A failure to remove the temporary file does not matter.
         let _ = fs::remove_file(&temporary);
         FileError { doing: "write", path: path.to_owned(), source }
     })
@@ -41,7 +41,7 @@ pub(super) fn write_atomic(path: &Path, bytes: &[u8], mode: u32) -> Result<(), F
 fn write_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
     file.write_all(bytes)?;
-    // The umask may have taken bits away.
+    // The umask may have cleared bits.
     file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(mode))?;
     file.sync_all()
 }
@@ -55,7 +55,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
     }
 }
 
-/// Removes a file and makes that last; says whether there was one.
+/// Removes a file durably. Returns whether it existed.
 pub(super) fn remove(path: &Path) -> Result<bool, FileError> {
     match fs::remove_file(path) {
         Ok(()) => {
@@ -68,7 +68,7 @@ pub(super) fn remove(path: &Path) -> Result<bool, FileError> {
     }
 }
 
-/// Removes a file, or a folder with all that is in it; none is as good.
+/// Removes a file, or a folder recursively. A missing path is not an error.
 pub(super) fn remove_all(path: &Path) -> Result<(), FileError> {
     if path.is_dir() {
         return fs::remove_dir_all(path).map_err(FileError::at("remove", path));
@@ -81,7 +81,7 @@ pub(super) fn create_folder(path: &Path, mode: u32) -> Result<(), FileError> {
     fs::DirBuilder::new().recursive(true).mode(mode).create(path).map_err(FileError::at("create the folder", path))
 }
 
-/// Tells one version of a file from the next without reading it.
+/// Distinguishes versions of a file without reading it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(super) struct FileIdentity {
     device: u64,
@@ -104,7 +104,7 @@ impl FileIdentity {
 pub(super) async fn off_loop<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(value) => value,
-        // Only a panic in `work` comes here (nothing aborts it): let it go on where it was asked for.
+        // Nothing aborts the task, so this is a panic in `work`. Propagate it to the caller.
         Err(join) => std::panic::resume_unwind(join.into_panic()),
     }
 }

@@ -1,5 +1,5 @@
-//! What can fail on this node long before it is noticed: disk space, the clock, the certificate, links of corosync. Reads it
-//! and judges nothing: luci does, with `shared::checks`.
+//! Collects data on problems that can go unnoticed on this node: disk space, clock, certificate and corosync links.
+//! luci evaluates the data with `shared::checks`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,19 +20,19 @@ use super::host::Daemon;
 use super::tls::CERTIFICATE;
 use crate::corosync::query;
 
-/// For the question to corosync.
+/// Timeout for the corosync query.
 const LINKS_WAIT: Duration = Duration::from_secs(2);
 /// Logs of the system and of corosync.
 const LOGS: &str = "/var/log";
 
-/// Everything; what cannot be read is missing, and the log says why.
+/// Collects all values. Unreadable values are omitted, and the reason is logged.
 pub(super) async fn read(app: &App) -> NodeHealth {
     let begun = Instant::now();
     let paths = [app.options.cluster_state_dir.clone(), LOGS.into(), "/".into()];
     let certificate = app.options.state_dir.join(CERTIFICATE);
     let files = off_loop(move || (disks(&paths), certificates(&certificate)));
     let ((disks, certificates), links) = tokio::join!(files, links(app));
-    // Read at the end: the message is on its way for a moment only.
+    // Read the clock last, so that the value is still current when the response arrives.
     NodeHealth {
         took_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
         at_ms: now_ms(),

@@ -1,5 +1,5 @@
-//! The last lines of our daemons' logs: from the journal where systemd runs, else from the files that ricci lets its
-//! daemons write, with ricci's own lines from memory. Bounded whatever the logs' size.
+//! The last lines of our daemons' logs: from the journal where systemd runs, else from the files of the daemons that
+//! ricci started, with ricci's own lines from memory. Limits apply regardless of log size.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -19,7 +19,7 @@ use super::host::Host;
 use super::problem::ApiError;
 use super::process::Run;
 
-/// How many lines one answer holds.
+/// Maximum lines per response.
 pub(super) const LINES_MAX: usize = 2000;
 /// How far back a file is read.
 const TAIL_BYTES: u64 = 512 * 1024;
@@ -55,7 +55,7 @@ impl<'a> MakeWriter<'a> for OwnLines {
     }
 }
 
-/// Where the lines are.
+/// The log sources.
 #[derive(Debug)]
 pub(super) struct Log {
     own: OwnLines,
@@ -104,7 +104,7 @@ fn parse_journal(line: &str) -> Option<LogLine> {
     let text = |key: &str| entry.get(key).and_then(serde_json::Value::as_str);
     let at_us: u64 = text("__REALTIME_TIMESTAMP")?.parse().ok()?;
     let program = text("SYSLOG_IDENTIFIER").unwrap_or("systemd").to_owned();
-    // As the log files have it.
+    // Use the same format as the log files.
     let word = match text("PRIORITY") {
         Some("0" | "1" | "2" | "3") => "error: ",
         Some("4") => "warning: ",
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_kinds_of_stamps_are_understood() {
+    fn both_timestamp_formats_are_parsed() {
         let corosync = split_stamp("Nov 21 02:00:00.250 notice  [TOTEM ] ready", 2026).unwrap();
         let ours = split_stamp("2026-11-21T02:00:00.250Z  INFO joined", 2026).unwrap();
         assert_eq!(corosync.0, ours.0);

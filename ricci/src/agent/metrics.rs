@@ -1,5 +1,5 @@
-//! `/metrics`: what this node knows by itself, in the OpenMetrics text format. For monitoring systems, which prove themselves
-//! with a certificate that may read nothing else. Names begin with `ricci_`; those of luci, with `ha_`, are about whole
+//! `/metrics`: this node's own metrics, in the OpenMetrics text format. Monitoring systems authenticate with a
+//! certificate that grants no other access. Names begin with `ricci_`; luci's metrics begin with `ha_` and cover whole
 //! clusters.
 
 use std::collections::BTreeSet;
@@ -30,7 +30,7 @@ pub(super) async fn is_monitoring(app: &Arc<App>, certificate: &Fingerprint) -> 
     known.await.contains(certificate)
 }
 
-/// What the metrics are made of.
+/// The source data of the metrics.
 pub(super) struct Known {
     pub(super) now_ms: u64,
     pub(super) report: NodeReport,
@@ -41,7 +41,7 @@ pub(super) struct Known {
     pub(super) conf: Option<Conf>,
 }
 
-/// The configuration on disk; without errors in it or with them.
+/// The configuration on disk, even if it has errors.
 pub(super) async fn conf_on_disk(app: &App) -> Option<Conf> {
     let (_, text) = conf::read(app).await.ok()??;
     off_loop(move || shared::conf::load(&text).conf).await

@@ -1,8 +1,8 @@
 //! Client certificates of X.509 version 1: the tools of RHEL 6 make them (`openssl req -x509` with a configuration that names
 //! no extensions), and the TLS library reads none before version 3.
 //!
-//! Used by `tls` where the library gives up. It proves that the client has the key and nothing else; who the client is, is decided by
-//! the fingerprint of the certificate, as for all.
+//! Used by `tls` when the library rejects the version. Verifies only that the client has the key. As for all clients,
+//! the certificate's fingerprint determines the identity.
 
 use rustls::SignatureScheme;
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -24,7 +24,8 @@ pub(super) fn is_signed(
     fitting.any(|one| one.verify_signature(key, message, signature).is_ok())
 }
 
-/// Algorithm and bits of the public key. `None`: the certificate is damaged, or has a version field and is not one of these.
+/// Algorithm and bits of the public key. `None`: the certificate is damaged, or has a version field and is not version
+/// 1.
 fn public_key(certificate: &[u8]) -> Option<(&[u8], &[u8])> {
     let (certificate, _) = take(certificate, SEQUENCE)?;
     let (content, _) = take(certificate, SEQUENCE)?;
@@ -36,7 +37,7 @@ fn public_key(certificate: &[u8]) -> Option<(&[u8], &[u8])> {
     let (key, _) = take(rest, SEQUENCE)?;
     let (algorithm, bits) = take(key, SEQUENCE)?;
     let (bits, _) = take(bits, BIT_STRING)?;
-    // The first byte counts the bits that the last one lacks.
+    // The first byte is the number of unused bits in the last byte.
     Some((algorithm, bits.strip_prefix(&[0])?))
 }
 
@@ -69,11 +70,11 @@ CgYDVQQDDANjY3MwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAAQzqEAJ6brNXnO9
 GJPx2F9zMAoGCCqGSM49BAMCA0cAMEQCIDroZEozv/kiJGZnenQJhZnxggdq2Adx
 j5Ouvvy/0Q1ZAiAtO6Z9+7sHR4TwnRIC53iyAVGnGs9L93E9j5+EMHSkqQ==
 -----END CERTIFICATE-----";
-    /// Of `hello`, made by openssl with the key of the certificate.
+    /// Signature of `hello`, made by openssl with the key of the certificate.
     const SIGNATURE: &str = "30460221009fe94db05057d5cf5862e38a18c7bcc6e99cef95c18c10a743b882b7109ff3f20221009e348d976f37115d0720551b30e7347f540c477fa9162155ed7178c6f0c465a2";
 
     #[test]
-    fn the_key_of_a_certificate_of_version_1_is_proven() {
+    fn signature_of_version_1_certificate_is_verified() {
         let certificate = CertificateDer::from_pem_slice(CERTIFICATE.as_bytes()).unwrap();
         let signature: Vec<u8> =
             (0..SIGNATURE.len()).step_by(2).map(|at| u8::from_str_radix(&SIGNATURE[at..at + 2], 16).unwrap()).collect();

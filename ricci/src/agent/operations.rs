@@ -1,6 +1,6 @@
-//! Start, stop and reboot of this node's cluster software. Each is written to disk before it is accepted, carried out
-//! by one task, and taken up again if ricci was killed meanwhile; how it ended stands in the node report. One at a time,
-//! except that a reboot ends whatever else is under way.
+//! Starts and stops this node's cluster software, and reboots the node. Each operation is saved before it is accepted,
+//! runs in one task, and resumes if ricci was killed. The node report shows the result. Only one runs at a time; a
+//! reboot cancels any other.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use super::files::{self, FileError};
 use super::host::{Daemon, Host};
 use super::problem::ApiError;
 
-/// The answer to the one who asked for a reboot gets out first.
+/// Time to send the response before rebooting.
 const REBOOT_PAUSE: Duration = Duration::from_millis(500);
 /// rgmanager listens as soon as it has read its configuration.
 const LISTEN_WAIT: Duration = Duration::from_secs(30);
-/// It tells nobody when it listens, so its socket is tried this often.
+/// Polling interval: rgmanager does not signal when it is listening.
 pub(super) const LISTEN_POLL: Duration = Duration::from_millis(50);
 
-/// One operation as it lies on disk.
+/// One operation as stored on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
     operation: HostOperation,
@@ -51,7 +51,8 @@ struct State {
 }
 
 impl Operations {
-    /// Reads what was under way when ricci ended. A damaged record is dropped: it only says what was asked last.
+    /// Loads the operation that was running when ricci exited. A corrupt record is dropped, since it holds only the
+    /// last request.
     pub(super) fn open(state_dir: &std::path::Path) -> Result<Self, FileError> {
         let path = state_dir.join("operation.json");
         let last = files::read(&path)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -64,7 +65,7 @@ impl Operations {
         self.state.lock().await.last.as_ref().map(|record| record.operation.clone())
     }
 
-    /// Accepts an operation. Asking again for the one under way is accepted and changes nothing.
+    /// Accepts an operation. Repeating the running operation succeeds and changes nothing.
     pub(super) async fn begin(
         &self,
         app: &Arc<App>,
@@ -97,7 +98,7 @@ impl Operations {
         Ok(())
     }
 
-    /// At start: takes up what was accepted, then starts the cluster if this is a new boot and it is enabled.
+    /// At startup, resumes the accepted operation, then starts the cluster if this is a new boot and it is enabled.
     pub(super) async fn resume(&self, app: &Arc<App>) -> Result<(), ApiError> {
         let mut state = self.state.lock().await;
         if let Some(mut record) = state.last.clone().filter(|record| record.operation.ended_ms.is_none()) {
@@ -178,7 +179,7 @@ fn name(kind: HostOperationKind) -> &'static str {
     }
 }
 
-/// The error is what an administrator reads.
+/// The error is a message for the administrator.
 async fn carry_out(app: &App, record: &Record) -> Result<(), String> {
     let host = &app.host;
     let told = |error: &dyn std::error::Error| shared::chain(error);

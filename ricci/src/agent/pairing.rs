@@ -1,5 +1,5 @@
-//! Pairing: whoever knows the password of the user `ricci` or a one-time token gets the certificate of its connection
-//! pinned. Guessing is slowed down before anything is checked. Says the same to a wrong password and a wrong token.
+//! Pairing: pins the certificate of a client that presents the password of the user `ricci` or a one-time token. The
+//! rate limit applies before any check. A wrong password and a wrong token get the same response.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -16,7 +16,7 @@ use crate::fingerprint::Fingerprint;
 /// Longest name a manager may give itself.
 const LABEL_MAX: usize = 100;
 
-/// Pins `fingerprint` if the request proves the right to.
+/// Pins `fingerprint` if the request has valid credentials.
 pub(super) async fn pair(
     app: &App,
     address: IpAddr,
@@ -47,7 +47,7 @@ pub(super) async fn pair(
     Ok(())
 }
 
-/// The inner error is why the proof does not hold.
+/// The inner error is the reason why authentication failed.
 async fn prove(app: &App, request: PairRequest) -> Result<Result<(), String>, ApiError> {
     match request {
         PairRequest::Password { password, .. } => Ok(match pam::check(&app.passwords, password).await {

@@ -1,29 +1,30 @@
-//! The password of the system user `ricci`, as `passwd ricci` set it. How PAM is asked without being waited for: crate `pam`.
+//! Checks the password of the system user `ricci`, as set by `passwd ricci`. The crate `pam` calls PAM without
+//! blocking.
 
 use std::path::Path;
 use std::time::Duration;
 
 pub(super) use ::pam::{PasswordChecks, Verdict};
 
-/// The account whose password pairs.
+/// The account whose password is used for pairing.
 const USER: &str = "ricci";
-/// Checks at the same time; attempts are rare and slowed down anyway.
+/// Maximum concurrent checks. Attempts are rare and rate-limited.
 const CHECKS_MAX: usize = 2;
 /// pam_unix itself waits about 2 s after a failure.
 const WAIT: Duration = Duration::from_secs(15);
 
-/// The checks of a ricci.
+/// Creates ricci's password checker.
 pub(super) fn checks() -> PasswordChecks {
     PasswordChecks::new(CHECKS_MAX, WAIT)
 }
 
-/// Is this the password?
+/// Checks the password.
 pub(super) async fn check(checks: &PasswordChecks, password: String) -> Verdict {
     checks.check(service(), USER, password).await
 }
 
-/// Our own PAM service if it is installed; else the system's stack for passwords where there is one; else PAM's `other`,
-/// which it takes for an unknown service by itself.
+/// Our own PAM service if installed, otherwise the system's password stack if it exists, otherwise `other`, PAM's
+/// fallback for unknown services.
 fn service() -> &'static str {
     let installed = |name: &str| ["/etc/pam.d", "/usr/lib/pam.d"].iter().any(|dir| Path::new(dir).join(name).exists());
     if !installed("ricci") && installed("password-auth") { "password-auth" } else { "ricci" }

@@ -1,6 +1,6 @@
-//! The managers that this node obeys: fingerprints of client certificates, pinned by pairing. One JSON file in the
-//! state folder, replaced as a whole. A file that cannot be read stops ricci at start: forgetting pins silently would
-//! look to managers as if they had been turned away.
+//! The managers that may control this node: fingerprints of client certificates, pinned by pairing. Stored in one JSON
+//! file in the state folder, which is replaced as a whole. ricci refuses to start if the file is unreadable, because
+//! managers would mistake silently lost pins for revoked access.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ const PINS_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Pin {
     pub(super) fingerprint: Fingerprint,
-    /// What the manager calls itself; for people and logs only.
+    /// The name that the manager supplied. Only for display and logs.
     pub(super) label: String,
     pub(super) paired_at_ms: u64,
 }
@@ -73,7 +73,7 @@ impl Pins {
         self.snapshot().values().cloned().collect()
     }
 
-    /// Pins a certificate; pinning it again renews the label. Stored before it counts.
+    /// Pins a certificate; pinning it again renews the label. Takes effect after it is saved.
     pub(super) async fn add(&self, fingerprint: Fingerprint, label: String) -> Result<(), PinError> {
         let _one_at_a_time = self.changing.lock().await;
         let mut next = (*self.snapshot()).clone();
@@ -84,7 +84,7 @@ impl Pins {
         self.store(next).await
     }
 
-    /// Forgets a certificate; from then on even its open connections are refused.
+    /// Unpins a certificate; from then on even its open connections are refused.
     pub(super) async fn remove(&self, fingerprint: &Fingerprint) -> Result<(), PinError> {
         let _one_at_a_time = self.changing.lock().await;
         let mut next = (*self.snapshot()).clone();

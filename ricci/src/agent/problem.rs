@@ -1,5 +1,5 @@
-//! From what went wrong to the answer: HTTP status and `Problem` body. The only place that maps one to the other.
-//! Handlers return `ApiError`; it is logged here if it is our fault, and nowhere else.
+//! Maps errors to an HTTP status and a `Problem` body; no other module does. Handlers return `ApiError`. Internal
+//! errors are logged here and nowhere else.
 
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -13,7 +13,7 @@ use super::pins::PinError;
 use super::process::ProcessError;
 use super::socket::SocketError;
 
-/// An error answer.
+/// An error response.
 #[derive(Debug)]
 pub(super) struct ApiError {
     problem: Box<Problem>,
@@ -60,7 +60,7 @@ impl ApiError {
         self.problem.code
     }
 
-    /// All of it as one line of text, for a protocol that has no place for more.
+    /// The whole error on one line, for a protocol without structured errors.
     pub(super) fn told(&self) -> String {
         // Warnings did not cause the refusal.
         let errors = self.problem.findings.iter().filter(|finding| finding.severity == Severity::Error);
@@ -68,7 +68,7 @@ impl ApiError {
         format!("{}{}", self.problem.text, errors.collect::<String>())
     }
 
-    /// Guessing is slowed down.
+    /// The rate limit was exceeded.
     pub(super) fn too_many_attempts(wait_s: u64) -> Self {
         let mut error = Self::new(
             ProblemCode::TooManyAttempts,
@@ -78,7 +78,7 @@ impl ApiError {
         error
     }
 
-    /// Something on this node does not work: told in the log with its chain, and to the caller.
+    /// An internal error on this node. Logged with its causes and returned to the caller.
     pub(super) fn internal(error: &dyn std::error::Error) -> Self {
         let text = shared::chain(error);
         tracing::error!(error = %text, "a request failed on this node");

@@ -1,6 +1,6 @@
-//! Runs a program to its end with a deadline: no shell, a clean environment, a process group of its own that is killed
-//! as a whole when time is up or nobody waits any more. Output is bounded. Waits for the exit and not for the end of
-//! the output: agents leave children behind that keep it open.
+//! Runs a program with a deadline, without a shell, in a clean environment and its own process group. The group is
+//! killed on timeout or cancellation. Output is bounded. Waits for the exit, not for the end of the output, because
+//! agents leave children that keep it open.
 
 use std::ffi::OsString;
 use std::io;
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::pipe::drain;
 
-/// What is kept of each output; the longest metadata of Debian's agents has 60 KiB.
+/// Maximum bytes kept per stream; the longest metadata of Debian's agents has 60 KiB.
 const OUTPUT_MAX: usize = 512 * 1024;
 const CHUNK: usize = 16 * 1024;
 
@@ -29,7 +29,7 @@ pub(super) struct Run<'a> {
     pub(super) wait: Duration,
 }
 
-/// A program that came to its end.
+/// The result of a program that exited.
 #[derive(Debug)]
 pub(super) struct Ended {
     /// `None`: killed by a signal.
@@ -39,7 +39,7 @@ pub(super) struct Ended {
     pub(super) duration: Duration,
 }
 
-/// Why there is no end to tell of.
+/// Why a program did not run to completion.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProcessError {
     #[error("cannot start {program}", program = program.display())]
@@ -59,7 +59,7 @@ pub(super) enum ProcessError {
 }
 
 impl Run<'_> {
-    /// Runs it.
+    /// Runs the program until it exits.
     pub(super) async fn end(self) -> Result<Ended, ProcessError> {
         let begun = Instant::now();
         let program = || self.program.to_owned();
@@ -98,12 +98,13 @@ impl Run<'_> {
     }
 }
 
-/// Feeds and reads the child until it exits. A child left behind may hold the output open then; what came so far counts.
+/// Writes the child's input and reads its output until it exits. If a leftover process holds the output open, the data
+/// so far is used.
 async fn talk(child: &mut Child, input: &[u8], stdout: &mut Vec<u8>, stderr: &mut Vec<u8>) -> io::Result<ExitStatus> {
     let (stdin, mut out, mut err) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let feed = async move {
         if let Some(mut stdin) = stdin {
-            // A program that does not read its input is judged by its exit, not by this.
+            // A program need not read its input. Its exit status decides.
             let _ = stdin.write_all(input).await;
         }
     };
@@ -140,7 +141,7 @@ fn keep(bytes: &[u8], kept: &mut Vec<u8>) {
     kept.extend_from_slice(&bytes[..bytes.len().min(free)]);
 }
 
-/// Kills the process group when dropped, that is also when the one who waits goes away.
+/// Kills the process group on drop, including when the caller is cancelled.
 struct Group(Option<Pid>);
 
 impl Group {
@@ -148,7 +149,7 @@ impl Group {
         Self(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)))
     }
 
-    /// It ended by itself.
+    /// The program exited by itself, so the group is not killed.
     fn keep(mut self) {
         self.0 = None;
     }
@@ -157,7 +158,7 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(leader) = self.0 {
-            // It may have ended in this moment; its id is not free before the child is reaped.
+            // The child may have just exited. Its ID cannot be reused until it is reaped.
             let _ = kill_process_group(leader, Signal::KILL);
         }
     }
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn input_output_and_code_come_through() {
+    async fn input_is_passed_and_output_and_exit_code_are_returned() {
         let ended = shell(&["-c", "cat; echo oops >&2; exit 3"], Duration::from_secs(10)).end().await.unwrap();
         assert_eq!((ended.code, ended.stdout.as_str(), ended.stderr.as_str()), (Some(3), "hello", "oops\n"));
     }

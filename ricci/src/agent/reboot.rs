@@ -1,4 +1,4 @@
-//! Reboots the node where no systemd does it.
+//! Reboots a node that has no systemd.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use rustix::system::RebootCommand;
 use super::host::HostError;
 use super::process::Run;
 
-/// By `program`, if one is named, else by the kernel after writing everything to disk.
+/// Runs `program` if given. Otherwise syncs the disks and reboots through the kernel.
 pub(super) async fn reboot(program: Option<&Path>) -> Result<(), HostError> {
     let Some(program) = program else {
         super::files::off_loop(rustix::fs::sync).await;

@@ -1,7 +1,7 @@
-//! Bodies of requests: bounded, read within the route's deadline, parsed once at the door.
+//! Request bodies: limited in size, read within the route's deadline, and parsed once before the handler runs.
 //!
-//! A body that is too long is refused without being kept. What is still under way is then read and thrown away for a
-//! short while, because a client of HTTP/1 that is reset while it sends would never see the refusal.
+//! An oversized body is rejected without being stored. The rest is read and discarded for a short time, because an
+//! HTTP/1 client that is reset while sending would never see the error.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use shared::api::ProblemCode;
 
 use super::problem::ApiError;
 
-/// How long and how much of a refused body is read and thrown away.
+/// Time and size limits for discarding a rejected body.
 const DISCARD_WAIT: Duration = Duration::from_secs(5);
 const DISCARD_MAX: usize = 32 * 1024 * 1024;
 
-/// What the route allows; put into the request by the guard.
+/// The route's size limit, added to the request by the guard.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BodyMax(pub(super) usize);
 
@@ -31,7 +31,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for JsonBody<T> {
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
         let max = request.extensions().get::<BodyMax>().map_or(0, |max| max.0);
         let bytes = collect(request.into_body(), max).await?;
-        // An empty body stands for "nothing special" where every field has a default.
+        // An empty body selects the defaults if every field has one.
         let bytes: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
         serde_json::from_slice(bytes)
             .map(Self)
@@ -39,13 +39,13 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for JsonBody<T> {
     }
 }
 
-/// Refuses a body that says by itself that it is too long.
+/// Rejects a body whose declared length is too large.
 pub(super) async fn check_length(request: Request, max: usize) -> Result<Request, ApiError> {
     let header = request.headers().get(header::CONTENT_LENGTH);
     let length: Option<u64> = header.and_then(|length| length.to_str().ok()?.parse().ok());
     match length {
         Some(length) if length > max as u64 => {
-            // HTTP/2 can refuse in the middle of a body, and a client that asks first sends nothing.
+            // HTTP/2 can refuse in the middle of a body, and a client that waits for `100 Continue` sends nothing.
             if request.version() < Version::HTTP_2 && !request.headers().contains_key(header::EXPECT) {
                 discard(request.into_body().into_data_stream()).await;
             }
@@ -79,7 +79,7 @@ async fn discard(mut chunks: BodyDataStream) {
             }
         }
     };
-    // However it ends, the refusal follows.
+    // The request is rejected whatever the result.
     let _ = tokio::time::timeout(DISCARD_WAIT, all).await;
 }
 

@@ -1,5 +1,5 @@
-//! Secrets that cluster.conf refers to: stored for a manager, handed on to it for another node, never logged. Who may ask
-//! is decided in `routes`: a paired manager, as for corosync's key.
+//! Secrets that cluster.conf refers to. A manager stores them, and reads them to copy them to another node. They are
+//! never logged. `routes` restricts access to paired managers, as for the corosync key.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ pub(super) async fn names(app: &App) -> Result<SecretNames, ApiError> {
     Ok(SecretNames { present: off_loop(move || secrets.names()).await, missing })
 }
 
-/// What the cluster.conf on disk refers to and this node does not have.
+/// Secrets that the cluster.conf on disk refers to but this node lacks.
 pub(super) async fn missing(app: &App) -> Result<Vec<String>, ApiError> {
     let Some((_, text)) = conf::read(app).await? else { return Ok(Vec::new()) };
     let secrets = app.secrets.clone();

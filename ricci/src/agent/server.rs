@@ -1,6 +1,6 @@
-//! The listener: accepts, shakes hands, learns who it is by the certificate, and serves HTTP/1.1 or HTTP/2. Everything is
-//! bounded: strangers in total and per address, paired connections, handshake, heads, idle time, stalled writes. What
-//! strangers do never takes a place from paired managers.
+//! The listener: accepts connections, performs the TLS handshake, identifies the client by its certificate, and serves
+//! HTTP/1.1 or HTTP/2. Limits apply to unpaired connections (in total and per address), paired connections, handshakes,
+//! headers, idle time and stalled writes. Unpaired clients never use the slots of paired managers.
 
 use std::collections::HashMap;
 use std::io;
@@ -26,7 +26,7 @@ use super::routes::{Caller, router};
 use super::stall::{StallGuard, WRITE_STALL};
 use crate::fingerprint::Fingerprint;
 
-/// Connections before pairing or before their handshake, in all and from one address.
+/// Maximum connections that are unpaired or still in the handshake, in total and per address.
 const STRANGERS_MAX: usize = 64;
 const STRANGERS_PER_ADDRESS: usize = 16;
 /// Connections of paired managers.
@@ -34,16 +34,16 @@ const PAIRED_MAX: usize = 256;
 /// The first byte of every TLS connection.
 const TLS_HANDSHAKE: u8 = 22;
 const HANDSHAKE_WAIT: Duration = Duration::from_secs(10);
-/// A stranger has pairing to do and nothing else; PAM may take its time.
+/// Lifetime of an unpaired connection. It only needs to pair, but PAM can be slow.
 const STRANGER_LIFE: Duration = Duration::from_secs(45);
-/// Head of a request, and idle time of HTTP/1.
+/// Timeout for request headers and for idle HTTP/1 connections.
 const HEAD_WAIT: Duration = Duration::from_secs(30);
-/// HTTP/2: a silent peer is asked whether it lives.
+/// HTTP/2 keep-alive interval.
 const PING_EVERY: Duration = Duration::from_secs(20);
 const PING_WAIT: Duration = Duration::from_secs(20);
 const HEAD_MAX: usize = 32 * 1024;
 const H2_STREAMS_MAX: u32 = 64;
-/// What is under way may end when ricci stops.
+/// Time for running requests to finish when ricci stops.
 const DRAIN_WAIT: Duration = Duration::from_secs(5);
 /// After a failed accept (no file descriptors left).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -67,13 +67,13 @@ fn bind_exactly(address: SocketAddr) -> io::Result<TcpListener> {
     if address.is_ipv6() {
         rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
     }
-    // A restart must not wait for connections of before to be forgotten.
+    // A restart must not wait for old connections to expire.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(128)
 }
 
-/// What every connection needs.
+/// State shared by all connections.
 struct Doors {
     app: Arc<App>,
     router: Router,
@@ -89,7 +89,7 @@ impl Doors {
     }
 }
 
-/// Serves until `stopping` becomes true, then lets what is under way end.
+/// Serves until `stopping` becomes true, then lets running requests finish.
 pub(super) async fn serve(
     app: Arc<App>,
     listener: TcpListener,
@@ -109,7 +109,7 @@ pub(super) async fn serve(
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
-                    // IPv4 callers of an IPv6 socket are shown, and counted, as what they are.
+                    // Log and count IPv4 clients of an IPv6 socket by their IPv4 address.
                     let address = SocketAddr::new(address.ip().to_canonical(), address.port());
                     admit(&doors, &mut connections, stream, address);
                 }
@@ -129,7 +129,7 @@ pub(super) async fn serve(
     }
 }
 
-/// Gives a connection a stranger's place, or closes it.
+/// Assigns a slot for unpaired clients to the connection, or closes it.
 fn admit(doors: &Arc<Doors>, connections: &mut JoinSet<()>, stream: TcpStream, address: SocketAddr) {
     let place = Arc::clone(&doors.strangers).try_acquire_owned().ok();
     let Some((place, seat)) = place.zip(Seat::take(doors, address.ip())) else {
@@ -144,7 +144,7 @@ fn admit(doors: &Arc<Doors>, connections: &mut JoinSet<()>, stream: TcpStream, a
     });
 }
 
-/// One of the few places that an address has while it is a stranger.
+/// One of an address's few slots for unpaired connections.
 struct Seat {
     doors: Arc<Doors>,
     address: IpAddr,
@@ -174,7 +174,7 @@ impl Drop for Seat {
     }
 }
 
-/// The whole life of a connection.
+/// Handles a connection from handshake to close.
 async fn converse(
     doors: &Arc<Doors>,
     stream: TcpStream,
@@ -206,7 +206,7 @@ async fn converse(
     if !doors.is_paired(&certificate) {
         match timeout(STRANGER_LIFE, connection.as_mut()).await {
             Ok(outcome) => return served(outcome),
-            // It paired meanwhile: it stays, and from now on as what it is.
+            // The client has paired meanwhile, so it continues as a paired connection.
             Err(_) if doors.is_paired(&certificate) => {}
             Err(_) => return Ok(()),
         }
@@ -223,7 +223,7 @@ async fn converse(
     served(connection.await)
 }
 
-/// Tells a client of the original protocol that forgot TLS what is missing; true if it was one.
+/// Sends an error to a legacy client that connected without TLS. Returns true for such a client.
 async fn refuse_plain_text(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     let peeked = timeout(HANDSHAKE_WAIT, stream.peek(&mut first)).await;
@@ -232,7 +232,7 @@ async fn refuse_plain_text(stream: &TcpStream) -> io::Result<bool> {
         return Ok(count == 0);
     }
     stream.writable().await?;
-    // A few bytes into an empty buffer go in whole.
+    // A few bytes always fit into the empty send buffer.
     stream.try_write(legacy::PLAIN_TEXT_REFUSED)?;
     Ok(true)
 }
@@ -247,6 +247,6 @@ fn builder(http2: bool) -> auto::Builder<TokioExecutor> {
         .keep_alive_timeout(PING_WAIT)
         .max_concurrent_streams(H2_STREAMS_MAX)
         .max_header_list_size(u32::try_from(HEAD_MAX).unwrap_or(u32::MAX));
-    // What TLS agreed on, and nothing guessed from the first bytes.
+    // Use the protocol that TLS negotiated, without guessing from the first bytes.
     if http2 { builder.http2_only() } else { builder.http1_only() }
 }

@@ -1,5 +1,5 @@
-//! Asks rgmanager over its control socket. Each question is a connection of its own with a deadline, so that a daemon
-//! that hangs costs exactly one answer; only `watch` keeps its connection.
+//! Client for rgmanager's control socket. Each request has its own connection and deadline, so a hang fails only that
+//! request. Only `watch` keeps its connection.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SocketError {
     #[error("rgmanager is not listening on {path}", path = path.display())]
@@ -47,7 +47,7 @@ impl Rgmanager {
         Self { path }
     }
 
-    /// One question, one answer. `Reply::Error` and `Reply::PermissionDenied` come back as errors.
+    /// Sends one request. `Reply::Error` and `Reply::PermissionDenied` come back as errors.
     pub(super) async fn ask(&self, ask: &Ask, wait: Duration) -> Result<Reply, SocketError> {
         within(wait, async {
             let mut connection = self.connect(ask).await?;
@@ -104,7 +104,7 @@ impl Watch {
 
 struct Connection {
     lines: FramedRead<tokio::net::unix::OwnedReadHalf, LinesCodec>,
-    /// Kept open: rgmanager takes a closed writing side for the end of the conversation.
+    /// Kept open: rgmanager ends the session when the write side closes.
     _write: tokio::net::unix::OwnedWriteHalf,
 }
 
@@ -127,7 +127,7 @@ impl Connection {
     }
 }
 
-/// An answer of the wrong kind; named, not shown: it may hold a configuration.
+/// The error for an unexpected reply. Names only its kind, because it may contain a configuration.
 pub(super) fn unexpected(reply: &Reply) -> SocketError {
     let kind = match reply {
         Reply::Status { .. } => "status",

@@ -1,5 +1,5 @@
-//! A connection whose peer takes nothing for too long is dead. hyper has timeouts for reading heads, none for writing:
-//! without this, a client that stops reading would hold an answer, its memory and a place for ever.
+//! Closes connections whose peer stops reading. hyper has a timeout for reading headers but none for writing, so such a
+//! client would hold a response, its memory and a connection slot forever.
 
 use std::io;
 use std::pin::Pin;

@@ -1,6 +1,7 @@
-//! What a corosync that already runs on this node belongs to, and whether it may be stopped to form a cluster here. Asked
-//! before a key or a configuration is written and before the cluster starts. Debian starts corosync at installation with a
-//! packaged configuration of one node on the loopback address: that one is stopped. Any other cluster is never touched.
+//! Determines which cluster an already running corosync belongs to, and whether it may be stopped to form a cluster
+//! here. Called before a key or a configuration is written and before the cluster starts. Debian starts corosync at
+//! installation with a packaged configuration of one node on the loopback address: that one is stopped. No other
+//! cluster is ever touched.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use super::problem::ApiError;
 use crate::corosync::Value;
 use crate::corosync::query::{self, QueryError};
 
-/// For one question to corosync.
+/// Timeout for one corosync query.
 const ASK_WAIT: Duration = Duration::from_secs(2);
 
 /// The cluster of the corosync that runs here, if ricci did not set it up; `None` also if corosync does not run.

@@ -1,6 +1,6 @@
-//! The node's own certificate, made at the first start, and the TLS of the listener: 1.2 or newer; any client
+//! The node's own certificate, generated at the first start, and the listener's TLS settings: 1.2 or newer; any client
 //! certificate passes the handshake if the client proves that it has the key, and the request layer compares its
-//! fingerprint with the pinned ones. Authorities and validity play no part: what counts is what was paired.
+//! fingerprint with the pinned ones. Authorities and validity dates are ignored; only pairing grants access.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,12 +20,12 @@ use super::old_certificate;
 use crate::fingerprint::Fingerprint;
 use crate::pinned::{self, Trust, provider};
 
-/// Of this node, in the state folder.
+/// This node's certificate, in the state folder.
 pub(super) const CERTIFICATE: &str = "certificate.pem";
 /// Pinned by managers, so it must outlive the node.
 const CERTIFICATE_DAYS: i64 = 3650;
 
-/// Why there is no certificate to serve with.
+/// Why the server certificate is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TlsError {
     #[error(transparent)]
@@ -65,7 +65,8 @@ impl Identity {
                     .map_err(|source| TlsError::Damaged { path: shown(&key_path), source })?,
             }),
             (Some(_), None) => Err(TlsError::Half { missing: shown(&key_path), present: shown(&certificate_path) }),
-            // A key without certificate is a first start that was interrupted: nobody has seen the certificate.
+            // A key without a certificate means that the first start was interrupted. No client has seen the
+            // certificate.
             (None, _) => {
                 let (made, certificate_pem, key_pem) = Self::make(hostname)?;
                 files::write_atomic(&key_path, key_pem.as_bytes(), 0o600)?;
@@ -77,12 +78,12 @@ impl Identity {
 
     fn make(hostname: &str) -> Result<(Self, String, String), TlsError> {
         let mut params = CertificateParams::new(vec![])?;
-        // A name of its own per node: clients that look up certificates by subject must not take one for another.
+        // Use a unique name per node, so that clients that look up certificates by subject do not confuse them.
         let mut name = DistinguishedName::new();
         name.push(DnType::CommonName, format!("ricci on {hostname} {}", uuid::Uuid::new_v4().simple()));
         params.distinguished_name = name;
         let now = OffsetDateTime::now_utc();
-        // A day back, for managers whose clock is behind.
+        // Backdated by one day, for managers whose clock is behind.
         params.not_before = now - Duration::days(1);
         params.not_after = now + Duration::days(CERTIFICATE_DAYS);
         let key = KeyPair::generate()?;
@@ -92,7 +93,7 @@ impl Identity {
         Ok((Self { certificate: certificate.der().clone(), key }, certificate_pem, key_pem))
     }
 
-    /// What an administrator compares when pairing.
+    /// The fingerprint that an administrator compares when pairing.
     pub(super) fn fingerprint(&self) -> Fingerprint {
         Fingerprint::of(&self.certificate)
     }
@@ -102,7 +103,7 @@ impl Identity {
         Ok(pinned::client_config(trust, &self.certificate, &self.key)?)
     }
 
-    /// What the listener needs.
+    /// The TLS configuration of the listener.
     pub(super) fn server_config(&self) -> Result<Arc<ServerConfig>, TlsError> {
         let provider = provider();
         let verifier = AnyProvenCertificate { algorithms: provider.signature_verification_algorithms };
@@ -111,7 +112,7 @@ impl Identity {
             .with_client_cert_verifier(Arc::new(verifier))
             .with_single_cert(vec![self.certificate.clone()], self.key.clone_key())?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // Every connection proves the client's key anew.
+        // No session resumption: every connection verifies the client's key.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         Ok(Arc::new(config))
     }
@@ -128,7 +129,7 @@ struct AnyProvenCertificate {
 }
 
 impl AnyProvenCertificate {
-    /// The library reads no certificate of version 1.
+    /// The library cannot read version 1 certificates.
     fn verify_old(
         &self,
         message: &[u8],
@@ -142,7 +143,7 @@ impl AnyProvenCertificate {
 
 impl ClientCertVerifier for AnyProvenCertificate {
     fn client_auth_mandatory(&self) -> bool {
-        // Without one, only the liveness answer is given.
+        // A client without a certificate can use only the liveness check.
         false
     }
 
@@ -156,7 +157,7 @@ impl ClientCertVerifier for AnyProvenCertificate {
         _intermediates: &[CertificateDer<'_>],
         _now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        // Who it is gets decided per request, by fingerprint, so that unpairing works on open connections too.
+        // The client is identified per request, by fingerprint, so that unpairing works on open connections too.
         Ok(ClientCertVerified::assertion())
     }
 

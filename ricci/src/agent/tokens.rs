@@ -1,6 +1,6 @@
-//! One-time tokens for pairing. `ricci token` makes one, a running `ricci serve` takes it: each is a file named by the
-//! token's hash in the state folder, so that the two processes need nothing else in common, and removing the file is
-//! what uses it up, so that two takers cannot both succeed. The token itself is stored nowhere.
+//! One-time tokens for pairing. `ricci token` creates a token and a running `ricci serve` consumes it. Each is a file
+//! in the state folder, named by the token's hash, so the two processes share nothing else. Deleting the file consumes
+//! the token, so only one client can succeed. The token itself is never stored.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use super::files::{self, FileError};
 use crate::fingerprint::sha256_hex;
 
-/// Long enough to walk from one terminal to another browser.
+/// Long enough to carry the token from a terminal to a browser elsewhere.
 pub(super) const LIFE_MS: u64 = 15 * 60 * 1000;
 
 /// Digits without the ones that people mix up (I L O U).
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
-/// 16 digits of 5 bits: 80 bits, far beyond what slowed-down guessing reaches in 15 minutes.
+/// 16 digits of 5 bits: 80 bits, far beyond what rate-limited guessing reaches in 15 minutes.
 const LENGTH: usize = 16;
 
 /// The folder of tokens.
@@ -24,12 +24,12 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
-    /// In `folder`, which is made when the first token is.
+    /// Uses `folder`, which is created with the first token.
     pub(super) fn new(folder: PathBuf) -> Self {
         Self { folder }
     }
 
-    /// Makes a token from 16 random bytes and stores its hash; sweeps out the expired ones.
+    /// Creates a token from 16 random bytes and stores its hash; deletes expired tokens.
     pub(super) fn create(&self, random: &[u8; LENGTH], now_ms: u64) -> Result<String, FileError> {
         files::create_folder(&self.folder, 0o700)?;
         self.sweep(now_ms);
@@ -40,7 +40,7 @@ impl Tokens {
         Ok(groups.join("-"))
     }
 
-    /// Uses a token up. False: unknown, used or expired.
+    /// Consumes a token. Returns false if it is unknown, used or expired.
     pub(super) fn take(&self, token: &str, now_ms: u64) -> Result<bool, FileError> {
         let plain: String = token.chars().filter(char::is_ascii_alphanumeric).collect();
         if plain.len() != LENGTH {
@@ -61,7 +61,7 @@ impl Tokens {
         for path in entries.flatten().map(|entry| entry.path()) {
             let expired = fs::read(&path).is_ok_and(|bytes| expiry(&bytes).is_none_or(|expires| expires <= now_ms));
             if expired {
-                // An old token that cannot be removed is still refused by its date.
+                // An expired token is rejected even if its file cannot be removed.
                 let _ = fs::remove_file(&path);
             }
         }
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_dies_after_fifteen_minutes() {
+    fn token_expires_after_fifteen_minutes() {
         let folder = tempfile::tempdir().unwrap();
         let tokens = Tokens::new(folder.path().to_owned());
         let token = tokens.create(&[9; LENGTH], 1000).unwrap();

@@ -1,4 +1,4 @@
-//! Runs one agent for what it says: its metadata, or its judgement of parameters. Bounded in time and output.
+//! Runs one agent to read its metadata or to validate parameters, with limits on time and output.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -13,12 +13,12 @@ use super::kept::Told;
 use crate::agent::process::{ProcessError, Run};
 use crate::secrets::Resolved;
 
-/// An agent prints its metadata within 0.3 s here; a hanging one must not be waited for long.
+/// Agents print their metadata within 0.3 s here, so a hung agent can time out early.
 const METADATA_WAIT: Duration = Duration::from_secs(10);
-/// What the agents themselves advise for validate-all is 5 to 20 s.
+/// Agents recommend 5 to 20 s for validate-all.
 const VALIDATE_WAIT: Duration = Duration::from_secs(20);
 const SAID_MAX_CHARS: usize = 16 * 1024;
-/// Quoted of an agent that failed.
+/// Maximum output quoted from a failed agent.
 const COMPLAINT_MAX_CHARS: usize = 200;
 
 fn environment(ocf_root: &Path, name: &str) -> Vec<(String, OsString)> {
@@ -30,7 +30,7 @@ fn environment(ocf_root: &Path, name: &str) -> Vec<(String, OsString)> {
         ("OCF_RESOURCE_TYPE", agent.into()),
         ("OCF_RESOURCE_PROVIDER", provider.into()),
         ("OCF_RESOURCE_INSTANCE", "asked".into()),
-        // Compared as a number by agents that look deeper on demand.
+        // Agents that support deeper checks compare this as a number.
         ("OCF_CHECK_LEVEL", "0".into()),
         ("OCF_RESKEY_CRM_meta_timeout", VALIDATE_WAIT.as_millis().to_string().into()),
         ("OCF_RESKEY_CRM_meta_interval", "0".into()),
@@ -44,7 +44,7 @@ fn borrowed(environment: &[(String, OsString)]) -> Vec<(&str, OsString)> {
     environment.iter().map(|(name, value)| (name.as_str(), value.clone())).collect()
 }
 
-/// What the agent says of itself.
+/// Reads the agent's metadata.
 pub(super) async fn metadata(ocf_root: &Path, class: AgentClass, name: &str, path: &Path) -> Result<Told, String> {
     let environment = environment(ocf_root, name);
     let environment = borrowed(&environment);
@@ -60,7 +60,7 @@ pub(super) async fn metadata(ocf_root: &Path, class: AgentClass, name: &str, pat
     })
 }
 
-/// The agent's own judgement of parameters.
+/// Has the agent validate the parameters.
 pub(super) async fn validate(
     ocf_root: &Path,
     name: &str,
@@ -93,8 +93,8 @@ pub(super) async fn validate(
     }
 }
 
-/// Replaces every value whose name sounds secret and every one that stood in a file, longest first, so that one inside
-/// another leaves no rest.
+/// Masks values whose name suggests a secret and values from secret files. Longest first, so that a secret that
+/// contains another is masked completely.
 pub(in crate::agent) fn mask(output: &str, arguments: &[(String, String)], referred: &[String]) -> String {
     let mut values: Vec<&str> = arguments
         .iter()

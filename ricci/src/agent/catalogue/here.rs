@@ -1,4 +1,4 @@
-//! The fence agents of this node, for a command that asks for them where no ricci runs (`ccs --lsfenceopts`).
+//! Lists this node's fence agents without a running ricci (`ccs --lsfenceopts`).
 
 use std::path::PathBuf;
 
@@ -8,12 +8,11 @@ use shared::api::AgentSummary;
 use super::Catalogue;
 use crate::secrets::Secrets;
 
-/// Names another folder of fence agents than [`FENCE_DIR`], as it does for ricci.
+/// Overrides [`FENCE_DIR`], as it does for ricci.
 const FENCE_DIR_VARIABLE: &str = "RICCI_FENCE_DIR";
 const FENCE_DIR: &str = "/usr/sbin";
 
-/// What each agent says of itself; every one is asked that is not known yet. `kept` is where what they said is kept for
-/// the next time.
+/// The summaries of all fence agents. Runs every agent that is not cached yet. `kept` is the cache file.
 pub(crate) async fn fence_agents(kept: PathBuf) -> Vec<AgentSummary> {
     catalogue(kept).list_all(AgentClass::Fence).await
 }
@@ -28,6 +27,6 @@ pub(crate) async fn fence_agent(kept: PathBuf, name: &str) -> Result<String, Str
 
 fn catalogue(kept: PathBuf) -> Catalogue {
     let folder = std::env::var_os(FENCE_DIR_VARIABLE).map_or_else(|| PathBuf::from(FENCE_DIR), PathBuf::from);
-    // No resource agent is asked for.
+    // Resource agents are not queried.
     Catalogue::new(PathBuf::new(), folder, kept, Secrets::default())
 }

@@ -1,4 +1,4 @@
-//! The agents that lie in their folders on this node. Found by listing, never by a path from outside; nothing is run.
+//! The agents installed on this node. They are found by listing folders, never by a client's path. Runs nothing.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use shared::agents::metadata::AgentClass;
 
-/// More than any distribution ships; bounds lists and what is kept.
+/// More than any distribution ships; limits the lists and the cache.
 pub(super) const AGENTS_MAX: usize = 2000;
-/// Lie beside the fence agents and are none; running them could do harm.
+/// Installed beside the fence agents, but not agents. Running them could do harm.
 const NOT_FENCE_AGENTS: [&str; 5] = ["fence_ack_manual", "fence_check", "fence_node", "fence_tool", "fence_virtd"];
 
-/// Where agents lie.
+/// The folders that contain agents.
 #[derive(Debug, Clone)]
 pub(super) struct Folders {
     pub(super) ocf_root: PathBuf,
@@ -61,13 +61,13 @@ pub(super) fn provider_and_agent(name: &str) -> Option<(&str, &str)> {
     name.strip_prefix("ocf:")?.split_once(':')
 }
 
-/// A name that is a plain file name and cannot lead elsewhere.
+/// Whether this is a plain file name that cannot escape its folder.
 fn is_plain(name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
     (1..=64).contains(&name.len()) && name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(allowed)
 }
 
-/// A program with a dot in its name was put aside by a package (dpkg-divert(1)), ours among them.
+/// A program with a dot in its name was diverted by a package (dpkg-divert(1)), possibly ours.
 fn is_fence_agent(name: &str) -> bool {
     name.starts_with("fence_") && !name.contains('.') && is_plain(name) && !NOT_FENCE_AGENTS.contains(&name)
 }
@@ -76,7 +76,7 @@ fn is_program(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
 }
 
-/// Names in a folder that are plain; an unreadable or missing folder has none.
+/// The plain file names in a folder. Empty if the folder is unreadable or missing.
 fn names_in(folder: &Path) -> impl Iterator<Item = String> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| is_plain(name))
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_a_package_has_diverted_is_no_agent() {
+    fn diverted_program_is_not_an_agent() {
         assert!(is_fence_agent("fence_ipmilan"));
         for name in ["fence_ack_manual", "fence_ack_manual.fence-agents", "fence_apc.distrib", "fenced"] {
             assert!(!is_fence_agent(name), "{name}");

@@ -1,5 +1,5 @@
-//! What agents have said, by the identity of their file: in memory, and in one file for the next ricci, so that a
-//! restart does not run every agent again.
+//! Caches agent metadata by file identity, in memory and in one file, so that a restart of ricci does not run every
+//! agent again.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -14,11 +14,10 @@ use tokio::time::Instant;
 use super::installed::AGENTS_MAX;
 use crate::agent::files::{self, FileIdentity};
 
-/// An agent that told nothing is asked again after this: what it needs may have been installed meanwhile, which its
-/// own file does not show.
+/// A failed agent is retried after this time: installing a missing dependency does not change the agent's file.
 const FAILURE_AGE_MAX: Duration = Duration::from_secs(600);
 
-/// An agent that answered.
+/// The metadata that an agent returned.
 #[derive(Debug)]
 pub(super) struct Told {
     pub(super) xml: String,
@@ -27,7 +26,7 @@ pub(super) struct Told {
 }
 
 impl Told {
-    /// Reads what an agent printed.
+    /// Parses an agent's output.
     pub(super) fn read(class: AgentClass, xml: String) -> Result<Self, String> {
         let schema = metadata::parse(class, &xml).map_err(|error| error.to_string())?;
         let digest = Sha256::digest(xml.as_bytes()).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
@@ -35,7 +34,7 @@ impl Told {
     }
 }
 
-/// What one agent said, or why it said nothing.
+/// One agent's metadata, or the error.
 pub(super) type Answer = Result<Arc<Told>, Arc<str>>;
 
 #[derive(Debug)]
@@ -46,7 +45,7 @@ struct Entry {
     at: Instant,
 }
 
-/// All of it.
+/// The cache.
 #[derive(Debug, Default)]
 pub(super) struct Kept {
     entries: HashMap<PathBuf, Entry>,
@@ -62,7 +61,7 @@ struct Line {
 }
 
 impl Kept {
-    /// What the last ricci knew. A file that cannot be read is as good as none: the agents can be asked again.
+    /// Loads the cache. An unreadable file counts as empty, because the agents can be run again.
     pub(super) fn open(file: &Path) -> Self {
         let bytes = files::read(file).ok().flatten().unwrap_or_default();
         let lines: Vec<Line> = serde_json::from_slice(&bytes).unwrap_or_default();
@@ -74,7 +73,7 @@ impl Kept {
         Self { entries: entries.collect() }
     }
 
-    /// The content of the file. Failures are not in it: the next ricci asks those agents again.
+    /// Serializes the cache. Failures are omitted, so those agents are retried after a restart.
     pub(super) fn render(&self) -> Vec<u8> {
         let lines = self.entries.iter().filter_map(|(path, entry)| {
             let told = entry.answer.as_ref().ok()?;
@@ -84,7 +83,7 @@ impl Kept {
         serde_json::to_vec(&lines.collect::<Vec<_>>()).unwrap_or_default()
     }
 
-    /// What is known of this version of the file.
+    /// The cached result for this version of the file.
     pub(super) fn answer(&self, path: &Path, identity: FileIdentity) -> Option<Answer> {
         let known = self.entries.get(path).filter(|entry| entry.identity == identity)?;
         let stale = known.answer.is_err() && known.at.elapsed() > FAILURE_AGE_MAX;
@@ -98,7 +97,7 @@ impl Kept {
         self.entries.insert(path.to_owned(), Entry { class, identity, answer, at: Instant::now() });
     }
 
-    /// Forgets agents of this class that are no longer installed.
+    /// Removes agents of this class that are no longer installed.
     pub(super) fn retain(&mut self, class: AgentClass, installed: &[(String, PathBuf)]) {
         self.entries.retain(|path, entry| entry.class != class || installed.iter().any(|(_, known)| known == path));
     }

@@ -1,7 +1,7 @@
-//! The resource and fence agents installed on this node and what they say of themselves: lists, schemas, judgements.
+//! The resource and fence agents installed on this node: lists, schemas and parameter validation.
 //!
-//! Each agent is run once per version of its file. Lists are drawn from what is known; what is not known yet is asked
-//! in the background, a few agents at a time, so that an agent that hangs delays nobody but itself and is reported.
+//! Each agent runs once per version of its file. Lists come from the cache. Uncached agents are queried in the
+//! background, a few at a time, so a hung agent is reported without delaying the others.
 
 mod ask;
 pub(crate) mod here;
@@ -26,14 +26,14 @@ use super::files::{self, FileIdentity};
 use super::problem::ApiError;
 use crate::secrets::Secrets;
 
-/// A list that nobody asked for yet waits this long for descriptions; it is complete at the next look.
+/// The first list request waits this long for descriptions. The next request gets the complete list.
 const LIST_WAIT: Duration = Duration::from_secs(2);
-/// Agents asked at the same time in the background. On a machine that also runs services, more would be felt.
+/// Maximum concurrent background queries. More would slow down the services on this node.
 const REFRESHED_AT_ONCE: usize = 2;
-/// Questions for one agent at the same time, so that a page with a hanging agent does not hold up other pages.
+/// Maximum concurrent single-agent queries, so that a page with a hung agent does not block other pages.
 const ASKED_AT_ONCE: usize = 8;
 
-/// What is installed.
+/// The installed agents.
 #[derive(Debug)]
 pub(super) struct Catalogue {
     inner: Arc<Inner>,
@@ -50,7 +50,7 @@ struct Inner {
 }
 
 impl Catalogue {
-    /// `file`: where it is kept what agents said.
+    /// `file` is the metadata cache.
     pub(super) fn new(ocf_root: PathBuf, fence_dir: PathBuf, file: PathBuf, secrets: Secrets) -> Self {
         let kept = Mutex::new(Kept::open(&file));
         let folders = Folders { ocf_root, fence_dir };
@@ -58,7 +58,7 @@ impl Catalogue {
         Self { inner: Arc::new(inner), refreshes: Default::default() }
     }
 
-    /// All agents of a class by name, with what is known of them.
+    /// All agents of a class by name, with their cached metadata.
     pub(super) async fn list(&self, class: AgentClass) -> Vec<AgentSummary> {
         let inner = Arc::clone(&self.inner);
         let agents = files::off_loop(move || inner.look(class)).await;
@@ -69,13 +69,13 @@ impl Catalogue {
         files::off_loop(move || inner.look(class)).await.into_iter().map(summary).collect()
     }
 
-    /// All agents of a class, once each has answered or has been given up.
+    /// All agents of a class, once each has responded or timed out.
     async fn list_all(&self, class: AgentClass) -> Vec<AgentSummary> {
         self.inner.ask_all(class).await;
         self.inner.look(class).into_iter().map(summary).collect()
     }
 
-    /// Asks in the background whoever is not known, and waits for it a little.
+    /// Queries uncached agents in the background and waits briefly for the results.
     async fn refresh(&self, class: AgentClass) {
         let (end, ended) = tokio::sync::oneshot::channel::<()>();
         {
@@ -103,7 +103,7 @@ impl Catalogue {
         Ok(self.ask(class, name).await?.schema.clone())
     }
 
-    /// What is to be said of parameters of a resource agent: by its schema, and by itself.
+    /// Validates the parameters of a resource agent against its schema and with the agent itself.
     pub(super) async fn validate(&self, name: &str, parameters: &[(String, String)]) -> Result<Validated, ApiError> {
         let told = self.ask(AgentClass::Resource, name).await?;
         let spellable = |name: &str| name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
@@ -157,7 +157,7 @@ impl Drop for Catalogue {
     }
 }
 
-/// An installed agent and what is known of it.
+/// An installed agent and its cached metadata.
 struct Agent {
     name: String,
     path: PathBuf,
@@ -180,7 +180,7 @@ impl Inner {
         self.asking.acquire().await.map_err(|_| ApiError::refused("ricci is stopping"))
     }
 
-    /// Asks the agent, unless another question was answered meanwhile.
+    /// Queries the agent, unless another query has filled the cache meanwhile.
     async fn ask(&self, class: AgentClass, name: &str, path: &Path) -> Answer {
         let identity = FileIdentity::of(path).ok_or("its file was removed")?;
         if let Some(known) = self.known(path) {
@@ -205,7 +205,7 @@ impl Inner {
         let unknown = agents.iter().filter(|agent| agent.answer.is_none());
         futures_util::stream::iter(unknown)
             .for_each_concurrent(REFRESHED_AT_ONCE, |agent| async {
-                // What it said is kept; whoever lists sees it.
+                // The result is cached for the next list request.
                 let _ = self.ask(class, &agent.name, &agent.path).await;
             })
             .await;
@@ -245,6 +245,6 @@ fn summary(agent: Agent) -> AgentSummary {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds one of these locks; and if it did, the data would still be whole.
+    // Nothing panics while it holds one of these locks; and if it did, the data would still be consistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! Daemons without systemd: ricci starts them detached, knows them again by their pid files and stops them by SIGTERM.
+//! Daemons without systemd: ricci starts them detached, finds them by their pid files and stops them by SIGTERM.
 //! "Enabled at boot" is a marker file that `ricci serve` honours when it starts after a boot.
 
 use std::path::{Path, PathBuf};
@@ -14,14 +14,14 @@ use crate::agent::options::Options;
 use crate::agent::process::Run;
 use crate::agent::{detach, files, reboot};
 
-/// corosync answers its tool a second or so after its start.
+/// corosync responds to its tool about a second after its start.
 const READY_WAIT: Duration = Duration::from_secs(30);
 /// How long a reboot waits for services to move away.
 const STOP_BEFORE_REBOOT: Duration = Duration::from_secs(120);
 /// It reads its configuration from corosync and goes into the background.
 const QDEVICE: &str = "/usr/sbin/corosync-qdevice";
 const QDEVICE_WAIT: Duration = Duration::from_secs(10);
-/// corosync tells nobody when it is ready, so it is asked this often.
+/// Polling interval: corosync does not signal when it is ready.
 const READY_POLL: Duration = Duration::from_millis(50);
 
 /// ricci as init.
@@ -61,7 +61,7 @@ impl Direct {
                 return Err(HostError::NotInstalled { name: daemon.name(), path: program.to_owned() });
             }
             let conf = self.conf.display().to_string();
-            // corosync stamps its log in local time without saying which; `/v1/log` must be able to tell.
+            // corosync logs in local time without a zone, and `/v1/log` needs to know the zone.
             let socket = self.socket.display().to_string();
             let (arguments, environment): (&[&str], &[(&str, &str)]) = match daemon {
                 Daemon::Corosync => (&["-f", "-c", &conf], &[("TZ", "UTC")]),
@@ -143,7 +143,7 @@ impl Direct {
     }
 
     pub(super) async fn reboot(&self) -> Result<(), HostError> {
-        // What systemd would do: services move away first. If that fails the others fence this node, which is safe.
+        // As under systemd, services move away first. If that fails the others fence this node, which is safe.
         let stop_all = async {
             self.stop(Daemon::Rgmanager).await?;
             self.stop(Daemon::Corosync).await

@@ -1,5 +1,5 @@
-//! The node's daemons as its init sees them: systemd where it runs, else ricci starts them itself. Two true sides, one
-//! closed list of what can be asked. Called by `operations` and by the node report.
+//! Controls the node's daemons through systemd if it is running, otherwise directly. Both implementations support the
+//! same fixed set of operations. Called by `operations` and by the node report.
 
 mod direct;
 mod systemd;
@@ -15,7 +15,7 @@ use super::process::{ProcessError, Run};
 use direct::Direct;
 use systemd::Systemd;
 
-/// What the cluster on a node consists of, in start order.
+/// The cluster daemons of a node, in start order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Daemon {
     Corosync,
@@ -30,7 +30,7 @@ impl Daemon {
         }
     }
 
-    /// rgmanager stops its services first, and those may take long; corosync only says goodbye.
+    /// rgmanager stops its services first, which can take long. corosync only announces that it is leaving.
     fn stop_wait(self) -> Duration {
         match self {
             Self::Corosync => Duration::from_secs(30),
@@ -96,7 +96,7 @@ impl Host {
         }
     }
 
-    /// Asks a daemon to stop and waits for its end. Never kills: a killed rgmanager would leave services running.
+    /// Stops a daemon and waits until it exits. Never kills: a killed rgmanager would leave services running.
     pub(super) async fn stop(&self, daemon: Daemon) -> Result<(), HostError> {
         match self {
             Self::Systemd(systemd) => systemd.stop(daemon).await,
@@ -112,7 +112,7 @@ impl Host {
         }
     }
 
-    /// The daemon as it is now, without its version.
+    /// The current state of the daemon, without its version.
     pub(super) async fn state(&self, daemon: Daemon) -> Result<DaemonState, HostError> {
         match self {
             Self::Systemd(systemd) => systemd.state(daemon).await,
@@ -136,8 +136,8 @@ impl Host {
         }
     }
 
-    /// Starts corosync-qdevice beside corosync, also at boot if corosync starts there; it ends with it. Without it the quorum
-    /// device of the configuration never votes.
+    /// Starts corosync-qdevice, and enables it at boot if corosync is enabled. It stops with corosync. Without it, the
+    /// configured quorum device never votes.
     pub(super) async fn start_qdevice(&self) -> Result<(), HostError> {
         match self {
             Self::Systemd(systemd) => systemd.start_qdevice().await,
@@ -156,10 +156,10 @@ impl Host {
     }
 }
 
-/// A program that does not print its version at once does not print it at all.
+/// A working program prints its version immediately.
 const VERSION_WAIT: Duration = Duration::from_secs(2);
 
-/// What programs say of their version; asked once per file.
+/// Program versions, queried once per file.
 #[derive(Debug, Default)]
 pub(super) struct Versions {
     known: tokio::sync::Mutex<std::collections::HashMap<PathBuf, (FileIdentity, Option<String>)>>,
@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_found_in_what_the_programs_print() {
+    fn version_is_parsed_from_program_output() {
         assert_eq!(
             find_version("Corosync Cluster Engine, version '3.1.7'\nCopyright (c) 2006").as_deref(),
             Some("3.1.7")

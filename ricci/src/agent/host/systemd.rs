@@ -1,4 +1,4 @@
-//! Daemons under systemd, asked through `systemctl`: it reports more clearly than D-Bus and needs no library.
+//! Daemons under systemd, controlled through `systemctl`: it reports more clearly than D-Bus and needs no library.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::agent::process::{Ended, Run};
 
 const SYSTEMCTL: &str = "/usr/bin/systemctl";
 const QDEVICE: &str = "corosync-qdevice.service";
-/// For questions; systemd answers at once or hangs.
+/// Timeout for queries. systemd either responds immediately or hangs.
 const ASK_WAIT: Duration = Duration::from_secs(5);
 /// `TimeoutStartSec` of the units is 90 s.
 const START_WAIT: Duration = Duration::from_secs(120);
@@ -67,7 +67,7 @@ impl Systemd {
         Ok(ask(&["show", "--property=LoadState", unit], ASK_WAIT).await?.stdout.trim() == "LoadState=loaded")
     }
 
-    /// Whether a unit runs; one that is not installed does not.
+    /// Whether a unit is running. False if it is not installed.
     pub(in crate::agent) async fn is_active(&self, unit: &str) -> Result<bool, HostError> {
         Ok(ask(&["is-active", "--quiet", unit], ASK_WAIT).await?.code == Some(0))
     }

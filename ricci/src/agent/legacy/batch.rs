@@ -1,5 +1,5 @@
-//! Batches (rhel6.md#ricci-batches): calls of functions of modules, strictly one after another; the first that fails
-//! ends the batch. The report has the shape of the request and is brought up to date while it runs.
+//! Batches (rhel6.md#ricci-batches): module function calls that run strictly in order. The first failure ends the
+//! batch. The report has the structure of the request and is updated while the batch runs.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::agent::app::App;
 use crate::agent::problem::ApiError;
 use crate::agent::socket::SocketError;
 
-/// What `list_modules` names.
+/// The result of `list_modules`.
 pub(super) const MODULES: &[&str] = &["cluster", "log", "reboot", "service"];
 
-/// Between two looks whether an operation of the node has ended; it tells nobody.
+/// Polling interval for node operations, which do not signal completion.
 const OPERATION_POLL: Duration = Duration::from_millis(100);
 
-/// The numbers of `status`.
+/// The values of `status`.
 const DONE: &str = "0";
 const SCHEDULED: &str = "1";
 const IN_PROGRESS: &str = "2";
@@ -27,7 +27,7 @@ const MODULE_FAILED: &str = "3";
 const REQUEST_FAILED: &str = "4";
 const NEVER_RUN: &str = "5";
 
-/// A function that did not do what it was asked to.
+/// A failed function call.
 #[derive(Debug)]
 pub(super) struct Failed {
     pub(super) code: i32,
@@ -52,7 +52,7 @@ impl From<SocketError> for Failed {
     }
 }
 
-/// What a function gives back besides `success`.
+/// What a function returns besides `success`.
 pub(super) type Called = Result<Vec<Element>, Failed>;
 
 /// The arguments of a call.
@@ -76,7 +76,7 @@ impl<'a> Arguments<'a> {
     }
 }
 
-/// A variable of an answer.
+/// A variable of a response.
 pub(super) fn var(name: &str, kind: &str, value: impl Into<String>) -> Element {
     Element::new("var").with("mutable", "false").with("name", name).with("type", kind).with("value", value)
 }
@@ -103,7 +103,7 @@ pub(super) fn has_ended(report: &Element) -> bool {
     !matches!(report.attribute("status"), Some(SCHEDULED | IN_PROGRESS))
 }
 
-/// A step that was under way when ricci ended has failed, and those behind it never run.
+/// Marks the step that was running when ricci exited as failed. Later steps never run.
 pub(super) fn fail_interrupted(batch: &Element, report: &mut Element) {
     let under_way = |module: &Element| module.attribute("status") == Some(IN_PROGRESS);
     let Some(number) = report.children.iter().position(under_way) else { return };
@@ -125,7 +125,7 @@ pub(super) fn fail_interrupted(batch: &Element, report: &mut Element) {
     set_status(report, REQUEST_FAILED);
 }
 
-/// What a call that failed tells.
+/// The response to a failed call.
 fn failure(Failed { code, text }: Failed) -> Vec<Element> {
     vec![
         var("success", "boolean", "false"),
@@ -134,7 +134,7 @@ fn failure(Failed { code, text }: Failed) -> Vec<Element> {
     ]
 }
 
-/// Where a batch is kept while it runs.
+/// The state of a running batch.
 pub(super) struct Progress {
     pub(super) id: u64,
     pub(super) queue: Queue,
@@ -145,7 +145,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// On disk first: what was told must not be otherwise after a restart, and a report that was read must not come back.
+    /// Writes to disk first: a reported state must survive a restart, and a report that was read must not reappear.
     async fn change(&self, change: impl FnOnce(&mut Element)) {
         let mut report = self.report.lock().unwrap_or_else(PoisonError::into_inner).clone();
         change(&mut report);
@@ -185,7 +185,7 @@ pub(super) async fn run(app: &Arc<App>, progress: &Progress) {
             .await;
         let is_last = number + 1 == progress.report.lock().unwrap_or_else(PoisonError::into_inner).children.len();
         if status == DONE && reboots(module) && !is_last {
-            // What follows a reboot is for the ricci after it.
+            // ricci runs the remaining steps after the reboot.
             return std::future::pending().await;
         }
     }
@@ -260,7 +260,7 @@ pub(super) fn unknown(module: &str, function: &str) -> Failed {
     Failed::new(format!("the module {module} has no function '{function}'"))
 }
 
-/// The lines of the last `age` seconds, of programs or texts with one of the `tags` if there are any.
+/// The log lines of the last `age` seconds. If `tags` are given, the program or text must match one of them.
 async fn log(app: &App, with: &Arguments<'_>) -> Called {
     let age_s: u64 = with.text("age").and_then(|text| text.parse().ok()).unwrap_or(u64::MAX);
     let tags: Vec<&str> = with
@@ -284,7 +284,7 @@ async fn log(app: &App, with: &Arguments<'_>) -> Called {
     Ok(vec![holder("log", "list_xml", entries.collect())])
 }
 
-/// Begins an operation of the node and waits until it has ended.
+/// Starts a node operation and waits until it finishes.
 pub(super) async fn operate(
     app: &Arc<App>,
     kind: HostOperationKind,
@@ -316,7 +316,7 @@ mod tests {
     use crate::agent::legacy::xml;
 
     #[test]
-    fn how_far_a_batch_is_is_on_disk_before_anybody_is_told() {
+    fn batch_progress_is_saved_before_it_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let batch = xml::parse(b"<batch><module name=\"reboot\"/></batch>").unwrap();
         let report = Arc::new(Mutex::new(scheduled(&batch)));

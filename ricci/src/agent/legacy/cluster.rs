@@ -1,5 +1,5 @@
 //! The module `cluster`: configuration, services, start and stop of the node, fencing (rhel6.md#ricci-modules). A new
-//! configuration of a running cluster goes to all members and comes into force, whether `propagate` is set or not.
+//! configuration of a running cluster goes to all members and becomes active, whether `propagate` is set or not.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,11 +22,11 @@ use crate::agent::socket::{SocketError, unexpected};
 const ASK_WAIT: Duration = Duration::from_secs(3);
 /// A request is multicast before it is answered.
 const REQUEST_WAIT: Duration = Duration::from_secs(30);
-/// As long as the original's client waited.
+/// The timeout of the RHEL 6 client.
 const OUTCOME_WAIT: Duration = Duration::from_secs(600);
 /// Eight methods of eight devices may all hang.
 const FENCE_WAIT: Duration = Duration::from_secs(3 * 3600);
-/// A stored version comes into force by one message.
+/// Activating a stored version takes one message.
 const SWITCH_TRIES: u32 = 100;
 const SWITCH_POLL: Duration = Duration::from_millis(100);
 
@@ -90,7 +90,7 @@ async fn status(app: &App) -> Result<ClusterStatus, Failed> {
     }
 }
 
-/// In force, or on disk while the cluster does not run here.
+/// The active configuration, or the file on disk if the cluster is not running here.
 async fn text_in_force(app: &App) -> Result<String, Failed> {
     match app.rgmanager.ask(&Ask::Conf, ASK_WAIT).await {
         Ok(Reply::Conf { text, .. }) => Ok(text),
@@ -100,7 +100,7 @@ async fn text_in_force(app: &App) -> Result<String, Failed> {
     }
 }
 
-/// What a client edits: its draft, if it has begun one.
+/// The configuration that a client edits: the draft, if there is one.
 async fn newest_text(app: &App) -> Result<String, Failed> {
     let present = text_in_force(app).await;
     match draft::after(app, present.as_deref().ok()).await {
@@ -109,7 +109,7 @@ async fn newest_text(app: &App) -> Result<String, Failed> {
     }
 }
 
-/// An element cannot hold the first line of a document.
+/// An element cannot contain an XML declaration.
 fn without_declaration(text: &str) -> &str {
     let text = text.trim_start_matches('\u{feff}').trim_start();
     match text.strip_prefix("<?xml") {
@@ -144,8 +144,9 @@ async fn set_conf(app: &Arc<App>, origin: &str, with: &Arguments<'_>) -> Called 
     Ok(Vec::new())
 }
 
-/// Lets this node leave its cluster if the configuration `next` is for another one. A cluster that has never run gives way to
-/// any other. One that has run gives way only to a cluster without nodes, which is what `ccs --createcluster` sends.
+/// Leaves the current cluster if the configuration `next` is for another one. Any cluster can replace one that has
+/// never run. A cluster that has run can be replaced only by one without nodes, which is what `ccs --createcluster`
+/// sends.
 async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), Failed> {
     let Some(new) = shared::conf::load(next).conf else { return Ok(()) };
     if (!new.nodes.is_empty() && key::has_run(app).await) || conf::may_follow(app, next).await? {
@@ -156,7 +157,7 @@ async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), Fail
 
 async fn bring_into_force(app: &App, origin: &str, text: String) -> Called {
     match app.rgmanager.ask(&Ask::Conf, ASK_WAIT).await {
-        // Tools give the same to each node in turn; the first has had it brought into force everywhere.
+        // Tools send the same text to each node in turn. The first node has already activated it everywhere.
         Ok(Reply::Conf { text: present, .. }) if present == text => return Ok(Vec::new()),
         Ok(_) => {}
         Err(SocketError::NotRunning { .. }) => {
@@ -177,7 +178,7 @@ async fn bring_into_force(app: &App, origin: &str, text: String) -> Called {
     }
 }
 
-/// The version that was given before: nothing is left to do but to see it in force.
+/// The version was already submitted, so this only waits until it is active.
 async fn set_version(app: &App, version: &str) -> Called {
     let version = version.parse().map_err(|_| Failed::new(format!("'{version}' is no version")))?;
     if let Some(missing) = newest_text(app).await.ok().and_then(|text| draft::missing(&text)) {
@@ -199,7 +200,7 @@ async fn wait_in_force(app: &App, wanted: ConfVersion) -> Called {
     Err(Failed::new(format!("version {wanted} is not in force, but {seen}; give it with set_cluster.conf first")))
 }
 
-/// As `clustat -x` says it: this node has quorum, and its rgmanager may be given services.
+/// Checks, as `clustat -x` does, that this node has quorum and its rgmanager can run services.
 fn check_group_member(status: &ClusterStatus) -> Result<(), Failed> {
     let is_member = status.nodes.iter().any(|node| node.local && node.member == Membership::Member);
     if status.quorum.quorate && is_member {
@@ -231,7 +232,7 @@ fn failed(code: ResultCode, why: &str) -> Failed {
     Failed { code: code.number(), text }
 }
 
-/// Asks, and waits for what comes of it.
+/// Sends a request and waits for its result.
 async fn request(app: &App, origin: &str, command: Command) -> Called {
     let id = RequestId(uuid::Uuid::new_v4().to_string());
     let request = Request { id: id.clone(), command, origin: origin.to_owned() };
@@ -265,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_line_of_a_document_is_left_out_and_nothing_else() {
+    fn only_the_xml_declaration_is_removed() {
         assert_eq!(without_declaration("\u{feff}<?xml version=\"1.0\"?>\n<cluster/>\n"), "<cluster/>\n");
         assert_eq!(without_declaration("<!-- a --><cluster/>"), "<!-- a --><cluster/>");
     }

@@ -1,7 +1,7 @@
-//! A configuration that an old client builds step by step. `ccs` of RHEL 6 sends every step, and a step such as a fence method
-//! without device is no configuration that a cluster takes. It is kept here until it is complete.
+//! A configuration that an old client builds step by step. `ccs` of RHEL 6 sends every step, and a step such as a fence
+//! method without device is not a valid configuration. The draft is kept here until it is complete.
 //!
-//! Used by `cluster` and `key`. A draft counts only as long as it is newer than what is in force.
+//! Used by `cluster` and `key`. A draft applies only while it is newer than the active configuration.
 
 use std::path::PathBuf;
 
@@ -19,13 +19,14 @@ pub(super) fn path(app: &App) -> PathBuf {
     app.options.state_dir.join("unfinished.conf")
 }
 
-/// What is still missing, if that is all that is wrong.
+/// The missing parts, if there are no other errors.
 pub(super) fn missing(text: &str) -> Option<String> {
     let errors = errors(load(text).findings);
     errors.iter().all(is_unfinished).then(|| list(&errors)).flatten()
 }
 
-/// The errors of a configuration, without those that `present` has, too. `None`: there are none, or it is no configuration at all.
+/// The errors of a configuration, except those that `present` has too. `None` if there are none or the text is not a
+/// configuration.
 pub(super) fn wrong(text: &str, present: Option<&str>) -> Option<String> {
     let loaded = load(text);
     loaded.conf.as_ref()?;
@@ -49,7 +50,7 @@ pub(super) async fn keep(app: &App, text: &str) -> Result<(), Failed> {
         .map_err(|error| Failed::new(shared::chain(&error)))
 }
 
-/// The draft that follows this configuration.
+/// The draft, if it is newer than this configuration.
 pub(super) async fn after(app: &App, in_force: Option<&str>) -> Option<String> {
     let path = path(app);
     let bytes = files::off_loop(move || files::read(&path)).await.ok()??;
@@ -60,6 +61,6 @@ pub(super) async fn after(app: &App, in_force: Option<&str>) -> Option<String> {
 
 pub(super) async fn forget(app: &App) {
     let path = path(app);
-    // An old draft that stays is ignored by its version.
+    // A leftover draft is ignored because its version is old.
     let _ = files::off_loop(move || files::remove(&path)).await;
 }

@@ -1,9 +1,9 @@
-//! Where a document ends, told from its bytes as they come, each looked at once: the original protocol has no lengths, and
-//! reading all anew for every piece would cost whoever sends a long document the square of its length.
+//! Finds the end of a document incrementally, reading each byte once. The original protocol has no length fields, and
+//! parsing again for every chunk would take quadratic time.
 //!
-//! Only counts brackets, outside of quotes, comments and the like. Whether what has ended is XML is for `xml` to say.
+//! Only counts brackets outside quotes, comments and similar sections. `xml` checks whether the result is valid XML.
 
-/// How far the document is.
+/// The scanner state.
 #[derive(Debug, Default)]
 pub(super) struct Ends {
     place: Place,
@@ -14,13 +14,13 @@ pub(super) struct Ends {
 enum Place {
     #[default]
     Text,
-    /// Behind `<`.
+    /// After `<`.
     Open,
     /// In a tag: the quote that is open, whether it is an end tag, whether the last byte was a slash.
     Tag { quote: Option<u8>, is_end: bool, slash: bool },
-    /// Behind `<!`, with what came since.
+    /// After `<!`, with the bytes seen since.
     Bang { seen: usize, is_comment: bool },
-    /// Until these bytes, of which so many have come.
+    /// Waiting for `end`, of which `seen` bytes have matched.
     Until { end: &'static [u8], seen: usize },
     /// The top element is closed, or there will never be one.
     Over,
@@ -29,7 +29,7 @@ enum Place {
 const CDATA: &[u8] = b"[CDATA[";
 
 impl Ends {
-    /// Takes the next bytes; true once the top element is closed, and from then on.
+    /// Consumes the next bytes. Returns true once the root element is closed, and on all later calls.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> bool {
         for byte in bytes {
             self.place = self.next(*byte);
@@ -82,12 +82,12 @@ fn after_bang(seen: usize, is_comment: bool, byte: u8) -> Place {
                 Place::Bang { seen: at + 1, is_comment: false }
             }
         }
-        // A document type, which nobody may send.
+        // Document type declarations are not allowed.
         _ => Place::Over,
     }
 }
 
-/// The ends are bytes that are all alike before the last: one more of them leaves as many seen.
+/// All bytes of a terminator except the last are equal, so an extra one leaves the match count unchanged.
 fn until(end: &'static [u8], seen: usize, byte: u8) -> Place {
     let last = end.len() - 1;
     match byte {
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_end_yet_is_waited_for_and_a_document_type_is_not() {
+    fn incomplete_document_needs_more_input_and_doctype_ends_scan() {
         for text in ["", "GET / HTTP/1.1\r\n\r\n", "<a", "<a><b></b>", "<a b='/>", "<!-- <a/>", "<a><![CDATA[</a>"] {
             assert_eq!(end_of(text), None, "{text}");
         }

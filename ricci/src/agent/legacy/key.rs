@@ -1,6 +1,7 @@
-//! The corosync key of a cluster that clients of RHEL 6 create. They know of no key: they read cluster.conf from one node and
-//! give it to all others. That node therefore makes a key and adds an invitation to what it returns, as a comment. A node that
-//! receives the configuration with it fetches the key from the first one, over TLS with the certificate of the invitation.
+//! The corosync key of a cluster that clients of RHEL 6 create. They do not handle keys: they read cluster.conf from
+//! one node and give it to all others. That node therefore generates a key and adds an invitation to what it returns,
+//! as a comment. A node that receives the configuration with it fetches the key from the first one, over TLS with the
+//! certificate of the invitation.
 //!
 //! The key stays in ricci's folder until the cluster starts. A node whose cluster runs never takes another one, so that the key
 //! of a cluster is not replaced. The cluster starts only when every node has taken the same key. Used by `cluster` and
@@ -24,13 +25,13 @@ use crate::agent::{conf, corosync_key, files, tls};
 use crate::fingerprint::{Fingerprint, sha256_hex};
 
 const FILE_MODE: u32 = 0o600;
-/// What `corosync-keygen` makes.
+/// The key size of `corosync-keygen`.
 const KEY_BYTES: usize = 256;
 const TOKEN_BYTES: usize = 32;
 const BEGIN: &str = "<!-- cluster key ";
 const END: &str = " -->";
 
-/// Who hands out the key, and what for.
+/// Identifies the node that provides the key, and the token that it requires.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Invitation {
     pub(super) port: u16,
@@ -70,7 +71,7 @@ fn random(length: usize) -> Result<Vec<u8>, Failed> {
     filled.then_some(bytes).ok_or_else(|| Failed::new("the system has no random bytes for a key"))
 }
 
-/// The key that waits here, made if there is none.
+/// The pending key, generated if there is none.
 async fn new_key(app: &App) -> Result<NewKey, Failed> {
     let _one_at_a_time = app.changing_files.lock().await;
     if let Some(new) = stored(app).await {
@@ -104,8 +105,8 @@ pub(super) async fn with_invitation(app: &App, text: String) -> Result<String, F
 
 fn render(text: &str, invitation: &Invitation) -> String {
     let Invitation { port, certificate, token } = invitation;
-    // Clients take over what stands in the top element, but may put it on a line of its own: the blanks before the end of the
-    // element stand in the comment, so that all nodes get the same text.
+    // Clients keep the content of the root element, but may move it to a separate line. The whitespace before the end
+    // tag goes into the comment, so that all nodes get the same text.
     match text.rsplit_once("</cluster>") {
         Some((head, tail)) => {
             let blanks: String = head[head.trim_end().len()..].chars().filter_map(letter_of).collect();
@@ -143,8 +144,8 @@ pub(super) fn split(text: &str) -> (String, Option<Invitation>) {
     (format!("{}{blanks}{}", head.trim_end(), tail.trim_start()), invitation)
 }
 
-/// Fetches the key to which the configuration `text` invites. If this node belongs to another cluster, it leaves that one for the new
-/// one, as the client demands, unless that cluster runs here.
+/// Fetches the key for the invitation in the configuration `text`. If this node belongs to another cluster, it leaves
+/// that one for the new one, as the client requests, unless that cluster runs here.
 pub(super) async fn take(app: &App, origin: &str, text: &str, invitation: Invitation) -> Result<(), Failed> {
     let is_known = stored(app).await.is_some_and(|new| new.invitation == invitation);
     if is_known || invitation.certificate == peer::own_certificate(app)? {
@@ -181,7 +182,7 @@ pub(super) async fn hand_over(app: &App, certificate: Fingerprint, token: &str) 
     let others = other_nodes(app).await;
     let _one_at_a_time = app.changing_files.lock().await;
     let mut new = stored(app).await?;
-    // Digests, so that the time of the comparison says nothing about the token.
+    // Compare digests, so that timing reveals nothing about the token.
     let is_invited = sha256_hex(token.as_bytes()) == sha256_hex(new.invitation.token.as_bytes());
     let has_place = new.taken_by.contains(&certificate) || new.taken_by.len() < others;
     if !is_invited || !has_place {
@@ -213,12 +214,12 @@ async fn check_complete(app: &App) -> Result<(), Failed> {
             "the configuration of the new cluster has errors: {wrong}. Correct it, then send it to all nodes with ccs --sync"
         )));
     }
-    // A key without a configuration would keep this node from taking that of a new cluster.
+    // A key without a configuration would keep this node from fetching the key of a new cluster.
     conf::document(app).await?;
     Ok(())
 }
 
-/// Before the cluster starts here for the first time: the key becomes corosync's.
+/// Installs the key for corosync before the cluster first starts here.
 pub(super) async fn install(app: &App, origin: &str) -> Result<(), Failed> {
     if !corosync_key::path(app).is_file() {
         check_complete(app).await?;
@@ -233,7 +234,7 @@ pub(super) async fn install(app: &App, origin: &str) -> Result<(), Failed> {
         corosync_key::put(app, origin, &new.key).await?;
     }
     let path = path(app);
-    // One that stays is not used: `authkey` counts.
+    // A leftover file is unused: `authkey` takes precedence.
     let _ = files::off_loop(move || files::remove(&path)).await;
     Ok(())
 }
@@ -243,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_invitation_survives_what_clients_do_with_the_document() {
+    fn invitation_survives_reformatting_by_clients() {
         let invitation =
             Invitation { port: 11111, certificate: Fingerprint::from_hex("ab12"), token: "cd34".to_owned() };
         let text = "<cluster name=\"a\">\n  <clusternodes/>\n</cluster>\n";

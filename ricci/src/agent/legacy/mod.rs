@@ -1,10 +1,11 @@
 //! The original wire protocol of ricci (rhel6.md#ricci-protocol): XML over TLS on the same port, for tools built on it.
-//! Spoken only if switched on (`--legacy-protocol on`), and only with clients that name no HTTP version in their
+//! Available only if enabled (`--legacy-protocol on`), and only with clients that negotiate no HTTP version in their
 //! handshake.
 //!
-//! `server` hands over a connection after the handshake. Trust is that of the HTTP interface: pinned certificates,
-//! pairing by the password of the user `ricci`, slowed down in the same way; strangers can authenticate, and other nodes get
-//! the key of a new cluster (`key`). Batches are kept on disk while they run and until their report was read.
+//! `server` hands over a connection after the handshake. Authentication is the same as for the HTTP interface: pinned
+//! certificates, pairing by the password of the user `ricci`, and the same rate limit. Unpaired clients can
+//! authenticate, and other nodes get the key of a new cluster (`key`). Batches are kept on disk while they run and
+//! until their report was read.
 
 mod batch;
 mod cluster;
@@ -38,31 +39,31 @@ use super::files;
 use super::pairing;
 use crate::fingerprint::Fingerprint;
 
-/// Conversations at the same time, as in the original.
+/// Maximum concurrent sessions, as in RHEL 6.
 const CLIENTS_MAX: usize = 10;
-/// For one whole request, and for taking one whole answer.
+/// Timeouts for receiving a whole request and for sending a whole response.
 const RECEIVE_WAIT: Duration = Duration::from_secs(120);
 const SEND_WAIT: Duration = Duration::from_secs(120);
 const PIECE: usize = 4 * 1024;
-/// A stranger has a password to say; a paired client may send a configuration, with every byte escaped.
+/// An unpaired client sends only a password; a paired client may send a configuration, with every byte escaped.
 const STRANGER_BYTES_MAX: usize = 16 * 1024;
 const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Wrong passwords on one connection; the fourth ends it.
 const FAILURES_MAX: u32 = 4;
-/// Reports that nobody has asked for yet.
+/// Maximum number of unread reports.
 const REPORTS_MAX: usize = 64;
 
 const VERSION: &str = "1.0";
 
-/// For a client that speaks no TLS.
+/// The response to a client that does not use TLS.
 pub(super) const PLAIN_TEXT_REFUSED: &[u8] = b"<SSL_required/>";
 
-/// Reads a message and writes it again; `None` if it is none. Only for tests with damaged text.
+/// Parses and serializes a message; `None` if it is invalid. Only for tests with malformed input.
 pub fn rewrite_message(text: &str) -> Option<String> {
     xml::parse(text.as_bytes()).map(|message| message.without_text().render())
 }
 
-/// The numbers of `success` (rhel6.md#ricci-session).
+/// The values of `success` (rhel6.md#ricci-session).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Success {
     Ok = 0,
@@ -77,7 +78,7 @@ enum Success {
     BatchIdWrong = 12,
 }
 
-/// What all conversations share.
+/// State shared by all sessions.
 #[derive(Debug)]
 pub(super) struct Legacy {
     clients: Semaphore,
@@ -101,12 +102,12 @@ impl Legacy {
         self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A place for one more report, and its id. Whoever never asks for a report must not fill the memory.
+    /// Stores a report and assigns its ID. The number is limited, so that unread reports cannot exhaust memory.
     fn place(&self, report: &Arc<Mutex<Element>>) -> (u64, Vec<u64>) {
         let mut reports = self.reports();
         let mut dropped = Vec::new();
         while reports.known.len() >= REPORTS_MAX {
-            // One that has ended if there is any: what is under way will be asked for.
+            // Prefer to evict a finished batch: clients will still query the running ones.
             let has_ended =
                 |report: &Mutex<Element>| batch::has_ended(&report.lock().unwrap_or_else(PoisonError::into_inner));
             let oldest = reports.known.iter().find(|(_, report)| has_ended(report)).or(reports.known.first_key_value());
@@ -121,12 +122,12 @@ impl Legacy {
     }
 }
 
-/// What is stored of a cluster that clients are building: its key and its unfinished configuration.
+/// The files of a cluster that clients are building: its key and its draft configuration.
 pub(super) fn new_cluster(app: &App) -> [PathBuf; 2] {
     [key::path(app), draft::path(app)]
 }
 
-/// At start: takes up the batches that had not ended.
+/// Resumes unfinished batches at startup.
 pub(super) async fn resume(app: &Arc<App>) {
     let queue = app.legacy.queue.clone();
     let (last_id, found) = files::off_loop(move || queue.load()).await;
@@ -144,7 +145,7 @@ pub(super) async fn resume(app: &Arc<App>) {
     }
 }
 
-/// Talks with one client until either side has enough.
+/// Serves one client until either side ends the session.
 pub(super) async fn converse<S>(
     app: &Arc<App>,
     stream: S,
@@ -190,7 +191,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         timeout_at(until, self.stream.flush()).await.map_err(|_| late())?
     }
 
-    /// The server speaks first. What the node is, strangers are not told.
+    /// The server sends the first message. Unpaired clients get no information about the node.
     async fn greet(&mut self) -> io::Result<()> {
         let paired = self.is_paired();
         let cluster = match super::conf::on_disk(self.app).await {
@@ -209,7 +210,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         self.send(&hello.render()).await
     }
 
-    /// Bytes until they are one document. `None`: the client left, or was too slow.
+    /// Reads one complete document. `None` if the client disconnected or timed out.
     async fn receive(&mut self) -> io::Result<Option<Element>> {
         let until = Instant::now() + RECEIVE_WAIT;
         let limit = if self.is_paired() { REQUEST_BYTES_MAX } else { STRANGER_BYTES_MAX };
@@ -231,7 +232,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
             if ends.feed(&piece[..count]) {
                 match xml::parse(&bytes) {
                     Some(document) => return Ok(Some(document)),
-                    // It has ended and is none: nothing that follows could mend it.
+                    // The document is complete but invalid. More input cannot fix it.
                     None => break,
                 }
             }
@@ -240,7 +241,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         Ok(None)
     }
 
-    /// Answers one request; true if that ended the conversation.
+    /// Answers one request; true if that ended the session.
     async fn answer(&mut self, request: &Element) -> io::Result<bool> {
         if request.name != "ricci" {
             self.send(&Element::new("not_ricci_message").render()).await?;
@@ -274,7 +275,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         if function == "cluster_key" {
             return self.cluster_key(request.attribute("token").unwrap_or_default()).await;
         }
-        // The original rebooted for whoever asked.
+        // RHEL 6 accepted a reboot from any client.
         if !self.is_paired() {
             return only(Success::AuthenticationRequired);
         }
@@ -321,7 +322,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         }
     }
 
-    /// Asked by other nodes, which are not paired with this one.
+    /// Called by other nodes, which are not paired with this one.
     async fn cluster_key(&mut self, token: &str) -> (Success, Vec<Element>, bool) {
         let Some(certificate) = self.certificate.clone() else { return (Success::InternalError, Vec::new(), true) };
         match key::hand_over(self.app, certificate, token).await {
@@ -348,7 +349,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         for old in dropped {
             queue.forget(old).await;
         }
-        // On disk before anybody hears of it.
+        // Store the batch before acknowledging it.
         if let Err(error) = queue.add(id, &queued).await {
             tracing::error!(error = shared::chain(&error), "a batch is refused because it cannot be kept");
             self.app.legacy.reports().known.remove(&id);
@@ -356,7 +357,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         }
         let app = Arc::clone(self.app);
         let progress = Progress { id, queue, origin, batch, report: Arc::clone(&report) };
-        // A task of its own: what was begun goes on if the client leaves.
+        // Use a separate task, so that the batch continues if the client disconnects.
         let task = tokio::spawn(async move { batch::run(&app, &progress).await });
         if request.attribute("async") != Some("true") && task.await.is_err() {
             return (Success::InternalError, Vec::new(), false);
@@ -364,7 +365,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         (Success::Ok, vec![self.take_report(id, &report).await], false)
     }
 
-    /// The report as it is now; one that is finished is forgotten once it was read.
+    /// The current report. A finished report is deleted once it is read.
     async fn take_report(&self, id: u64, report: &Mutex<Element>) -> Element {
         let mut told = report.lock().unwrap_or_else(PoisonError::into_inner).clone();
         told.attributes.insert(0, ("batch_id".to_owned(), id.to_string()));
@@ -386,7 +387,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
     }
 }
 
-/// What `ricci token` prints, `AAAA-BBBB-CCCC-DDDD`, is taken in place of a password.
+/// Whether the text is a token from `ricci token` (`AAAA-BBBB-CCCC-DDDD`), which is accepted instead of a password.
 fn is_token(text: &str) -> bool {
     let groups: Vec<&str> = text.split('-').collect();
     let is_group =

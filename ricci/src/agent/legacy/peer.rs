@@ -1,5 +1,5 @@
-//! The other side of this protocol: asks the ricci of another node for the key of a new cluster. Talks only to the certificate
-//! that the invitation names.
+//! The client side of this protocol: fetches the key of a new cluster from another node's ricci. Accepts only the
+//! certificate in the invitation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,14 +22,14 @@ use crate::agent::tls::Identity;
 use crate::fingerprint::Fingerprint;
 use crate::pinned::Trust;
 
-/// For one node.
+/// Timeout per node.
 const ASK_WAIT: Duration = Duration::from_secs(5);
 
 fn identity(app: &App) -> Result<Identity, Failed> {
     Identity::open(&app.options.state_dir, &app.hostname).map_err(|error| Failed::new(shared::chain(&error)))
 }
 
-/// By which other nodes know this one.
+/// The fingerprint that identifies this node to others.
 pub(super) fn own_certificate(app: &App) -> Result<Fingerprint, Failed> {
     Ok(identity(app)?.fingerprint())
 }
@@ -57,7 +57,7 @@ pub(super) async fn fetch_key(app: &App, nodes: &[&str], invitation: &Invitation
 
 /// `None`: the invitation is not valid.
 async fn ask(node: &str, config: Arc<ClientConfig>, invitation: &Invitation) -> std::io::Result<Option<CorosyncKey>> {
-    // Names play no part: the certificate is pinned.
+    // Names are ignored: the certificate is pinned.
     let name = ServerName::try_from("ricci").map_err(std::io::Error::other)?;
     let stream = TcpStream::connect((node, invitation.port)).await?;
     let mut stream = TlsConnector::from(config).connect(name, stream).await?;
@@ -71,7 +71,7 @@ async fn ask(node: &str, config: Arc<ClientConfig>, invitation: &Invitation) -> 
     Ok(key.map(|key| CorosyncKey { key_base64: key.to_owned() }))
 }
 
-/// One document.
+/// Reads one document.
 async fn read(stream: &mut tokio_rustls::client::TlsStream<TcpStream>) -> std::io::Result<Element> {
     let invalid = || std::io::Error::new(std::io::ErrorKind::InvalidData, "unexpected response");
     let (mut bytes, mut piece, mut ends) = (Vec::new(), [0; 1024], Ends::default());

@@ -1,6 +1,6 @@
-//! Batches on disk, so that they outlive a restart of ricci and of the node: what was asked, by whom, and how far it is. Each is
-//! written before its first step and at every step; steps that had not begun are carried out by the next ricci. A step
-//! that was under way is not: nobody can know how far it came.
+//! Stores batches with their request, origin and progress, so that they survive a restart of ricci or the node. A batch
+//! is written before its first step and at every step. After a restart, ricci runs the steps that had not started. It
+//! does not repeat an interrupted step, whose progress is unknown.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use super::batch;
 use super::xml::{self, Element};
 use crate::agent::files::{self, FileError};
 
-/// Configurations in it hold passwords.
+/// Batches can contain configurations with passwords.
 const FILE_MODE: u32 = 0o600;
 const FOLDER_MODE: u32 = 0o700;
 
-/// The file with the id that was given last, so that no two batches ever have the same.
+/// Stores the last assigned ID, so that IDs are never reused.
 const LAST_ID: &str = "last_id";
 
 /// The folder.
@@ -39,7 +39,7 @@ impl Queue {
         self.folder.join(format!("{id}.xml"))
     }
 
-    /// All that is there, with the id that was given last. A file that cannot be read is told of and left alone.
+    /// Loads the last assigned ID and all batches. Unreadable files are logged and left in place.
     pub(super) fn load(&self) -> (u64, Vec<(u64, Queued)>) {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&self.folder).into_iter().flatten().flatten() {
@@ -56,7 +56,7 @@ impl Queue {
         (kept.max(found.last().map_or(0, |(id, _)| *id)), found)
     }
 
-    /// Takes in a new batch.
+    /// Adds a new batch.
     pub(super) async fn add(&self, id: u64, queued: &Queued) -> Result<(), FileError> {
         let (folder, path) = (Arc::clone(&self.folder), self.folder.join(LAST_ID));
         files::off_loop(move || {
@@ -67,13 +67,13 @@ impl Queue {
         self.store(id, queued).await
     }
 
-    /// Keeps how far a batch is.
+    /// Saves the progress of a batch.
     pub(super) async fn store(&self, id: u64, queued: &Queued) -> Result<(), FileError> {
         let (path, text) = (self.path(id), queued.render());
         files::off_loop(move || files::write_atomic(&path, text.as_bytes(), FILE_MODE)).await
     }
 
-    /// Nobody will ask for it again.
+    /// Deletes a batch that is no longer needed.
     pub(super) async fn forget(&self, id: u64) {
         let path = self.path(id);
         if let Err(error) = files::off_loop(move || files::remove(&path)).await {
@@ -93,7 +93,7 @@ impl Queued {
         let kept = xml::parse(bytes)?;
         let batch = kept.child("batch")?.clone();
         let report = kept.child("report")?.child("batch")?;
-        // What modules answered is shown as it was written.
+        // Module responses are returned verbatim.
         let modules = report.children.iter().map(|module| Element { children: Vec::new(), ..module.clone() });
         let report = Element { children: modules.collect(), inner: String::new(), ..report.clone() };
         let mut queued = Self { origin: kept.attribute("origin")?.to_owned(), batch, report };
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_batch_comes_back_as_it_was_kept_and_its_id_is_never_given_again() {
+    async fn batch_is_restored_and_its_id_is_not_reused() {
         let folder = tempfile::tempdir().unwrap();
         let queue = Queue::at(folder.path());
         assert_eq!(queue.load(), (0, Vec::new()));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_step_that_was_under_way_has_failed_and_those_behind_it_never_run() {
+    async fn interrupted_step_fails_and_later_steps_are_skipped() {
         let folder = tempfile::tempdir().unwrap();
         let queue = Queue::at(folder.path());
         let mut kept = queued();
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_passed_over() {
+    fn corrupt_batch_file_is_skipped() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("queue")).unwrap();
         std::fs::write(folder.path().join("queue/3.xml"), "<queued").unwrap();

@@ -1,5 +1,5 @@
-//! The module `service`: the init scripts of the original, as far as something does their work today. `cman` is corosync,
-//! `rgmanager` is itself; the sets of the original that hold them are known by their names.
+//! The module `service`: the RHEL 6 init scripts that still have an equivalent. `cman` maps to corosync and `rgmanager`
+//! to rgmanager. The names of the service sets that contain them are accepted too.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::agent::app::App;
 use crate::agent::conf;
 use crate::agent::host::Daemon;
 
-/// Name, what it is today, the set that holds it.
+/// Script name, equivalent daemon, service set.
 const SERVICES: &[(&str, Daemon, &str)] =
     &[("cman", Daemon::Corosync, "Cluster Base"), ("rgmanager", Daemon::Rgmanager, "Cluster Service Manager")];
 
@@ -96,7 +96,7 @@ async fn change(app: &Arc<App>, function: &str, services: &[Known]) -> Result<()
     Ok(())
 }
 
-/// A corosync that goes away under rgmanager looks like a crash to the others, who would fence this node.
+/// If corosync stops while rgmanager runs, the other nodes see a crash and fence this node.
 async fn check_may_stop(app: &App, daemon: Daemon) -> Result<(), Failed> {
     if daemon != Daemon::Corosync {
         return Ok(());

@@ -1,5 +1,6 @@
-//! The little XML of the original protocol: a document at a time, read from bytes that come in pieces, and written back.
-//! Bounded in size by the caller and in depth here; knows no document types, so that no entity can grow.
+//! Parses and writes the XML subset of the original protocol, one document at a time, from input that arrives in
+//! chunks. The caller limits the size and this module the depth. Document types are unsupported, which prevents entity
+//! expansion.
 
 use quick_xml::XmlVersion;
 use quick_xml::escape::escape;
@@ -24,13 +25,13 @@ impl Element {
         Self { name: name.to_owned(), ..Self::default() }
     }
 
-    /// With one more attribute.
+    /// Adds an attribute.
     pub(super) fn with(mut self, name: &str, value: impl Into<String>) -> Self {
         self.attributes.push((name.to_owned(), value.into()));
         self
     }
 
-    /// With one more element inside.
+    /// Adds a child element.
     pub(super) fn holding(mut self, child: Self) -> Self {
         self.children.push(child);
         self
@@ -44,7 +45,7 @@ impl Element {
         self.children.iter().find(|child| child.name == name)
     }
 
-    /// Without the text of elements that have others inside: `render` would write those twice.
+    /// Drops the text of elements that have children, because `render` would write the children twice.
     pub(super) fn without_text(mut self) -> Self {
         if !self.children.is_empty() {
             self.inner.clear();
@@ -53,7 +54,7 @@ impl Element {
         self
     }
 
-    /// As text, on one line unless `inner` has lines. What stands in `inner` is XML already.
+    /// Serializes the element, on one line unless `inner` has line breaks. `inner` is already XML.
     pub(super) fn render(&self) -> String {
         let mut out = format!("<{}", self.name);
         for (name, value) in &self.attributes {
@@ -73,7 +74,7 @@ impl Element {
     }
 }
 
-/// What XML cannot hold at all becomes a question mark, and line ends survive the reader.
+/// Replaces characters that are invalid in XML with a question mark, and escapes line breaks to preserve them.
 fn escape_value(value: &str) -> String {
     let mut out = String::with_capacity(value.len());
     for letter in escape(value).chars() {
@@ -86,15 +87,15 @@ fn escape_value(value: &str) -> String {
     out
 }
 
-/// The one document that these bytes are. `None`: not yet, or never.
+/// Parses one document. `None` if it is incomplete or invalid.
 pub(super) fn parse(bytes: &[u8]) -> Option<Element> {
     let text = std::str::from_utf8(bytes).ok()?;
-    // A document ends with a bracket: most pieces need no look.
+    // A document ends with a bracket, so most chunks need no parsing.
     if !text.trim_end().ends_with('>') {
         return None;
     }
     let mut reader = Reader::from_str(text);
-    // Open elements with the place where their content begins.
+    // Open elements with the offset where their content begins.
     let mut open: Vec<(Element, usize)> = Vec::new();
     let mut root = None;
     loop {
@@ -143,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_document_is_there_when_its_last_byte_is_there_and_not_before() {
+    fn document_parses_only_when_complete() {
         let whole =
             b"<?xml version=\"1.0\"?>\n<ricci version=\"1.0\"><a b='c&amp;&#10;d'/><x><!-- k --><y/> </x></ricci>\n";
         for length in 0..whole.len() - 1 {
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_single_document_is_none() {
+    fn input_that_is_not_a_single_document_is_rejected() {
         let deep = format!("{}{}", "<a>".repeat(DEPTH_MAX + 1), "</a>".repeat(DEPTH_MAX + 1));
         for text in ["", "GET / HTTP/1.1", "<a></b>", "<a/><b/>", "x<a/>", "<!DOCTYPE a [<!ENTITY b 'c'>]><a/>", &deep]
         {
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_reads_back() {
+    fn rendered_xml_round_trips() {
         let written = Element::new("var").with("value", "<\"&'\n\u{1}>").holding(Element::new("b"));
         let read = parse(written.render().as_bytes()).unwrap();
         assert_eq!(read.attribute("value"), Some("<\"&'\n?>"));
