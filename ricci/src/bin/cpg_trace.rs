@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-//! `cpg_trace`: joins a CPG group, sends numbered messages at a steady rate and prints everything corosync tells,
-//! one JSON object per line. Run by hand to watch a cluster, and by the recording of `tests/fixtures/cpg`, whose
-//! README describes the lines. Ends by SIGTERM or SIGINT (leaves the group first) or when corosync is lost.
-//! It never starts anything and is harmless in a group of its own.
+//! `cpg_trace`: joins a CPG group, sends numbered messages at a steady rate and prints all corosync events, one JSON
+//! object per line. Run by hand to watch a cluster, and by the recording of `tests/fixtures/cpg`, whose README
+//! describes the lines. Exits on SIGTERM or SIGINT (leaves the group first) or when corosync is lost. It never starts
+//! anything and is harmless in a group of its own.
 
 use std::io::{LineWriter, Write};
 use std::path::PathBuf;
@@ -83,7 +83,7 @@ fn main() -> Result<ExitCode> {
     runtime.block_on(watch(&options, trace))
 }
 
-/// Until the group or corosync is left; success only if we left by ourselves.
+/// Runs until we leave the group or lose corosync. Succeeds only if we left voluntarily.
 async fn watch(options: &Options, mut trace: Trace) -> Result<ExitCode> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let (handle, mut events) = Corosync::spawn(&options.group)?;
@@ -119,7 +119,7 @@ fn send(handle: &Handle, sent: &mut u64, size: usize, trace: &mut Trace) -> Resu
             *sent = number;
             trace.line(json!({"event": "sent", "n": number}))
         }
-        // Corosync is busy, or gone, which the events are about to say: the same number comes again next time.
+        // Corosync is busy, or gone, which an event will report. Retry with the same number.
         Err(MulticastError::QueueFull | MulticastError::Gone) => Ok(()),
         Err(error) => Err(error.into()),
     }

@@ -18,11 +18,11 @@ use ricci::secrets::Secrets;
 
 /// The loop runs on the main thread; these do the reading, writing and waiting beside it.
 const WORKER_THREADS: usize = 2;
-/// For threads that still wait for corosync or a disk when everything is over.
+/// Time limit at exit for threads that still wait for corosync or a disk.
 const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(2);
 /// cluster.conf must be changed before another start makes sense; the unit does not restart on it.
 const EXIT_CONF_UNUSABLE: u8 = 6;
-/// A successor shall be started; the unit does.
+/// Makes the unit start a new daemon.
 const EXIT_RESTART: u8 = 7;
 
 /// Resource group manager: runs cluster services on this node.
@@ -91,10 +91,10 @@ fn options(arguments: Arguments) -> Options {
         false => open_cgroups(arguments.cgroup),
     };
     let mut paths = Paths::below(&arguments.root);
-    // The kernel's, wherever the rest lies.
+    // Always use the kernel's boot ID, regardless of the root directory.
     paths.boot_id = Paths::default().boot_id;
     let secrets = Secrets::beside(&paths.cluster_conf);
-    // With another root the addresses are those of a test.
+    // A different root means a test, with test addresses.
     let sets_addresses = arguments.root == Path::new("/");
     let ping = sets_addresses.then(|| PathBuf::from("/usr/bin/ping"));
     Options {

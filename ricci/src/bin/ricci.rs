@@ -20,7 +20,7 @@ fn main() -> ExitCode {
     match run(Arguments::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // One line with its causes; who cannot be told on stderr still has the exit code.
+            // Print one line with the causes. If stderr is unavailable, the exit code still reports the failure.
             let _ = writeln!(io::stderr(), "ricci: {error:#}{}", what_to_do(&error));
             ExitCode::FAILURE
         }
@@ -39,7 +39,7 @@ fn run(Arguments { options, command }: Arguments) -> anyhow::Result<()> {
             start_logging(own.clone());
             let runtime = runtime(2)?;
             let outcome = runtime.block_on(commands::serve(options, own));
-            // A password check that hangs in PAM must not hold up the end.
+            // A password check that hangs in PAM must not delay the exit.
             runtime.shutdown_timeout(Duration::from_secs(1));
             outcome
         }
@@ -67,7 +67,7 @@ fn runtime(threads: usize) -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()
 }
 
-/// To stderr for whoever started us, and into memory for `/v1/log`.
+/// Logs to stderr, and to memory for `/v1/log`.
 fn start_logging(own: OwnLines) {
     let filter = EnvFilter::try_from_env("RICCI_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
     let plain = tracing_subscriber::fmt::layer().with_ansi(false).with_target(false).with_writer(io::stderr);

@@ -1,6 +1,7 @@
 //! Waits until rgmanager has fenced a node, for clients that need that: dlm and DRBD. A failed node is fenced once.
 //!
-//! They also ask if only their own connection to the node failed. rgmanager does not notice that; then the node is fenced for them.
+//! They also request fencing if only their own connection to the node failed. rgmanager does not notice that; then the
+//! node is fenced for them.
 
 use std::path::Path;
 use std::thread;
@@ -23,7 +24,7 @@ const SETTLED: Duration = Duration::from_secs(5);
 const ABSENT: Duration = Duration::from_secs(30);
 /// `fence_node` fences a node before corosync notices that it is gone.
 const NOTICED_LATER_MS: u64 = 30_000;
-/// Time limit for fencing, as of `fence_node`.
+/// Time limit for fencing, as in `fence_node`.
 const FENCING_LIMIT: Duration = Duration::from_secs(3 * 3600);
 
 /// The node that must be fenced.
@@ -34,7 +35,7 @@ pub(super) struct Victim {
     pub(super) failed: Time,
 }
 
-/// Who needs the node to be fenced.
+/// The client that needs the node to be fenced.
 pub(super) struct Client<'a> {
     pub(super) name: &'a str,
     /// Whether it still needs that, if rgmanager sees no failure.

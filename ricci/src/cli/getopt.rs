@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use super::definition::{Definition, OptionDefinition};
 
-/// What web pages and word processors make of `-`. No name that a command takes begins with one.
+/// Characters that web pages and word processors substitute for `-`. No name that a command takes begins with one.
 const DASHES: [char; 7] = ['\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2015}', '\u{2212}'];
 
 /// One parsed argument.
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_that_was_copied_from_a_web_page_is_no_operand() {
+    fn option_with_unicode_dash_is_not_an_operand() {
         let told = "'\u{2013}f' begins with a typographic dash (U+2013); type -";
         assert_eq!(read(&["\u{2013}f"]).0, [Item::Unknown(told.into())]);
         assert_eq!(read(&["--", "\u{2013}f"]).1, ["\u{2013}f"]);

@@ -1,6 +1,6 @@
-//! The options of `ccs` that change a cluster.conf, with the effects and the refusals of the original (rhel6.md#ccs).
-//! Pure: a document and words in, the changed document out. What the original let through and a cluster could not use
-//! is found by the checks afterwards, not here.
+//! The `ccs` options that change a cluster.conf, with the effects and errors of RHEL 6 (rhel6.md#ccs). Pure: takes a
+//! document and arguments, returns the changed document. Unusable values that RHEL 6 accepted are caught by later
+//! validation, not here.
 
 use shared::agents::mapping;
 use shared::conf::edit::{
@@ -18,20 +18,20 @@ pub(super) struct Edited {
     pub(super) document: Document,
     /// For stdout.
     pub(super) said: String,
-    /// For stderr: what else should be known.
+    /// An additional note for stderr.
     pub(super) note: Option<String>,
 }
 
-/// Fence agents that take access away instead of power: what they took must be given back at boot (rhel6.md#unfencing).
+/// Fence agents that cut access instead of power. Access must be restored at boot (rhel6.md#unfencing).
 const NEED_UNFENCING: [&str; 7] =
     ["fence_scsi", "fence_mpath", "fence_sanlock", "fence_brocade", "fence_cisco_mds", "fence_ifmib", "fence_sanbox2"];
 
-/// Whether the option starts from nothing.
+/// Whether the option creates a new configuration.
 pub(super) fn creates(command: &str) -> bool {
     command == "createcluster"
 }
 
-/// Carries out one option; `None` if it is none that changes a cluster.conf.
+/// Applies one option; `None` if it is not an editing option.
 pub(super) fn edit(command: &str, options: &Options, document: &Document) -> Option<Result<Edited, Fault>> {
     let words = &options.words;
     let mut edited = Edited { document: document.clone(), said: String::new(), note: None };
@@ -112,7 +112,7 @@ fn kind_of(command: &str) -> &'static str {
     if command.ends_with("vm") { "vm" } else { "service" }
 }
 
-/// Words as attributes.
+/// Parses arguments as attributes.
 pub(super) fn pairs(words: &[&str]) -> Result<Vec<(String, String)>, Fault> {
     attributes(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
 }
@@ -278,7 +278,7 @@ fn add_instance(
     set_methods(document, node, methods)
 }
 
-/// The device gives back at boot what it takes when it fences.
+/// Adds unfencing, so that the device restores access at boot.
 fn mirror_unfencing(document: &mut Document, device: &str, node: &str, words: &[&str]) -> Result<(), Fault> {
     let agent = find_device(document, device).and_then(|id| document.attribute(id, "agent")).unwrap_or_default();
     if !NEED_UNFENCING.contains(&agent) {
@@ -295,7 +295,7 @@ fn mirror_unfencing(document: &mut Document, device: &str, node: &str, words: &[
     Ok(apply(document, &Edit::SetUnfence { node: NodeName::from(node), devices })?)
 }
 
-/// The note says what stays behind.
+/// The returned note describes what was not removed.
 fn remove_instance(document: &mut Document, device: &str, node: &str, method: &str) -> Result<Option<String>, Fault> {
     let mut methods = MethodSpec::read(document, &NodeName::from(node)).unwrap_or_default();
     let before = methods.clone();

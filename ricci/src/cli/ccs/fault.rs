@@ -1,9 +1,8 @@
-//! Why `ccs` does not do what it was asked: one text for stderr and the exit code of the original (1, or 2 when the
-//! command line is wrong).
+//! Errors of `ccs`: a message for stderr and the exit code of RHEL 6 (1, or 2 for an invalid command line).
 
 use shared::conf::EditError;
 
-/// A refusal.
+/// An error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fault {
     pub(super) text: String,
@@ -15,7 +14,7 @@ impl Fault {
         Self { text: text.into(), code: 1 }
     }
 
-    /// The command line cannot be meant like that.
+    /// An invalid command line.
     pub(super) fn usage(text: impl Into<String>) -> Self {
         Self { text: format!("{}\nTry 'ccs --help'.", text.into()), code: 2 }
     }

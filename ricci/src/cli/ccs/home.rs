@@ -1,5 +1,5 @@
-//! `~/.ccs`: the certificate with which `ccs` shows itself to ricci, the certificates of the nodes it has met, and
-//! configurations that are not complete yet. Everything in it is readable by its owner alone.
+//! `~/.ccs`: the certificate with which `ccs` authenticates to ricci, the certificates of known nodes, and draft
+//! configurations. Only the owner can read these files.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -29,7 +29,7 @@ pub(super) struct Identity {
 /// A configuration that is being built step by step and that a cluster could not use yet.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Draft {
-    /// What was in force when it was begun; `None`: nothing.
+    /// The configuration that was active when the draft was started, if any.
     pub(super) base: Option<ConfDigest>,
     pub(super) text: String,
 }
@@ -51,7 +51,7 @@ impl Home {
         }
     }
 
-    /// Where it is kept what the fence agents of this node say of themselves.
+    /// The metadata cache for this node's fence agents.
     pub(super) fn fence_agents_path(&self) -> PathBuf {
         self.folder.join("fence_agents.json")
     }
@@ -61,7 +61,7 @@ impl Home {
         let (certificate_path, key_path) = (self.folder.join("cacert.pem"), self.folder.join("privkey.pem"));
         match (certificate_path.exists(), key_path.exists()) {
             (true, true) => {}
-            // A key alone is a first use that was interrupted: no node has seen the certificate.
+            // A key without a certificate means that the first use was interrupted: no node has seen the certificate.
             (false, _) => {
                 let (certificate, key) =
                     make().map_err(|error| Fault::new(format!("cannot create a certificate: {error}")))?;
@@ -86,19 +86,19 @@ impl Home {
         })
     }
 
-    /// Where the fingerprints of the nodes stand, one `HOST:PORT FINGERPRINT` a line.
+    /// The file of node fingerprints, one `HOST:PORT FINGERPRINT` per line.
     pub(super) fn known_nodes(&self) -> PathBuf {
         self.folder.join("known_nodes")
     }
 
-    /// The fingerprint of a node that was met before.
+    /// The fingerprint of a known node.
     pub(super) fn fingerprint(&self, address: &str) -> Result<Option<Fingerprint>, Fault> {
         let text = read(&self.known_nodes())?.unwrap_or_default();
         let mut known = text.lines().filter_map(|line| line.split_once(' '));
         Ok(known.find(|(known, _)| *known == address).map(|(_, fingerprint)| Fingerprint::from_hex(fingerprint.trim())))
     }
 
-    /// Remembers a node.
+    /// Saves the fingerprint of a node.
     pub(super) fn remember(&self, address: &str, fingerprint: &Fingerprint) -> Result<(), Fault> {
         let path = self.known_nodes();
         let mut text = read(&path)?.unwrap_or_default();
@@ -109,7 +109,7 @@ impl Home {
         write(&path, text.as_bytes(), 0o600)
     }
 
-    /// Where the draft for a host lies.
+    /// The path of the draft for a host.
     pub(super) fn draft_path(&self, of: &str) -> PathBuf {
         self.folder.join(format!("draft-{}.json", file_name(of)))
     }
@@ -134,7 +134,7 @@ impl Home {
         }
     }
 
-    /// Keeps a configuration under its version and the time; where.
+    /// Saves a backup named by version and time. Returns its path.
     pub(super) fn back_up(&self, text: &str) -> Result<PathBuf, Fault> {
         let folder = self.folder.join("backup");
         match fs::DirBuilder::new().mode(0o700).create(&folder) {
@@ -161,7 +161,7 @@ impl Home {
     }
 }
 
-/// What may stand in the name of a file.
+/// Converts text to a safe file name.
 fn file_name(text: &str) -> String {
     text.chars().map(|c| if c.is_ascii_alphanumeric() || matches!(c, '.' | '-') { c } else { '_' }).collect()
 }
@@ -171,7 +171,7 @@ fn make() -> Result<(String, String), rcgen::Error> {
     let mut name = DistinguishedName::new();
     name.push(DnType::CommonName, format!("ccs {}", uuid::Uuid::new_v4().simple()));
     params.distinguished_name = name;
-    // A day back, for nodes whose clock is behind.
+    // Backdated by one day, for nodes whose clock is behind.
     params.not_before = OffsetDateTime::now_utc() - Duration::days(1);
     params.not_after = OffsetDateTime::now_utc() + Duration::days(CERTIFICATE_DAYS);
     let key = KeyPair::generate()?;
@@ -190,9 +190,9 @@ fn read(path: &Path) -> Result<Option<String>, Fault> {
     }
 }
 
-/// Writes a file whole or not at all. One that is there keeps its mode; a new one gets `mode`.
+/// Writes a file atomically. An existing file keeps its mode; a new one gets `mode`.
 pub(super) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Fault> {
-    // A link stays a link.
+    // Preserve symbolic links.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let permissions = fs::metadata(&path).ok().map(|known| known.permissions());
     let mut name = path.file_name().unwrap_or_default().to_owned();
@@ -208,7 +208,7 @@ pub(super) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Fault> {
         fs::rename(&temporary, &path)
     })();
     written.map_err(|error| {
-        // What went wrong counts, not whether the rest of it could be tidied.
+        // Report the original error, even if the cleanup fails.
         let _ = fs::remove_file(&temporary);
         failed("cannot write", &path, &error)
     })

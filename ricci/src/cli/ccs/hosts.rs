@@ -1,5 +1,5 @@
-//! What `ccs` does on hosts rather than in a configuration: hand it to all nodes, compare it, start and stop the
-//! cluster, ask for fence agents. One host that fails does not keep the others from being done.
+//! The host operations of `ccs`: distribute and compare the configuration, start and stop the cluster, list fence
+//! agents. A failure on one host does not stop the others.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ use crate::agent::catalogue::here;
 const OPERATION_LIMIT: Duration = Duration::from_secs(600);
 const OPERATION_POLL: Duration = Duration::from_millis(250);
 
-/// Hosts and how to be let in.
+/// Hosts and their credentials.
 pub(super) struct Hosts<'a> {
     pub(super) home: &'a Home,
     pub(super) credentials: &'a Credentials,
@@ -31,7 +31,7 @@ pub(super) struct Hosts<'a> {
 }
 
 impl Hosts<'_> {
-    /// The nodes of a cluster.conf, each with the port that the host named on the command line has, if it named one.
+    /// The nodes of a cluster.conf. If the host on the command line has a port, all nodes use that port.
     pub(super) fn nodes(&self, text: &str, near: Option<&str>) -> Vec<String> {
         let (document, _) = Document::parse(text);
         let nodes = document.select("/cluster/clusternodes/clusternode");
@@ -51,8 +51,8 @@ impl Hosts<'_> {
         Remote::open(self.home, host, self.credentials)
     }
 
-    /// `--sync`: the key and the configuration of one host to all its nodes. In a running cluster the members have it
-    /// already, and nothing is left to do for them.
+    /// `--sync`: copies the key and configuration of one host to all its nodes. Members of a running cluster already
+    /// have them and need no update.
     pub(super) fn sync(&self, from: &Remote) -> Result<(), Fault> {
         let conf = host_conf(from)?
             .ok_or_else(|| Fault::new(format!("{} has no cluster.conf; create one with --createcluster", from.host)))?;
@@ -73,7 +73,7 @@ impl Hosts<'_> {
         })
     }
 
-    /// The version itself was judged when it was made; what counts here is what this node's agents say.
+    /// The version was validated when it was created. Only the findings of this node's agents matter here.
     fn hand_over(&self, to: &Remote, text: &str) -> Result<(), Fault> {
         let mut told = put_to_host(to, text, self.despite_agents)?;
         told.retain(judge::is_of_agent);
@@ -81,8 +81,8 @@ impl Hosts<'_> {
         Ok(())
     }
 
-    /// `--movesecrets`: how many there were. All nodes have the secrets before the configuration refers to them; if one
-    /// does not take them, the configuration stays as it is.
+    /// `--movesecrets`: returns the number of secrets moved. All nodes get the secrets before the configuration refers
+    /// to them. If a node rejects them, the configuration is unchanged.
     pub(super) fn move_secrets(&self, from: &Remote) -> Result<usize, Fault> {
         let conf = host_conf(from)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", from.host)))?;
         let mut document = Document::parse(&conf.text).0;
@@ -116,7 +116,7 @@ impl Hosts<'_> {
         Ok(plain.len())
     }
 
-    /// What the other nodes have and a host lacks, from the host that is synchronized from.
+    /// Copies the secrets that a host lacks from the source host.
     fn hand_on_secrets(from: &Remote, to: &Remote, text: &str) -> Result<(), Fault> {
         let there: SecretNames = to.fetch(Method::GET, path::SECRETS, None::<&()>, QUICK)?;
         for found in sealed::references(&Document::parse(text).0) {
@@ -130,7 +130,7 @@ impl Hosts<'_> {
         Ok(())
     }
 
-    /// `--sync -f FILE`: a file and the key of the cluster to all nodes that it names.
+    /// `--sync -f FILE`: copies a file and the key of the cluster to all nodes that it names.
     pub(super) fn sync_text(&self, text: &str) -> Result<(), Fault> {
         let nodes = self.nodes(text, None);
         let key = self.key_of(&nodes)?;
@@ -181,7 +181,7 @@ impl Hosts<'_> {
         wait_for_end(remote, kind)
     }
 
-    /// `--startall`, `--stopall`: on all nodes at once, for a cluster of which one node starts has no quorum.
+    /// `--startall`, `--stopall`: on all nodes at once, because a node that starts alone has no quorum.
     pub(super) fn operate_all(
         &self,
         text: &str,
@@ -227,7 +227,7 @@ pub(super) fn fence_agent(remote: &Remote, name: &str) -> Result<String, Fault> 
     Ok(metadata.xml)
 }
 
-/// The same of this node, whether ricci runs on it or not.
+/// The fence agents of this node, whether or not ricci is running.
 pub(super) fn fence_agents_here(home: &Home) -> Result<String, Fault> {
     Ok(list_agents(&runtime()?.block_on(here::fence_agents(home.fence_agents_path()))))
 }
@@ -253,7 +253,7 @@ fn runtime() -> Result<tokio::runtime::Runtime, Fault> {
     built.map_err(|error| Fault::new(format!("cannot run programs: {error}")))
 }
 
-/// Does it for every host; what failed is told together.
+/// Runs the action for every host and reports all failures together.
 fn each(hosts: &[String], act: impl Fn(&String) -> Result<(), Fault>) -> Result<(), Fault> {
     let faults: Vec<String> = hosts.iter().filter_map(|host| act(host).err()).map(|fault| fault.text).collect();
     if faults.is_empty() { Ok(()) } else { Err(Fault::new(faults.join("\n"))) }

@@ -1,4 +1,4 @@
-//! What the `--ls…` options print, in the lines of the original. Pure: a document in, text out. Passwords are masked;
+//! Output of the `--ls…` options, in the format of RHEL 6. Pure: a document in, text out. Passwords are masked;
 //! `--getconf` shows the file as it is.
 
 use std::fmt::Write as _;
@@ -11,7 +11,7 @@ use shared::conf::{Document, ElementId};
 
 use super::fault::Fault;
 
-/// The list of one option; `None` if the option is no list.
+/// The output of one option; `None` if it is not a list option.
 pub(super) fn render(command: &str, words: &[String], document: &Document) -> Option<Result<String, Fault>> {
     Some(Ok(match command {
         "lsnodes" => named(document, "/cluster/clusternodes/clusternode"),
@@ -126,7 +126,7 @@ fn tags(document: &Document, wanted: &[(&str, &str)]) -> String {
 /// The original did not list them.
 const UNLISTED: [&str; 3] = ["name", "ref", "hardrecovery"];
 
-/// `--lsserviceopts` and `--lsresourceopts`: the types there are, or the attributes of one.
+/// `--lsserviceopts` and `--lsresourceopts`: all types, or the attributes of one.
 pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, Fault> {
     let of_services = command == "lsserviceopts";
     let wanted = |kind: &&Kind| of_services == (kind.name == "vm");
@@ -137,7 +137,7 @@ pub(super) fn render_kinds(command: &str, only: Option<&str>) -> Result<String, 
         return Ok(format!("{service}{listed}"));
     };
     if of_services && only == "service" {
-        // `<service>` runs nothing itself and is no type of resource.
+        // `<service>` runs nothing itself and is not a resource type.
         let attributes = find("/cluster/rm/service").map_or(&[][..], |element| element.attributes);
         let optional = attributes.iter().map(|attribute| attribute.name).filter(|name| !UNLISTED.contains(name));
         return Ok(options_of("service - A group of resources", "name", optional));
@@ -153,7 +153,7 @@ fn options_of(title: &str, primary: &str, optional: impl Iterator<Item = &'stati
     format!("{title}\n  Required Options:\n    {primary}\n  Optional Options:\n{optional}")
 }
 
-/// What the metadata of a fence agent says of its parameters; the parameters that every agent has are left out.
+/// Lists the parameters in a fence agent's metadata, except those common to all agents.
 pub(super) fn render_fence_agent(agent: &str, metadata: &str) -> Result<String, Fault> {
     const OF_EVERY_AGENT: [&str; 7] = ["verbose", "debug", "version", "help", "option", "action", "separator"];
     let (document, _) = Document::parse(metadata);

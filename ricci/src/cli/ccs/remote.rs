@@ -1,5 +1,6 @@
-//! The ricci of one node, for `ccs -h`: met once, pinned afterwards, paired with the password of the user `ricci` or
-//! a one-time token when it does not know this user yet. Every call has a deadline; errors say what to do next.
+//! Client for the ricci of one node, for `ccs -h`. Pins the node's certificate on first use. If this user is not paired
+//! yet, pairs with the password of the user `ricci` or a one-time token. Every call has a deadline; errors say what to
+//! do next.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::Arc;
@@ -22,16 +23,16 @@ use crate::pinned::{self, OTHER_CERTIFICATE, Trust};
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// ricci closes idle connections. While one node works, those to the others are idle.
 const IDLE_LIMIT: Duration = Duration::from_secs(5);
-/// Questions that ricci answers from what it knows.
+/// Timeout for queries that ricci answers from memory.
 pub(super) const QUICK: Duration = Duration::from_secs(10);
-/// Work on the node: pairing asks PAM, programs are run.
+/// Timeout for requests that call PAM (pairing) or run programs.
 pub(super) const SLOW: Duration = Duration::from_secs(60);
 /// All members save a new configuration; ricci itself gives up after [`STORE_LIMIT`].
 pub(super) const STORE: Duration = STORE_LIMIT.saturating_add(Duration::from_secs(20));
-/// Longest answer that is read.
+/// Maximum response size.
 const ANSWER_MAX_BYTES: usize = 8 * 1024 * 1024;
 
-/// How a node that does not know this user yet is told to.
+/// Credentials for pairing this user with a node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Credentials {
     pub(super) password: Option<String>,
@@ -39,11 +40,11 @@ pub(super) struct Credentials {
     pub(super) debug: bool,
 }
 
-/// What came of a call that reached ricci.
+/// The error of a call that reached ricci.
 pub(super) enum CallError {
-    /// ricci understood and said no.
+    /// ricci rejected the request.
     Problem(Box<Problem>),
-    /// There is no answer to go by.
+    /// There is no usable response.
     Other(Fault),
 }
 
@@ -62,7 +63,7 @@ impl CallError {
         }
     }
 
-    /// In words, with the findings if there are any.
+    /// Converts to a message that includes any findings.
     pub(super) fn into_fault(self, host: &str) -> Fault {
         match self {
             Self::Other(fault) => fault,
@@ -91,7 +92,7 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    /// Meets the node, and pairs if it does not know us.
+    /// Connects to the node, and pairs if necessary.
     pub(super) fn open(home: &Home, host: &str, credentials: &Credentials) -> Result<Self, Fault> {
         let address = address(host);
         let identity = home.identity()?;
@@ -113,7 +114,7 @@ impl Remote {
             let Some(seen) = seen.filter(|_| alive.program == "ricci") else {
                 return Err(Fault::new(format!("{} is not a ricci server", remote.address)));
             };
-            // From here on only this certificate counts; nothing secret was sent before.
+            // From here on only this certificate is accepted; nothing secret was sent before.
             remote.client = build(&identity, Trust::Pinned(seen.clone()))?;
             fingerprint = Some(seen);
         }
@@ -149,7 +150,7 @@ impl Remote {
         }
     }
 
-    /// A call whose every failure is the end.
+    /// A call for which every failure is fatal.
     pub(super) fn fetch<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -230,7 +231,7 @@ async fn read_answer(request: reqwest::RequestBuilder) -> Result<(reqwest::Statu
     while let Some(chunk) = answer.chunk().await? {
         bytes.extend_from_slice(&chunk);
         if bytes.len() > ANSWER_MAX_BYTES {
-            // Cut off, it is no JSON, and is refused as such.
+            // The truncated body is rejected as invalid JSON.
             break;
         }
     }
@@ -248,16 +249,16 @@ pub(super) fn address(host: &str) -> String {
     }
 }
 
-/// Without echo on a terminal; from a pipe as it comes.
+/// Reads the password from a terminal without echo, or from a pipe.
 pub(super) fn ask_password(host: &str) -> Result<String, Fault> {
     let stdin = std::io::stdin();
     let answer = if stdin.is_terminal() {
-        // Nobody can be asked when stderr is gone; then the empty line is no password.
+        // Without stderr there is no prompt, and an empty line does not count as a password.
         let _ = write!(std::io::stderr(), "{host} password: ");
         let shown = rustix::termios::tcgetattr(&stdin).ok();
         if let Some(mut hidden) = shown.clone() {
             hidden.local_modes.remove(rustix::termios::LocalModes::ECHO);
-            // If it cannot be hidden, it is still typed.
+            // Read the password even if echo cannot be disabled.
             let _ = rustix::termios::tcsetattr(&stdin, rustix::termios::OptionalActions::Flush, &hidden);
         }
         let answer = read_line();
@@ -280,7 +281,7 @@ fn build(identity: &Identity, trust: Trust) -> Result<Client, Fault> {
     let failed = |error: &dyn std::error::Error| Fault::new(format!("cannot use TLS: {error}"));
     let mut config =
         pinned::client_config(trust, &identity.certificate, &identity.key).map_err(|error| failed(&error))?;
-    // A ricci that also speaks the original protocol takes a client that names none for one of that.
+    // With the legacy protocol enabled, ricci treats a client without ALPN as a legacy client.
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Client::builder()
         .tls_backend_preconfigured(config)

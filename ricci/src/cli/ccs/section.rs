@@ -1,5 +1,5 @@
-//! Options of `ccs` that work on one element by its place: sections of `<cluster>`, resources inside a service, actions,
-//! and the expert options. Pure, like `edit`, which calls it.
+//! Options of `ccs` that work on one element by its location: sections of `<cluster>`, resources inside a service,
+//! actions, and the expert options. Pure, like `edit`, which calls it.
 
 use shared::conf::edit::AttributeChanges;
 use shared::conf::{Document, Edit, ElementId, apply};
@@ -11,7 +11,7 @@ use super::splice;
 
 type Pairs = Vec<(String, String)>;
 
-/// One of these options; `None` if it is none of them.
+/// Applies one of these options; `None` for any other option.
 pub(super) fn edit(command: &str, words: &[&str], document: &Document) -> Result<Option<Document>, Fault> {
     let changed = match (command, words) {
         ("settotem", _) => set_known(document, "totem", words, |attributes| Edit::SetTotem { attributes })?,
@@ -55,7 +55,7 @@ fn root(document: &Document) -> Result<ElementId, Fault> {
     document.root().ok_or_else(|| Fault::new("cannot edit cluster.conf: correct its errors in a text editor first"))
 }
 
-/// The section as the words say, nothing left of what it said before, as in the original.
+/// Replaces all settings of the section with the arguments, as in RHEL 6.
 fn set_known(
     document: &Document,
     name: &str,
@@ -71,7 +71,7 @@ fn set_known(
     Ok(changed)
 }
 
-/// The document with the section in it.
+/// Adds the section if it is missing.
 fn ensure(document: &Document, name: &str) -> Result<(Document, ElementId), Fault> {
     let parent = root(document)?;
     let document = match document.child(parent, name) {
@@ -174,7 +174,7 @@ fn locate(document: &Document, from: ElementId, location: &str) -> Option<Elemen
     })
 }
 
-/// `--addsubservice`: the last step of the path is the type of what is new.
+/// `--addsubservice`: the last step of the path is the type of the new resource.
 pub(super) fn add_below(document: &Document, name: &str, path: &str, words: &[&str]) -> Result<Document, Fault> {
     let service = service(document, name)?;
     let (parent, kind) = match path.rsplit_once(':') {

@@ -1,6 +1,6 @@
-//! Changes of the text of a cluster.conf in elements that `shared::conf::edit` has no word for (logging, quorumd, actions
-//! of a service, …): the attributes of one element, a new child, an element gone. Every other byte stays. Finds its
-//! elements through the document and reads the result back, so that nothing that is not well-formed comes out.
+//! Text edits for the cluster.conf elements that `shared::conf::edit` does not support (logging, quorumd, service
+//! actions, …): set attributes, add a child, remove an element. All other bytes are preserved. Locates elements through
+//! the document and parses the result again, so the output is always well-formed.
 
 use std::ops::Range;
 
@@ -8,13 +8,13 @@ use shared::conf::{Document, ElementId};
 
 use super::fault::Fault;
 
-/// Where an element stands in the text, in bytes.
+/// The byte offsets of an element in the text.
 struct Span {
     /// `<name …>`.
     tag: Range<usize>,
     /// Where the end tag begins; `None` for `<name/>`.
     end_tag: Option<usize>,
-    /// Behind everything of it.
+    /// The offset just past the element.
     end: usize,
 }
 
@@ -30,7 +30,7 @@ pub(super) fn set_attributes(
     replace(&text, span.tag, &format!("{}{close}", open_tag(document.name(id), attributes)))
 }
 
-/// Puts `<name attributes/>` behind the other children of `parent`.
+/// Puts `<name attributes/>` after the other children of `parent`.
 pub(super) fn append(
     document: &Document,
     parent: ElementId,
@@ -60,7 +60,7 @@ pub(super) fn append(
     }
 }
 
-/// Takes the element away, and the line that it leaves empty.
+/// Removes the element, and the line that it leaves empty.
 pub(super) fn remove(document: &Document, id: ElementId) -> Result<Document, Fault> {
     let text = document.print();
     let span = span(document, &text, id)?;
@@ -140,7 +140,7 @@ fn tag_end(text: &str, start: usize) -> Option<usize> {
     None
 }
 
-/// Where the end tag of the element begins whose content starts at `from`.
+/// The offset of the end tag of the element whose content starts at `from`.
 fn end_tag(text: &str, from: usize) -> Option<usize> {
     let (mut at, mut depth) = (from, 0_u32);
     loop {
@@ -173,7 +173,7 @@ fn indent(text: &str, start: usize) -> Option<&str> {
     line.trim().is_empty().then_some(line)
 }
 
-/// One step of indentation, as the children of the top element show it.
+/// One level of indentation, as used by the children of the root element.
 fn unit(document: &Document, text: &str) -> String {
     let shown = document.root().and_then(|root| {
         let child = document.children(root).next()?;
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_element_takes_its_empty_line_along_and_nothing_else() {
+    fn removing_an_element_also_removes_only_its_empty_line() {
         let text = edited(|document| remove(document, at(document, "/cluster/rm/service")));
         assert_eq!(text, TEXT.replace("<service name=\"x\"/>", ""));
         let text = edited(|document| remove(document, at(document, "/cluster/rm")));

@@ -1,5 +1,5 @@
-//! Where a configuration comes from and goes to: a file, this node's cluster, or the cluster of a ricci host. A version
-//! with errors goes nowhere. What is merely not complete yet (no nodes, a method without device) is written to a file
+//! The source and destination of a configuration: a file, this node's cluster, or the cluster of a ricci host. A
+//! version with errors is not written. An incomplete version (no nodes, a method without a device) is written to a file
 //! as it is; for a cluster it is kept as a draft in `~/.ccs` until it is complete.
 
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::cli::client::{AskError, Client, socket_path};
 use crate::cli::conf_file::{ConfFileError, default_path, news_of, read, render_findings};
 use crate::cli::console::complain;
 
-/// Rules that a slip of a key breaks. Told also of a file, where everything else is for ccs_config_validate to say.
+/// Rules that catch typing errors. Reported for files too; ccs_config_validate reports all other problems of a file.
 const SLIPS: [&str; 18] = [
     "address-twice",
     "address-unusable",
@@ -44,7 +44,7 @@ const SLIPS: [&str; 18] = [
 /// cluster.conf holds passwords of fence devices.
 const FILE_MODE: u32 = 0o600;
 
-/// For what rgmanager of this node knows by itself.
+/// Timeout for queries that the local rgmanager answers from memory.
 const QUICK_HERE: Duration = Duration::from_secs(2);
 
 /// Hint if only agents reported errors.
@@ -54,7 +54,7 @@ const OVERRULING: &str = "\nTo save it despite errors reported by agents, use --
 const SWITCH_LIMIT: Duration = Duration::from_secs(30);
 const SWITCH_POLL: Duration = Duration::from_millis(100);
 
-/// Where to.
+/// The destination.
 pub(super) enum Target {
     File(PathBuf),
     /// rgmanager of this node.
@@ -65,16 +65,16 @@ pub(super) enum Target {
 /// A configuration as it was found.
 pub(super) struct Source {
     pub(super) text: String,
-    /// What lies there without the draft; `None`: nothing.
+    /// The stored configuration, if any, ignoring the draft.
     present: Option<String>,
 }
 
-/// What may be wrong with a version that is written all the same.
+/// The errors to tolerate when writing a version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Terms {
     /// Errors of our own checks; members of a cluster refuse them in any case.
     pub(super) ignore: bool,
-    /// What resource agents find wrong.
+    /// Errors reported by resource agents.
     pub(super) despite_agents: bool,
 }
 
@@ -106,7 +106,7 @@ impl Target {
         }
     }
 
-    /// The configuration, or the draft that is to follow it.
+    /// Reads the configuration, or its pending draft.
     pub(super) fn read(&mut self) -> Result<Source, Fault> {
         let present = self.present()?;
         let draft = match self.draft_name() {
@@ -129,7 +129,7 @@ impl Target {
         Ok(Source { text, present })
     }
 
-    /// To begin anew: nothing of what is there counts.
+    /// An empty source that ignores the existing configuration.
     pub(super) fn nothing(&mut self) -> Result<Source, Fault> {
         let present = match self {
             Self::File(_) => None,
@@ -146,7 +146,8 @@ impl Target {
         }
     }
 
-    /// `--backup`: keeps what is there, drafts left out; says where. Of a file that is not there yet nothing is kept.
+    /// `--backup`: saves the current configuration, not the draft, and prints the path. Does nothing if the file does
+    /// not exist yet.
     pub(super) fn back_up(&mut self) -> Result<(), Fault> {
         let present = match self {
             Self::File(path) if !path.exists() => None,
@@ -161,12 +162,12 @@ impl Target {
         Ok(())
     }
 
-    /// Writes what `source` became.
+    /// Writes the edited version of `source`.
     pub(super) fn write(&mut self, source: &Source, text: &str, terms: Terms) -> Result<(), Fault> {
         let errors = errors_of(text);
         let (incomplete, wrong): (Vec<&Finding>, Vec<&Finding>) =
             errors.iter().partition(|finding| is_unfinished(finding));
-        // An error that was there before is not this command's.
+        // Errors that already existed are not caused by this command.
         let known = errors_of(&source.text);
         let is_new = |finding: &&&Finding| {
             !known.iter().any(|known| (&known.rule, &known.text) == (&finding.rule, &finding.text))
@@ -207,7 +208,7 @@ impl Target {
         Ok(())
     }
 
-    /// Gives the configuration to the cluster and waits until it is in force; what was said of it besides.
+    /// Sends the configuration to the cluster and waits until it is active. Returns the findings.
     fn put(&mut self, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
         match self {
             Self::File(path) => write(path, text.as_bytes(), FILE_MODE).map(|()| Vec::new()),
@@ -230,7 +231,7 @@ impl Target {
     }
 }
 
-/// On stderr: what a version says that was accepted.
+/// Prints the findings of an accepted version on stderr.
 pub(super) fn complain_of(name: &str, findings: &[Finding]) {
     let told = render_findings(name, findings, Severity::Warning);
     if !told.is_empty() {
@@ -238,7 +239,7 @@ pub(super) fn complain_of(name: &str, findings: &[Finding]) {
     }
 }
 
-/// What to do when nothing but agents refused.
+/// The hint to print if only agents reported errors.
 fn overruling(findings: &[Finding]) -> &'static str {
     if shared::conf::judge::only_agents_refuse(findings) { OVERRULING } else { "" }
 }
@@ -258,7 +259,7 @@ fn read_file(path: &Path) -> Result<String, Fault> {
     })
 }
 
-/// Who and with what, for the logs of the cluster.
+/// The user and the command, for the cluster logs.
 fn origin() -> String {
     format!("{} with ccs on {}", crate::cli::operator(), rustix::system::uname().nodename().to_string_lossy())
 }
@@ -316,7 +317,8 @@ pub(super) fn host_conf(remote: &Remote) -> Result<Option<ConfDocument>, Fault> 
     }
 }
 
-/// Into the running cluster, or onto the disk of a host on which none runs; what was said of it besides.
+/// Sends the configuration to the running cluster, or to the host's disk if no cluster runs there. Returns the
+/// findings.
 pub(super) fn put_to_host(remote: &Remote, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
     let put = |offline| -> Result<ConfAccepted, CallError> {
         let body = shared::api::PutConf { text: text.to_owned(), origin: origin(), offline, despite_agents };

@@ -15,7 +15,7 @@ const JOINED_UNKNOWN: &str = "unknown    unknown";
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Facts {
     pub cluster: Option<String>,
-    /// `cluster_id` of `<cman>`, which overrides the number made of the name.
+    /// `cluster_id` of `<cman>`, which overrides the number derived from the name.
     pub cluster_id: Option<u32>,
     /// Active version. `None` without rgmanager.
     pub conf_version: Option<ConfVersion>,
@@ -41,16 +41,16 @@ pub struct NodeFacts {
     pub name: Option<NodeName>,
     pub is_member: bool,
     pub votes: u32,
-    /// How often it joined since corosync runs here.
+    /// How many times the node has joined since the local corosync started.
     pub joins: u32,
-    /// When it became a member, ready to be printed; `None`: nobody remembers.
+    /// The formatted join time; `None` if unknown.
     pub joined: Option<String>,
     pub addresses: Vec<String>,
-    /// `None`: nobody told. `Some(None)`: it was not fenced.
+    /// `None`: unknown. `Some(None)`: it was not fenced.
     pub last_fenced: Option<Option<String>>,
 }
 
-/// What the options of `cman_tool nodes` ask for.
+/// The options of `cman_tool nodes`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodesView {
     /// `-a`.
@@ -73,7 +73,7 @@ pub enum Column {
 }
 
 impl Column {
-    /// By its name after `-F`.
+    /// Parses a column name of `-F`.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
             "id" => Some(Self::Id),
@@ -85,7 +85,7 @@ impl Column {
     }
 }
 
-/// The number that the original made of a cluster's name.
+/// Derives the cluster ID from the name, as RHEL 6 did.
 pub fn cluster_id_of(name: &str) -> u32 {
     name.bytes().fold(0_u32, |value, byte| (value << 1).wrapping_add(u32::from(byte))) & 0xffff
 }
@@ -114,7 +114,7 @@ pub fn render_status(facts: &Facts) -> String {
         ("Ports Bound", if facts.rgmanager.is_some() { "0 177  " } else { "0  " }.to_owned()),
         ("Node name", own.and_then(|node| node.name.clone()).map_or_else(unknown, |name| name.0)),
         ("Node ID", facts.local.map_or_else(unknown, |id| id.to_string())),
-        // The network in use has none; the line stays for whoever reads by line numbers.
+        // The transport uses no multicast. The line remains for scripts that rely on line numbers.
         ("Multicast addresses", String::new()),
         ("Node addresses", own.map_or_else(unknown, |node| spaced(&node.addresses))),
     ];
@@ -126,7 +126,7 @@ fn flags(facts: &Facts) -> String {
     flags.iter().filter(|(_, set)| *set).map(|(name, _)| *name).collect()
 }
 
-/// `cman_tool nodes`; `None` if the node asked for is not there.
+/// `cman_tool nodes`; `None` if the requested node does not exist.
 pub fn render_nodes(facts: &Facts, view: &NodesView) -> Option<String> {
     let wanted = |node: &&NodeFacts| {
         let matches = |only: &String| {
@@ -183,7 +183,7 @@ fn name(node: &NodeFacts) -> String {
     node.name.as_ref().map_or_else(|| "unknown".to_owned(), |name| name.0.clone())
 }
 
-/// Each address with a space behind it, as the original's loop left it.
+/// Each address with a trailing space, as in RHEL 6.
 fn spaced(addresses: &[String]) -> String {
     addresses.iter().map(|address| format!("{address} ")).collect()
 }

@@ -1,8 +1,8 @@
-//! `cman_tool`: the cluster as corosync counts it, in the layouts of the original (rhel6.md#cman_tool), and the few
-//! things that are done to it by hand: a new version of cluster.conf, votes, the end of a node.
+//! `cman_tool`: shows corosync's view of the cluster in the format of RHEL 6 (rhel6.md#cman_tool). Also activates a new
+//! version of cluster.conf, changes votes and stops a node.
 //!
-//! Corosync is asked for members and votes, rgmanager for the version in force; every question has a deadline. What
-//! has no meaning any more says so in one sentence and ends with 1.
+//! Queries corosync for members and votes, and rgmanager for the active version. Every query has a deadline. Obsolete
+//! subcommands print a one-sentence explanation and exit with 1.
 
 mod activate;
 mod facts;
@@ -25,7 +25,7 @@ use crate::corosync::query;
 /// Time limit for queries.
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// Between two looks of `wait`.
+/// Polling interval of `wait`.
 const WAIT_POLL: Duration = Duration::from_millis(250);
 
 /// `wait` ran out of time.
@@ -69,7 +69,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// The text for stdout and the exit code, or the sentence that says why not.
+/// The text for stdout and the exit code, or an error message.
 fn run(parsed: Parsed) -> Result<(String, u8), String> {
     let done = |()| (String::new(), 0);
     match parsed {
@@ -97,7 +97,7 @@ fn run(parsed: Parsed) -> Result<(String, u8), String> {
     }
 }
 
-/// Looks again and again, because nothing can be subscribed to before corosync runs.
+/// Polls, because nothing can be subscribed to before corosync runs.
 fn wait(quorate: bool, limit: Option<Duration>) -> Result<u8, String> {
     let begun = Instant::now();
     loop {

@@ -1,5 +1,5 @@
-//! The words and letters of `cman_tool`. Pure: arguments in, what to do out. Words whose work is done elsewhere today
-//! are refused with the sentence that says where.
+//! Command line parser of `cman_tool`. Pure: takes arguments, returns the action. Obsolete subcommands are rejected
+//! with a message that names the replacement.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::layout::{Column, NodesView};
 use crate::cli::definition::{Completes, Definition, HELP, Live, Operands, flag, value, version};
 use crate::cli::getopt::{Getopt, Item};
 
-/// `-D`: what becomes of what resource agents find wrong.
+/// `-D`: how to handle errors reported by resource agents.
 const WORDS_OF_D: [&str; 3] = ["fail", "warn", "none"];
 
 /// Options of `cman_tool`.
@@ -27,7 +27,7 @@ pub const DEFINITION: Definition = Definition {
         value('e', "VOTES", Completes::Nothing, "with expected: the expected votes"),
         value('v', "VOTES", Completes::Nothing, "with votes: the votes of the node"),
         flag('d', "ignored, for compatibility").hidden(),
-        // Of join: told that cluster.conf says it.
+        // Options of join. The error message refers to cluster.conf.
         value('c', "NAME", Completes::Nothing, "no longer supported").hidden(),
         flag('w', "no longer supported").hidden(),
         flag('x', "no longer supported").hidden(),
@@ -53,7 +53,7 @@ pub(super) enum Parsed {
     Activate(Terms),
     Wait {
         quorate: bool,
-        /// `None`: for ever.
+        /// `None`: no limit.
         limit: Option<Duration>,
     },
     Expected(u32),
@@ -74,13 +74,13 @@ pub(super) enum Parsed {
 /// `version -r -D`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Terms {
-    /// What agents refuse is only warned of.
+    /// Treat errors from agents as warnings.
     pub(super) despite_agents: bool,
-    /// Warnings are not even printed.
+    /// Suppress warnings.
     pub(super) is_silent: bool,
 }
 
-/// What came with the word.
+/// The options given with the subcommand.
 #[derive(Default)]
 struct Given {
     view: NodesView,
@@ -102,7 +102,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Flag('f') => given.view.fencing = true,
             Item::Flag('r') => given.activate = true,
             Item::Flag('q') => given.quorate = true,
-            // All members take a new version together and check it; there is nothing to leave out.
+            // All members receive and validate a new version together, so no step can be skipped.
             Item::Flag('S' | 'd') => {}
             Item::Value('D', word) => match word.to_ascii_lowercase().as_str() {
                 "fail" => given.terms = Terms::default(),
@@ -143,7 +143,7 @@ fn word(mut given: Given, operands: Vec<String>) -> Parsed {
             Parsed::Nodes(given.view)
         }
         ["services"] => Parsed::Services,
-        // The version was once an argument of -r; the file says it.
+        // The version was once an argument of -r; it now comes from the file.
         ["version"] | ["version", _] if given.activate => Parsed::Activate(given.terms),
         ["version"] => Parsed::Version,
         ["wait"] => wait(&given),
@@ -177,7 +177,7 @@ fn word(mut given: Given, operands: Vec<String>) -> Parsed {
 
 fn wait(given: &Given) -> Parsed {
     match given.timeout.as_deref() {
-        // 0 was the original's way to say "for ever".
+        // In RHEL 6, 0 meant no limit.
         None | Some("0") => Parsed::Wait { quorate: given.quorate, limit: None },
         Some(text) => match text.parse() {
             Ok(seconds) => Parsed::Wait { quorate: given.quorate, limit: Some(Duration::from_secs(seconds)) },

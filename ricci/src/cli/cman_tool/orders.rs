@@ -1,5 +1,5 @@
-//! What `cman_tool` orders corosync to do: votes, the end of a node. Each order has a deadline, and whatever would make
-//! the others fence this node is refused with the way that does not.
+//! The commands that `cman_tool` sends to corosync: change votes, stop a node. Each has a deadline. A command that
+//! would get this node fenced is rejected with a safe alternative.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::cli::client::{AskError, Client, socket_path};
 use crate::cli::likeness::{Closest, closest};
 use crate::corosync::query;
 
-/// For each order.
+/// Timeout for each command.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Comes with corosync; the library call behind it is the only way to change votes that corosync checks.
@@ -52,7 +52,7 @@ pub(super) fn kill(nodes: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// As in the original, a node does not leave under its services.
+/// As in RHEL 6, a node cannot leave while it runs services.
 pub(super) fn leave() -> Result<(), String> {
     match Client::connect(&socket_path(), LIMIT) {
         Err(AskError::NotRunning { .. }) => {}
@@ -75,7 +75,7 @@ fn find(facts: &Facts, name: &str) -> Result<NodeId, String> {
     Err(no_node(facts, name))
 }
 
-/// The sentence for a name that no node has.
+/// The error message for an unknown node name.
 pub(super) fn no_node(facts: &Facts, name: &str) -> String {
     let known = facts.nodes.iter().filter_map(|node| node.name.as_ref().map(|name| name.as_str()));
     let hint = match closest(name, known) {

@@ -337,7 +337,8 @@ fn rscstatus(job: &Job, status: &ClusterStatus) -> Result<Shown, Failed> {
     Ok(Shown(text, 0))
 }
 
-/// Heartbeat knew two nodes. `all` is also a node that runs every service, whatever each of them prefers.
+/// Heartbeat supported two nodes. `all` also applies to a node that runs every service, regardless of their
+/// preferences.
 fn held(status: &ClusterStatus, conf: &Conf) -> &'static str {
     use ServiceState::{Migrating, Recovering, Started, Starting, Stopping};
     if status.services.iter().any(|service| matches!(service.state, Starting | Stopping | Recovering | Migrating)) {

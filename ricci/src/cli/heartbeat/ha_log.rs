@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn events_have_the_words_of_heartbeat_where_it_had_some() {
+    fn events_use_heartbeat_wording_where_it_exists() {
         let node = NodeName::from("web1");
         let joined = sentence!("{name} joined the cluster", name = node);
         let head = "Nov  5 10:00:00 web2 heartbeat: [1]: WARN:";
@@ -201,9 +201,9 @@ mod tests {
         assert_eq!(shown(other, None), format!("{head} started is new\n"));
     }
 
-    /// A sentence of rgmanager that is written anew needs its words here, as it needs its translations.
+    /// When an rgmanager message is reworded, its entry here must be updated, like its translations.
     #[test]
-    fn every_translated_sentence_is_one_of_rgmanager() {
+    fn every_translated_message_exists_in_rgmanager() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../locales/zh-CN.toml");
         let known = std::fs::read_to_string(path).unwrap();
         for (id, _) in WORDS {

@@ -225,7 +225,7 @@ fn usable(file: &std::path::Path) -> Option<Conf> {
 
 fn noop(file: &std::path::Path, operation: Operation, kind: &str, name: &str) -> ExitCode {
     let Some(loaded) = loaded(file, Severity::Error) else { return ExitCode::FAILURE };
-    // Nothing is run: an error elsewhere, which has been told, does not change the order.
+    // Nothing is run. Errors elsewhere were already reported and do not affect the order.
     let Some(conf) = loaded.conf else { return ExitCode::FAILURE };
     match render_noop(&conf, operation, kind, name) {
         Ok(text) => {

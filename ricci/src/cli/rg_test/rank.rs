@@ -39,7 +39,7 @@ pub enum Unfit {
     NoState(String),
 }
 
-/// The nodes, the best first, equals by node id.
+/// The nodes, best first. Ties are ordered by node ID.
 pub fn rank(conf: &Conf, imagined: &Imagined) -> Result<Vec<Ranked>, Unfit> {
     let name = ServiceName::parse(&imagined.service);
     let service = conf.service(&name).ok_or(Unfit::NoService(name))?;
