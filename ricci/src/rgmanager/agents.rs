@@ -30,7 +30,7 @@ use super::{systemd, vacancy};
 use crate::guests::choose_definition;
 use crate::secrets::{SecretError, Secrets};
 
-/// Below it lie `resource.d` and `lib`.
+/// Contains `resource.d` and `lib`.
 pub const OCF_ROOT: &str = "/usr/lib/ocf";
 
 /// Where agents keep small state files that must not survive a boot. The packaged agents expect it to exist.
@@ -38,8 +38,8 @@ pub(super) const AGENT_STATE: &str = "/run/resource-agents";
 
 const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Checks that run at the same time. More would only compete for the processors. A hanging check blocks its place
-/// until its timeout.
+/// Checks that run at the same time. More would only compete for the processors. A hanging check blocks its slot until
+/// its timeout.
 const CHECKS_MAX: usize = 128;
 
 /// Starts and stops that run at the same time. They do not share the limit of the checks, so that hanging checks do
@@ -52,27 +52,27 @@ const CHANGES_MAX: usize = 512;
 const ENTER: &str =
     "{ echo $$ > \"$RGMANAGER_RUN\"; [ \"$0\" = none ] || echo 0 > \"$0/cgroup.procs\"; } 2> /dev/null; exec \"$@\"";
 
-/// OCF's number for "done" and "runs".
+/// OCF exit code: success, or running.
 pub(super) const OCF_SUCCESS: i32 = 0;
-/// OCF's number for "failed".
+/// OCF exit code: generic error.
 pub(super) const OCF_ERR_GENERIC: i32 = 1;
-/// OCF's number for "a parameter cannot be right".
+/// OCF exit code: invalid parameter.
 const OCF_ERR_ARGS: i32 = 2;
-/// OCF's number for "cannot do that".
+/// OCF exit code: action not implemented.
 pub(super) const OCF_ERR_UNIMPLEMENTED: i32 = 3;
-/// OCF's number for "may not".
+/// OCF exit code: permission denied.
 const OCF_ERR_PERM: i32 = 4;
-/// OCF's number for "is not installed".
+/// OCF exit code: not installed.
 pub(super) const OCF_ERR_INSTALLED: i32 = 5;
-/// OCF's number for "does not run".
+/// OCF exit code: not running.
 pub(super) const OCF_NOT_RUNNING: i32 = 7;
-/// OCF's number for "runs, in the promoted role".
+/// OCF exit code: running in the promoted role.
 const OCF_RUNNING_PROMOTED: i32 = 8;
-/// OCF 1.1's number for "runs, but is likely to fail soon".
+/// OCF 1.1 exit code: running, but likely to fail soon.
 const OCF_DEGRADED: i32 = 190;
-/// The same in the promoted role.
+/// OCF 1.1 exit code: degraded in the promoted role.
 const OCF_DEGRADED_PROMOTED: i32 = 191;
-/// The engine's number for a guest that could not be moved and runs where it was.
+/// The engine's code for a VM that failed to migrate and still runs on the source node.
 const NOT_MOVED: i32 = 150;
 
 /// The agent to run.
@@ -80,7 +80,7 @@ const NOT_MOVED: i32 = 150;
 pub enum Runner {
     /// `OCF_ROOT/resource.d/<provider>/<kind>`.
     Ocf { provider: String, kind: String },
-    /// An init script that knows start, stop and status.
+    /// An init script that supports start, stop and status.
     Script { path: PathBuf },
     /// A unit of systemd, with its suffix.
     Systemd { unit: String },
@@ -112,9 +112,9 @@ pub struct RunSpec {
     pub link_of: Option<IpAddr>,
     /// The agent is not run if another machine responds at this address.
     pub vacant: Option<IpAddr>,
-    /// Of a stop: the service is ready on the next node.
+    /// For a stop: the service is ready on the next node.
     pub hands_over: bool,
-    /// Of a guest: where its definition may be.
+    /// For a VM: the possible paths of its definition.
     pub definitions: Vec<String>,
 }
 
@@ -141,7 +141,7 @@ pub struct RunFinished {
     pub service: ServiceName,
     pub resource: ResourceName,
     pub operation: Operation,
-    /// In OCF's numbers; `None`: killed after its timeout, aborted, or could not be started.
+    /// The OCF exit code; `None`: killed after its timeout, aborted, or could not be started.
     pub code: Option<i32>,
     /// The end of its output with masked secrets, and a line from rgmanager if it did not finish normally.
     pub output: String,
@@ -179,7 +179,7 @@ pub struct Places {
     pub records: PathBuf,
     /// Contains the services started on this node, for the next daemon. Deleted by a reboot.
     pub started: PathBuf,
-    /// What parameters refer to.
+    /// The secrets that parameters refer to.
     pub secrets: Secrets,
     /// Checks whether another machine has an address; `None`: no check.
     pub ping: Option<PathBuf>,
@@ -243,14 +243,14 @@ impl Runs {
         }
     }
 
-    /// Runs that have begun and not ended.
+    /// The number of runs in progress.
     pub fn running(&self) -> usize {
         lock(&self.inner.aborts).len()
     }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds one of these locks; and if it did, the data would still be whole.
+    // Nothing panics while it holds one of these locks; and if it did, the data would still be consistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -267,7 +267,7 @@ impl Inner {
         let Ok(_place) = lane.acquire().await else {
             unreachable!("the lanes are never closed");
         };
-        // Checks find out what has happened to an address since; what they find is stopped by a run of its own.
+        // Regular checks must detect later changes to an address. A separate run stops what they find.
         if spec.interval_ms == 0
             && let Some(address) = vacancy::address_of(&spec)
             && vacancy::is_of_corosync(address).await
@@ -305,7 +305,7 @@ impl Inner {
         };
         let earlier = self.living(&spec);
         let ended = process::run(program, abort.clone()).await;
-        // Not there if the run never came to its first step.
+        // The record does not exist if the run never reached its first step.
         let _ = std::fs::remove_file(self.record(spec.id));
         let finished = with_link(&spec, finished(&spec, ended, &secrets));
         if spec.operation == Operation::MigrateTo && finished.code == Some(OCF_ERR_GENERIC) {
@@ -329,7 +329,7 @@ impl Inner {
     /// determines what the cluster may do, so its status is checked.
     async fn find_guest(&self, spec: RunSpec, failed: RunFinished, abort: CancellationToken) -> RunFinished {
         let mut check = RunSpec { operation: Operation::Monitor, peer: None, interval_ms: 0, depth: 0, ..spec };
-        // What they check is the guest's service, not whether it runs.
+        // These scripts check the service inside the VM, not whether the VM is running.
         check.parameters.remove("monitor_scripts");
         let Ok(program) = self.program(&check) else { return failed };
         let ended = process::run(program, abort).await;
@@ -349,7 +349,7 @@ impl Inner {
         cgroups.map(|cgroups| cgroups.living(&spec.service, &spec.resource)).unwrap_or_default()
     }
 
-    /// Puts secrets in the place of references; the secrets.
+    /// Replaces references with their secrets, and returns the secrets.
     fn resolve(&self, spec: &mut RunSpec) -> Result<Vec<String>, Refused> {
         let mut secrets = Vec::new();
         let operation = spec.operation;
@@ -390,7 +390,7 @@ impl Inner {
         Ok(Program { path, arguments, environment, stdin: None, timeout })
     }
 
-    /// Does what a grouping's operation is, which needs no process; the exit code.
+    /// Performs a grouping's operation, which needs no process. Returns the exit code.
     fn grouping(&self, spec: &RunSpec) -> i32 {
         let path = self.places.groupings.join(instance(&spec.service, &spec.resource));
         let done = match spec.operation {
@@ -407,7 +407,7 @@ impl Inner {
         i32::from(done.is_err())
     }
 
-    /// Leads the run through its first step.
+    /// Wraps the invocation in the first step (`ENTER`).
     fn place(&self, spec: &RunSpec, mut invocation: Invocation) -> Invocation {
         let cgroup = self.cgroups.as_ref().map(|cgroups| {
             let stays = spec.operation == Operation::Start;
@@ -484,15 +484,15 @@ fn script(spec: &RunSpec, path: &Path) -> Result<Invocation, Refused> {
     Ok(Invocation { path: path.to_owned(), arguments: vec![verb.into()], environment: essentials() })
 }
 
-/// What every program may count on; nothing else of the daemon's environment reaches it.
+/// The base environment of every program. Nothing else is inherited from the daemon.
 pub(crate) fn essentials() -> Vec<(String, String)> {
     [("PATH", SEARCH_PATH), ("LANG", "C.UTF-8"), ("HOME", "/root"), ("SHELL", "/bin/sh")]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .to_vec()
 }
 
-/// `OCF_RESOURCE_INSTANCE`: agents build file names from it and cut it at a colon, so it has neither slash nor
-/// colon; names that become alike by this get a number of their own.
+/// `OCF_RESOURCE_INSTANCE`: agents build file names from it and cut it at a colon, so it has neither slash nor colon;
+/// names that would collide as a result get a distinct number.
 fn instance(service: &ServiceName, resource: &ResourceName) -> String {
     let full = format!("{}.{}", service.bare(), resource.as_str().replacen(':', ".", 1));
     let mut number = 0xcbf2_9ce4_8422_2325_u64;
@@ -551,7 +551,7 @@ fn check_word(word: &str) -> Result<(), Refused> {
 }
 
 fn check_parameter(name: &str, value: &str) -> Result<(), Refused> {
-    // It becomes a variable of the environment, and shells know no others.
+    // The name becomes an environment variable, and shells accept no other characters.
     let spellable = name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
     let fine = !name.is_empty() && spellable && !value.contains('\0');
     if fine { Ok(()) } else { Err(Refused::Parameter(name.to_owned())) }
@@ -572,7 +572,7 @@ fn finished(spec: &RunSpec, ended: Ended, secrets: &[String]) -> RunFinished {
     let timed_out = matches!(how, How::TimedOut);
     let (code, remark) = match how {
         How::Exited(code) => (Some(ocf_code(&spec.runner, spec.operation, code)), None),
-        // As a shell would number it; a failure like any other.
+        // Use the shell's exit code convention. This is an ordinary failure.
         How::Signalled(signal) => (Some(128 + signal), Some(format!("killed by signal {signal}"))),
         How::TimedOut => {
             let seconds = duration.as_secs_f64();
@@ -599,7 +599,7 @@ fn finished(spec: &RunSpec, ended: Ended, secrets: &[String]) -> RunFinished {
     }
 }
 
-/// `monitor_link`: an address whose link is down serves nobody.
+/// `monitor_link`: an address whose link is down is unreachable.
 fn with_link(spec: &RunSpec, mut finished: RunFinished) -> RunFinished {
     if finished.code == Some(0)
         && let Some(fault) = spec.link_of.and_then(links::fault)
@@ -631,10 +631,10 @@ fn with_earlier(
     finished
 }
 
-/// What an exit code means in OCF's numbers.
+/// Converts an exit code to an OCF code.
 fn ocf_code(runner: &Runner, operation: Operation, code: i32) -> i32 {
     match (runner, operation) {
-        // No service promotes anything, so that any role is a running one.
+        // Services never promote resources, so any role counts as running.
         (Runner::Ocf { .. }, Operation::Monitor)
             if [OCF_RUNNING_PROMOTED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED].contains(&code) =>
         {
@@ -658,7 +658,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exit_codes_of_init_scripts_are_told_in_the_numbers_of_ocf() {
+    fn init_script_exit_codes_map_to_ocf_codes() {
         let script = Runner::Script { path: "/etc/init.d/x".into() };
         let agent = Runner::Ocf { provider: "heartbeat".into(), kind: "pgsql".into() };
         for (runner, operation, code, expected) in [
@@ -689,7 +689,7 @@ mod tests {
     }
 
     #[test]
-    fn an_agents_name_cannot_lead_out_of_its_directory() {
+    fn agent_name_cannot_escape_its_directory() {
         for bad in ["", "..", "../sh", "a/b", "-h", ".hidden"] {
             assert!(check_word(bad).is_err(), "{bad:?}");
         }

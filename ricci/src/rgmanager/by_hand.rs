@@ -16,7 +16,7 @@ use super::agents::{Places, RunFinished, Runs};
 use super::plan;
 use super::times::Times;
 
-/// What is done with each resource.
+/// The operation to run on each resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
     Start,
@@ -24,10 +24,10 @@ pub enum Verb {
     Status,
 }
 
-/// One resource is through.
+/// The result for one resource.
 #[derive(Debug)]
 pub struct Step {
-    /// `None`: it worked.
+    /// `None` on success.
     pub failure: Option<Failure>,
     /// What the agent printed.
     pub output: String,
@@ -43,7 +43,7 @@ pub async fn run(
     mut told: impl FnMut(&Resource, Option<Step>),
 ) -> bool {
     let places = Places { records: PathBuf::from("/run/cluster/by-hand"), ..Places::default() };
-    // Without the directory the agents run all the same; they tell themselves what they miss.
+    // Agents still run without the directory, and report it if they need it.
     let _ = super::agents::prepare(&places);
     let mut times = Times::default();
     let mut answers = times.ask(conf, &places);
@@ -90,7 +90,7 @@ pub async fn run(
 
 fn step(resource: &Resource, operation: Operation, finished: Option<RunFinished>) -> Step {
     let (code, output) = finished.map_or((None, String::new()), |finished| (finished.code, finished.output));
-    // What is not installed runs nothing that would have to be stopped.
+    // If the software is not installed, there is nothing to stop.
     let worked = code == Some(0) || (operation == Operation::Stop && code == Some(5));
     let failure = (!worked).then(|| Failure {
         at: Time(0),

@@ -15,10 +15,10 @@ use shared::ids::{ResourceName, ServiceName};
 /// empty exactly when the resource has no processes.
 const RUNS: &str = "runs";
 
-/// Slices in slices in which a unit is looked for.
+/// Maximum depth of nested slices to search for a unit.
 const SLICES_DEEP: usize = 4;
 
-/// Below which the cgroups of services are made.
+/// The parent of all service cgroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cgroups {
     /// Where the hierarchy is mounted.
@@ -27,7 +27,7 @@ pub struct Cgroups {
 }
 
 impl Cgroups {
-    /// Takes `root` into use if cgroups can be made there.
+    /// Uses `root` if cgroups can be created there.
     pub fn open(root: PathBuf) -> io::Result<Self> {
         std::fs::create_dir_all(&root)?;
         // Not a cgroup file system: a directory can be made there, but it stays empty.
@@ -39,15 +39,15 @@ impl Cgroups {
         Ok(Self { mount: mount_point(&mount).unwrap_or_default(), root })
     }
 
-    /// Where services belong unless told otherwise: below the daemon's own cgroup, which its unit delegates. The unit
-    /// kills the daemon alone (`KillMode=process`), so that a restart of it leaves the services alive.
+    /// The default location of service cgroups: below the daemon's own cgroup, which its unit delegates. The unit kills
+    /// only the daemon (`KillMode=process`), so that a restart leaves the services running.
     pub fn default_root() -> Option<PathBuf> {
         let mount = mount_point(&std::fs::read_to_string("/proc/self/mountinfo").ok()?)?;
         let own = own_path(&std::fs::read_to_string("/proc/self/cgroup").ok()?)?;
         Some(mount.join(own).join("cluster-services"))
     }
 
-    /// The cgroup of one run, made if it is missing. `stays`: what the run starts is meant to go on living.
+    /// The cgroup of one run, created if missing. `stays`: the run starts processes that must keep running.
     pub fn of_run(&self, service: &ServiceName, resource: &ResourceName, stays: bool) -> io::Result<PathBuf> {
         let path =
             if stays { self.of_resource(service, resource) } else { self.of_service(service).join(file_name(RUNS)) };
@@ -55,12 +55,12 @@ impl Cgroups {
         Ok(path)
     }
 
-    /// Where the processes of a resource live.
+    /// The cgroup for the processes of a resource.
     pub fn of_resource(&self, service: &ServiceName, resource: &ResourceName) -> PathBuf {
         self.of_service(service).join(file_name(resource.as_str()))
     }
 
-    /// The processes of a resource that live now, with their names.
+    /// The running processes of a resource, with their names.
     pub fn living(&self, service: &ServiceName, resource: &ResourceName) -> BTreeMap<u32, String> {
         let path = self.of_resource(service, resource).join("cgroup.procs");
         let numbers = std::fs::read_to_string(path).unwrap_or_default();
@@ -93,7 +93,7 @@ impl Cgroups {
             subdirectories(&self.root).filter(|path| path.file_name().is_some_and(|name| !known.contains(name)))
         {
             for resource in subdirectories(&service) {
-                // Fails while something lives in it, which is as it must be.
+                // Fails, as intended, while the cgroup contains processes.
                 let _ = std::fs::remove_dir(resource);
             }
             let _ = std::fs::remove_dir(service);
@@ -120,8 +120,8 @@ fn subdirectories(path: &Path) -> impl Iterator<Item = PathBuf> {
     std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| path.is_dir())
 }
 
-/// A name of cluster.conf as a directory name: a slash must not lead out of the cgroup, and names of the kernel's
-/// own files (`cgroup.procs`) must not be met.
+/// Converts a name from cluster.conf to a directory name. A slash must not escape the cgroup, and the name must not
+/// collide with kernel files (`cgroup.procs`).
 pub(super) fn file_name(text: &str) -> String {
     let safe = text.replace('%', "%25").replace('/', "%2f");
     if safe.contains(':') { safe } else { format!(":{safe}") }
@@ -134,7 +134,7 @@ fn mount_point(mountinfo: &str) -> Option<PathBuf> {
     })
 }
 
-/// The cgroup of this process in the one hierarchy of version 2, relative; `None` outside of what is visible here.
+/// The relative cgroup v2 path of this process. `None` if it is outside the visible hierarchy.
 fn own_path(cgroup: &str) -> Option<PathBuf> {
     let path = cgroup.lines().find_map(|line| line.strip_prefix("0::/"))?;
     (!path.split('/').any(|part| part == "..")).then(|| PathBuf::from(path))

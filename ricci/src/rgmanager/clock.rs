@@ -15,7 +15,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Reads the system's time, for the only time.
+    /// Reads the system time. It is never read again.
     pub fn start() -> Self {
         // A clock before 1970 counts as 1970: only differences are ever used for decisions.
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

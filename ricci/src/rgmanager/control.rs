@@ -1,9 +1,8 @@
-//! The control socket: one line of JSON per question and answer (`shared::socket`), for the commands and for ricci.
+//! The control socket: one line of JSON per request and response (`shared::socket`), for the commands and for ricci.
 //!
-//! What is only to be looked at (status, stream) is answered from the feed, without the driver: `clustat` answers
-//! while a fence agent hangs. Everything else goes to the driver as a [`Question`] over one bounded queue, with a
-//! way back. Decides nothing but who may ask; a client that reads or writes too slowly is dropped, none waits for
-//! another.
+//! Status and stream requests are served from the feed, without the driver, so `clustat` works while a fence agent
+//! hangs. All other requests go to the driver as a [`Question`] with a reply channel, over one bounded queue. This
+//! module decides only on permissions. Slow clients are disconnected, and no client blocks another.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -25,26 +24,26 @@ use tokio_util::sync::CancellationToken;
 
 use super::publish::{Batch, Feed};
 
-/// Connections at the same time. ricci holds a few; each command one for a moment.
+/// Maximum concurrent connections. ricci holds a few, and each command briefly holds one.
 const CONNECTIONS_MAX: usize = 256;
-/// Of these, at most so many of users other than root, so that they cannot lock root out.
+/// Maximum connections of non-root users, so that they cannot lock root out.
 const CONNECTIONS_OF_USERS_MAX: usize = 64;
-/// Longest line of a user who may only look: a question for the status is short.
+/// Maximum line length for read-only users. Status requests are short.
 const LINE_OF_USERS_MAX_BYTES: usize = 4096;
-/// From the first byte of a question to its end. A local client has no reason to pause.
+/// Timeout from the first byte of a request to its end. A local client has no reason to pause.
 const LINE_DEADLINE: Duration = Duration::from_secs(30);
-/// For taking one answer or item. A reader that is stopped for longer gets everything anew when it comes back.
+/// Timeout for sending one response or item. A client that stalls for longer gets the full state when it reconnects.
 const WRITE_DEADLINE: Duration = Duration::from_secs(10);
-/// For the driver to say accepted or refused. Its loop never waits, so that this ends only if it is gone or stuck.
+/// Timeout for the driver to accept or refuse. Its loop never blocks, so this expires only if it has exited or hangs.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(15);
-/// Between two checks that the driver still answers while a long question is open.
+/// Interval between checks that the driver still responds during a long request.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Silence after which a stream shows that it lives.
+/// An idle stream sends a keep-alive after this time.
 const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
-/// Pause after a connection could not be taken, which means that descriptors have run out.
+/// Pause after a failed accept, which means that descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Asked of the driver. Each is answered once; an answer dropped means that the daemon ends.
+/// A request to the driver. Each gets one reply; a dropped reply means that the daemon is exiting.
 #[derive(Debug)]
 pub enum Question {
     Request {
@@ -88,7 +87,7 @@ pub enum Question {
     },
 }
 
-/// The cluster.conf in force.
+/// The active cluster.conf.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfInForce {
     pub version: ConfVersion,
@@ -96,7 +95,7 @@ pub struct ConfInForce {
     pub text: String,
 }
 
-/// Takes the socket. One that a killed daemon left is replaced; one on which a daemon still answers is not.
+/// Binds the socket. Replaces a stale socket of a killed daemon, but not one that is still in use.
 pub fn bind(path: &Path) -> io::Result<UnixListener> {
     if std::os::unix::net::UnixStream::connect(path).is_ok() {
         let text = format!("another rgmanager is already running on {}", path.display());
@@ -110,12 +109,12 @@ pub fn bind(path: &Path) -> io::Result<UnixListener> {
         _ => {}
     }
     let listener = UnixListener::bind(path)?;
-    // Everybody may look, as with clustat of old; what changes something is for root alone and checked below.
+    // All users may read the status, as with clustat in RHEL 6. Changes require root, which is checked below.
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o666))?;
     Ok(listener)
 }
 
-/// Serves until `stop`; answers on their way are still given then.
+/// Serves until `stop`. Pending responses are still sent.
 pub async fn serve(listener: UnixListener, feed: Feed, questions: mpsc::Sender<Question>, stop: CancellationToken) {
     let house =
         Arc::new(House { feed, questions, stop: stop.clone(), all: AtomicUsize::new(0), users: AtomicUsize::new(0) });
@@ -136,7 +135,7 @@ pub async fn serve(listener: UnixListener, feed: Feed, questions: mpsc::Sender<Q
             }
         }
     }
-    // The last answers (that the node has left) get a moment to go out.
+    // Allow time to send the final responses, which confirm that the node has left.
     let all_gone = async { while clients.join_next().await.is_some() {} };
     if tokio::time::timeout(Duration::from_secs(1), all_gone).await.is_err() {
         clients.shutdown().await;
@@ -151,7 +150,7 @@ struct House {
     users: AtomicUsize,
 }
 
-/// A place among the connections, given back when dropped.
+/// A connection slot, released on drop.
 struct Place<'a> {
     counters: Vec<&'a AtomicUsize>,
 }
@@ -162,7 +161,7 @@ impl<'a> Place<'a> {
         for (counter, max) in &counters {
             full |= counter.fetch_add(1, Ordering::Relaxed) >= *max;
         }
-        // Dropped again when full, which gives back what was just counted.
+        // If the limit is exceeded, dropping the slot restores the counters.
         let place = Self { counters: counters.into_iter().map(|(counter, _)| counter).collect() };
         (!full).then_some(place)
     }
@@ -215,7 +214,7 @@ impl House {
             Ok(()) | Err(End::Closed) => {}
             Err(End::TooLong(_)) => {
                 let text = format!("{}; closing the connection", End::TooLong(client.line_max()));
-                // It may be gone already.
+                // The client may have disconnected.
                 let _ = client.say(&Reply::Error { text }).await;
             }
             Err(end) => tracing::debug!("control socket: {end}"),
@@ -271,7 +270,7 @@ impl House {
             }),
             Ask::PutConf { text, origin, despite_agents } => {
                 let question = |reply| Question::PutConf { text, origin, despite_agents, reply };
-                // Agents and the disks of all members have to respond first, which takes as long as they take.
+                // Agents and the disks of all members have to respond first, which can take any amount of time.
                 let result = tokio::select! {
                     result = self.ask(client, late, question) => result?,
                     () = self.driver_is_stuck() => None,
@@ -308,13 +307,13 @@ impl House {
             }
             Ask::Leave => {
                 let left = self.ask(client, late, |reply| Question::Leave { reply }).await?;
-                // The daemon ends after it has left; the answer lost on the way is the same news.
+                // The daemon exits after leaving, so a lost reply also means that it has left.
                 Ok(left.map_or(Reply::Done, |()| Reply::Done))
             }
         }
     }
 
-    /// Service after service: all in one question would keep the loop of a large cluster from its work.
+    /// Queries one service at a time. A single query for all would stall the loop in a large cluster.
     async fn explain_node(
         &self,
         client: &mut Client,
@@ -341,7 +340,7 @@ impl House {
         Ok(Some(Some(explanations)))
     }
 
-    /// Puts a question to the driver; `None` if there is no answer. Ends early if the client goes away.
+    /// Sends a request to the driver; `None` if there is no reply. Returns early if the client disconnects.
     async fn ask<T>(
         &self,
         client: &mut Client,
@@ -367,7 +366,7 @@ impl House {
         }
     }
 
-    /// Ends when the driver does not answer a question that it answers from memory.
+    /// Returns when the driver fails to answer a query that it serves from memory.
     async fn driver_is_stuck(&self) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -390,7 +389,7 @@ impl House {
             for item in &items {
                 client.write(format!("{{\"reply\":\"stream\",\"stream\":{item}}}\n").as_bytes()).await?;
             }
-            // Fails only when the feed is gone, and the feed belongs to this house.
+            // Fails only if the feed is dropped, and the server itself holds the feed.
             let newer = async { newest.wait_for(|newest| *newest > sequence).await.is_ok() };
             let silent = tokio::select! {
                 () = self.stop.cancelled() => return Ok(()),
@@ -417,11 +416,11 @@ fn may_change(uid: u32) -> bool {
     uid == 0 || uid == rustix::process::geteuid().as_raw()
 }
 
-/// Whether a question changes something or shows secrets (cluster.conf holds passwords of fence devices).
+/// Whether a request changes something or shows secrets (cluster.conf holds passwords of fence devices).
 fn needs_root(ask: &Ask) -> bool {
     match ask {
         Ask::Status | Ask::Watch { .. } | Ask::Await { .. } | Ask::Explain { .. } => false,
-        // A prediction changes nothing, nor do the reasons of all services, but they keep the loop at work.
+        // Predictions and explanations for all services change nothing, but they put load on the loop.
         Ask::Predict { .. }
         | Ask::ExplainNode { .. }
         | Ask::Request { .. }
@@ -437,7 +436,7 @@ impl Client {
         if self.may_change { LINE_MAX_BYTES } else { LINE_OF_USERS_MAX_BYTES }
     }
 
-    /// One line without its end. Waits for its first byte as long as it takes.
+    /// Reads one line without its newline. Waits indefinitely for the first byte.
     async fn read_line(&mut self) -> Result<Vec<u8>, End> {
         if self.reader.fill_buf().await?.is_empty() {
             return Err(End::Closed);
@@ -466,7 +465,7 @@ impl Client {
         }
     }
 
-    /// Resolves when the client has gone. A client that has asked its next question already counts as present.
+    /// Resolves when the client disconnects. A client that has already sent its next request counts as connected.
     async fn closed(&mut self) -> End {
         match self.reader.fill_buf().await {
             Ok([]) => End::Closed,

@@ -17,13 +17,13 @@ use tokio::sync::mpsc;
 use super::files::Files;
 use crate::corosync_conf;
 
-/// Jobs on their way. The engine asks for one per new configuration.
+/// Maximum queued jobs. The engine sends one per new configuration.
 const JOBS_MAX: usize = 64;
 
-/// Before intents that could not be written are written again: a full disk does not empty itself sooner.
+/// Delay before retrying a failed write of the intents. A full disk is unlikely to recover sooner.
 const INTENTS_RETRY: Duration = Duration::from_secs(5);
 
-/// What became of a job.
+/// The result of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Done {
     Stored {
@@ -31,12 +31,12 @@ pub(super) enum Done {
         digest: ConfDigest,
         stored: Result<(), String>,
     },
-    /// `reload_corosync` as it was asked for.
+    /// `reload_corosync` is copied from the request.
     Switched {
         version: ConfVersion,
         reload_corosync: bool,
     },
-    /// The version is in force and is not the cluster.conf here: it stands in the log only.
+    /// The version is active, but could not be written to this node's cluster.conf.
     NotSwitched {
         version: ConfVersion,
         why: String,
@@ -47,15 +47,15 @@ enum Job {
     Store(ConfText),
     Switch {
         conf: ConfText,
-        /// The same, read: corosync.conf follows from it.
+        /// The parsed configuration, used to generate corosync.conf.
         model: Arc<Conf>,
         reload_corosync: bool,
     },
-    /// Look at the newest intents.
+    /// Write the newest intents.
     Intents,
 }
 
-/// The thread, seen from the driver.
+/// The driver's handle to the thread.
 #[derive(Debug)]
 pub(super) struct Disk {
     jobs: Option<SyncSender<Job>>,
@@ -74,7 +74,7 @@ impl Disk {
         Ok(Self { jobs: Some(jobs), intents, thread: Some(thread) })
     }
 
-    /// Keeps a version that is not in force yet; `Err` if the disk is too far behind.
+    /// Stores a version that is not active yet; `Err` if the disk is too far behind.
     pub(super) fn store(&self, conf: ConfText) -> Result<(), String> {
         self.send(Job::Store(conf))
     }
@@ -84,11 +84,11 @@ impl Disk {
         self.send(Job::Switch { conf, model, reload_corosync })
     }
 
-    /// Keeps the intents, soon.
+    /// Saves the intents asynchronously.
     pub(super) fn save_intents(&self, content: Vec<u8>) {
-        // Intents that still wait have had their job sent; it takes what is newest then.
+        // If intents are pending, their job is already queued and will write the newest ones.
         if lock(&self.intents).replace(content).is_none() {
-            // A full queue gets to the newest intents anyway.
+            // If the queue is full, the thread still writes the newest intents.
             let _ = self.send(Job::Intents);
         }
     }
@@ -101,7 +101,7 @@ impl Disk {
         })
     }
 
-    /// Finishes what was asked for and ends the thread.
+    /// Completes the queued jobs and stops the thread.
     pub(super) fn finish(mut self) {
         self.jobs = None;
         if let Some(thread) = self.thread.take()
@@ -131,7 +131,7 @@ fn work(files: &Files, queue: &Receiver<Job>, intents: &Mutex<Option<Vec<u8>>>, 
         };
         save(files, intents);
         if let Some(told) = told {
-            // The driver is gone when nobody takes it; the file is written all the same.
+            // Sending fails if the driver has exited. The file is written anyway.
             let _ = done.blocking_send(told);
         }
     }
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_asked_for_is_on_disk_when_the_thread_has_ended() {
+    fn queued_jobs_are_written_before_the_thread_exits() {
         let root = tempfile::tempdir().unwrap();
         let files = Files::open(Paths::below(root.path()));
         let (give, mut done) = mpsc::channel(8);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conf_that_cannot_be_written_is_told_with_its_cause() {
+    fn conf_write_failure_is_reported_with_its_cause() {
         let root = tempfile::tempdir().unwrap();
         // A file where the directory should be.
         std::fs::create_dir_all(root.path().join("var/lib/cluster")).unwrap();

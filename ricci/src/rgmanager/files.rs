@@ -12,18 +12,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use sha2::{Digest, Sha256};
 use shared::ids::{BootId, ConfDigest, ConfVersion};
 
-/// Versions of cluster.conf kept beside the one in force, to be compared with and brought back.
+/// Versions of cluster.conf kept besides the active one, for comparing and restoring.
 const VERSIONS_KEPT: usize = 20;
 
 /// cluster.conf may hold the passwords of fence devices.
 const SECRET_MODE: u32 = 0o600;
-/// corosync.conf holds none; corosync's own commands read it as any user.
+/// corosync.conf holds no passwords; corosync's own commands read it as any user.
 const PUBLIC_MODE: u32 = 0o644;
 
-/// Ends the name of a file that is being written.
+/// Suffix of a file that is being written.
 const UNFINISHED: &str = ".unfinished";
 
-/// Why a file could not be kept or found.
+/// Why a file could not be stored or found.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("cannot read {}", path.display())]
@@ -42,7 +42,7 @@ pub enum FileError {
     Damaged { path: PathBuf },
 }
 
-/// Where the files lie.
+/// The file paths.
 #[derive(Debug, Clone)]
 pub struct Paths {
     pub cluster_conf: PathBuf,
@@ -50,7 +50,7 @@ pub struct Paths {
     /// Stored versions of cluster.conf.
     pub versions: PathBuf,
     pub intents: PathBuf,
-    /// How late the token was.
+    /// The recorded token delays.
     pub pauses: PathBuf,
     pub boot_id: PathBuf,
 }
@@ -59,7 +59,7 @@ pub struct Paths {
 pub const PAUSES: &str = "pauses.json";
 
 impl Paths {
-    /// The usual places, below `root` (`/` but in tests).
+    /// The default paths below `root` (`/` except in tests).
     pub fn below(root: &Path) -> Self {
         Self {
             cluster_conf: root.join("etc/cluster/cluster.conf"),
@@ -78,8 +78,8 @@ impl Default for Paths {
     }
 }
 
-/// Replaces `path` by `content` in one step that survives a power cut: temporary file, fsync, rename, fsync of the
-/// directory. The directory is made if it is missing.
+/// Replaces `path` with `content` atomically and durably: temporary file, fsync, rename, fsync of the directory. The
+/// directory is created if it is missing.
 pub fn write_atomic(path: &Path, content: &[u8], mode: u32) -> Result<(), FileError> {
     replace(path, content, mode).map_err(|source| FileError::Write { path: path.to_owned(), source })
 }
@@ -99,7 +99,7 @@ fn replace(path: &Path, content: &[u8], mode: u32) -> std::io::Result<()> {
         std::fs::rename(&unfinished, path)
     })();
     if written.is_err() {
-        // The disk may be full: leave nothing of ours on it.
+        // The disk may be full, so remove the temporary file.
         let _ = std::fs::remove_file(&unfinished);
     }
     written?;
@@ -118,7 +118,7 @@ fn sync_directory(directory: &Path) -> std::io::Result<()> {
     std::fs::File::open(directory)?.sync_all()
 }
 
-/// Removes what writes that were cut short have left in a directory. At start only: nobody else writes then.
+/// Removes the leftovers of interrupted writes. Call only at startup, when there are no other writers.
 fn remove_unfinished(directory: &Path) {
     let Ok(entries) = std::fs::read_dir(directory) else { return };
     for entry in entries.flatten() {
@@ -130,7 +130,7 @@ fn remove_unfinished(directory: &Path) {
     }
 }
 
-/// SHA-256 of a cluster.conf, as its versions are named.
+/// SHA-256 of a cluster.conf, used to name its versions.
 pub fn digest(content: &[u8]) -> ConfDigest {
     let sum = Sha256::digest(content);
     ConfDigest(sum.iter().map(|byte| format!("{byte:02x}")).collect())
@@ -143,7 +143,7 @@ pub struct Files {
 }
 
 impl Files {
-    /// Also clears away what an earlier life could not finish.
+    /// Also removes unfinished files of a previous daemon.
     pub fn open(paths: Paths) -> Self {
         let files = [&paths.cluster_conf, &paths.corosync_conf, &paths.intents];
         for directory in files.into_iter().filter_map(|file| file.parent()).chain([paths.versions.as_path()]) {
@@ -152,17 +152,17 @@ impl Files {
         Self { paths }
     }
 
-    /// Where they lie.
+    /// The file paths.
     pub fn paths(&self) -> &Paths {
         &self.paths
     }
 
-    /// The cluster.conf in force on this node; `None` if there is none.
+    /// The active cluster.conf on this node; `None` if there is none.
     pub fn cluster_conf(&self) -> Result<Option<Vec<u8>>, FileError> {
         read(&self.paths.cluster_conf)
     }
 
-    /// Keeps a version that is not in force yet. Returns when it is safe on disk; the same again does nothing.
+    /// Stores a version that is not active yet. Returns when it is safely on disk. Idempotent.
     pub fn store_conf(&self, version: ConfVersion, digest: &ConfDigest, content: &[u8]) -> Result<(), FileError> {
         let path = self.version_path(version, digest);
         if self::digest(content) != *digest {
@@ -174,8 +174,8 @@ impl Files {
         write_atomic(&path, content, SECRET_MODE)
     }
 
-    /// Makes a version the cluster.conf of this node, with the corosync.conf that follows from it; keeps it among
-    /// the versions and forgets the oldest ones.
+    /// Installs a version as this node's cluster.conf, with its generated corosync.conf. Adds it to the stored versions
+    /// and deletes the oldest ones.
     pub fn switch_conf(
         &self,
         version: ConfVersion,
@@ -184,8 +184,8 @@ impl Files {
         corosync_conf: &str,
     ) -> Result<(), FileError> {
         self.store_conf(version, digest, content)?;
-        // corosync.conf first: after a crash between the two, the next switch or start writes the pair again from
-        // a cluster.conf that is still the old one, and nothing is lost but the time.
+        // corosync.conf first: after a crash between the two, the next switch or start writes the pair again from the
+        // old cluster.conf, and no data is lost.
         self.write_if_changed(&self.paths.corosync_conf, corosync_conf.as_bytes(), PUBLIC_MODE)?;
         self.write_if_changed(&self.paths.cluster_conf, content, SECRET_MODE)?;
         self.forget_old_versions(version);
@@ -216,11 +216,11 @@ impl Files {
 
     fn forget_old_versions(&self, in_force: ConfVersion) {
         let mut old = self.versions();
-        // What is newer than the version in force may be about to become it.
+        // A newer version may be about to become active.
         old.retain(|(version, _)| *version < in_force);
         let surplus = old.len().saturating_sub(VERSIONS_KEPT);
         for (version, digest) in &old[..surplus] {
-            // A file too many does no harm.
+            // A leftover file is harmless.
             let _ = std::fs::remove_file(self.version_path(*version, digest));
         }
     }
@@ -234,12 +234,12 @@ impl Files {
         read(&self.paths.intents)
     }
 
-    /// Keeps the intents.
+    /// Saves the intents.
     pub fn save_intents(&self, content: &[u8]) -> Result<(), FileError> {
         write_atomic(&self.paths.intents, content, SECRET_MODE)
     }
 
-    /// Of this boot of the node.
+    /// The node's current boot ID.
     pub fn boot_id(&self) -> Result<BootId, FileError> {
         let path = &self.paths.boot_id;
         std::fs::read_to_string(path)
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_version_is_not_in_force_until_the_switch() {
+    fn stored_version_is_inactive_until_the_switch() {
         let (_root, files) = files();
         let content = b"<cluster name=\"a\" config_version=\"2\"/>";
         let digest = digest(content);
@@ -284,20 +284,20 @@ mod tests {
     }
 
     #[test]
-    fn a_content_that_is_not_what_its_digest_says_is_refused() {
+    fn content_with_wrong_digest_is_rejected() {
         let (_root, files) = files();
         let digest = digest(b"one");
         assert!(matches!(files.store_conf(ConfVersion(1), &digest, b"two"), Err(FileError::Damaged { .. })));
         files.store_conf(ConfVersion(1), &digest, b"one").unwrap();
         std::fs::write(files.version_path(ConfVersion(1), &digest), b"on").unwrap();
         assert!(matches!(files.version(ConfVersion(1), &digest), Err(FileError::Damaged { .. })));
-        // Stored again, it is whole again.
+        // Storing the version again repairs it.
         files.store_conf(ConfVersion(1), &digest, b"one").unwrap();
         assert!(files.version(ConfVersion(1), &digest).unwrap().is_some());
     }
 
     #[test]
-    fn the_last_twenty_versions_before_the_one_in_force_are_kept() {
+    fn last_twenty_previous_versions_are_kept() {
         let (_root, files) = files();
         for number in 1..=30 {
             let content = format!("version {number}");
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_writer_left_is_cleared_at_the_next_start() {
+    fn unfinished_files_are_removed_at_startup() {
         let (root, files) = files();
         files.save_intents(b"{}").unwrap();
         let left = files.paths.intents.with_file_name(".intents.json.1.0.unfinished");

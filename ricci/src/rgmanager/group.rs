@@ -22,7 +22,7 @@ pub(super) struct Change {
     pub(super) joined: Vec<GroupMember>,
 }
 
-/// The group, as it is.
+/// The current state of the group.
 #[derive(Debug)]
 pub(super) struct Group {
     /// This process.
@@ -121,7 +121,7 @@ fn group_member(member: &corosync::Member) -> GroupMember {
     GroupMember { node: member.node, pid: member.pid }
 }
 
-/// A reason of a later release counts as the worst: the node is lost.
+/// An unknown reason from a later release counts as the worst case: the node is lost.
 fn left_reason(reason: corosync::LeftReason) -> LeftReason {
     match reason {
         corosync::LeftReason::Leave => LeftReason::Leave,
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_process_of_a_node_is_not_seen_and_hides_no_loss() {
+    fn second_process_on_a_node_is_ignored_and_does_not_mask_node_loss() {
         let mut group = group();
         let with = [process(2, 20), process(1, OWN), process(2, 99), process(1, 98)];
         let change = group.change(&with, &[], &[process(2, 99), process(1, 98)]);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_that_comes_with_the_end_of_the_one_before_it_is_seen() {
+    fn successor_that_joins_as_its_predecessor_leaves_is_recognized() {
         let mut group = group();
         let lost = (process(2, 20), corosync::LeftReason::Leave);
         let change = group.change(&[process(1, OWN), process(2, 21)], &[lost], &[process(2, 21)]);
@@ -177,14 +177,14 @@ mod tests {
     }
 
     #[test]
-    fn of_its_own_node_a_process_takes_itself_for_the_rgmanager() {
+    fn own_process_is_the_rgmanager_of_the_local_node() {
         let mut group = Group::of(process(1, OWN));
         let change = group.change(&[process(1, 5), process(1, OWN)], &[], &[process(1, OWN)]);
         assert_eq!(change.members, [seen(1, OWN)]);
     }
 
     #[test]
-    fn what_cannot_be_read_and_what_a_stranger_says_is_told_once_per_burst() {
+    fn invalid_and_foreign_messages_are_logged_once_per_burst() {
         let (mut group, now) = (group(), Instant::now());
         let message = Message::Goodbye { incarnation: Incarnation(1) };
         assert_eq!(group.read(now, process(2, 20), &message.encode()), Ok(message.clone()));

@@ -9,7 +9,7 @@ use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{ClusterStatus, Failure, ResourceState, ServiceStatus};
 use shared::text::ServiceState;
 
-/// Between two reports.
+/// Interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a machine that shuts down waits for services that failed to stop. Then it continues, and the other nodes
@@ -19,7 +19,7 @@ const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct Leaving {
     next: Instant,
-    /// Since when nothing is left here but services whose stop failed.
+    /// Since when only services that failed to stop remain here.
     stuck: Option<Instant>,
 }
 
@@ -62,7 +62,7 @@ fn services_here(status: &ClusterStatus) -> Vec<&ServiceStatus> {
     status.services.iter().filter(|service| is_here(&service.owner) || is_here(&service.unstopped_on)).collect()
 }
 
-/// Also while the stop of a failed service is tried again.
+/// Also true while the stop of a failed service is retried.
 fn has_not_stopped(service: &ServiceStatus) -> bool {
     let has_failed_to = |operation: &str| service.failure.as_ref().is_some_and(|it| it.operation == operation);
     service.state == ServiceState::Failed || has_failed_to("stop")
@@ -88,10 +88,10 @@ fn waits_for(service: &ServiceStatus, now: Time) -> String {
     }
 }
 
-/// Tells systemd (sd_notify(3)), if it has started us.
+/// Notifies systemd (sd_notify(3)), if it has started us.
 fn notify(message: &str) {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
-    // The text is only for people who ask systemctl; the log has it, too.
+    // The text is only for display in systemctl, and is also logged.
     let _ = UnixDatagram::unbound().and_then(|socket| socket.send_to(message.as_bytes(), path));
 }
 
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stuck_service_holds_up_a_shutdown_for_a_minute_and_one_that_is_stopping_as_long_as_it_takes() {
+    fn shutdown_waits_a_minute_for_a_stuck_service_and_indefinitely_for_a_stopping_one() {
         let begin = Instant::now();
         let after = |seconds| begin + Duration::from_secs(seconds);
         let mut leaving = Leaving::begin(begin);

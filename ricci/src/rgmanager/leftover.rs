@@ -9,21 +9,21 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-/// Where the records of runs are: one file per run, in it the number of its process group.
+/// The run records: one file per run, containing its process group ID.
 pub const RECORDS: &str = "/run/cluster/runs";
 
-/// Tells a run the path of its record; found again in the environment of the process, it proves that the number in
-/// the record is still that run's and not a stranger's.
+/// Passes the path of its record to a run. Finding it in a process's environment proves that the recorded ID has not
+/// been reused.
 pub const VARIABLE: &str = "RGMANAGER_RUN";
 
 /// Between SIGTERM and SIGKILL.
 const TERM_GRACE: Duration = Duration::from_secs(2);
-/// For a killed process to be gone; one that hangs in the kernel stays longer and does nothing meanwhile.
+/// Timeout for a killed process to exit. A process that hangs in the kernel takes longer, but does nothing meanwhile.
 const KILL_WAIT: Duration = Duration::from_secs(5);
-/// How often it is looked.
+/// Polling interval.
 const POLL: Duration = Duration::from_millis(10);
 
-/// Ends all runs on record and clears the records.
+/// Kills all recorded runs and deletes the records.
 pub async fn end_all(records: &Path) {
     let entries = std::fs::read_dir(records).into_iter().flatten().flatten();
     let left: Vec<(PathBuf, Option<Pid>)> = entries.map(|entry| (entry.path(), running(&entry.path()))).collect();
@@ -34,7 +34,7 @@ pub async fn end_all(records: &Path) {
             tracing::warn!(
                 "an agent started by the previous daemon is still running (process group {pid}); killing it"
             );
-            // Gone in this moment is as good.
+            // The group may have just exited.
             let _ = kill_process_group(*pid, signal);
         }
         let deadline = Instant::now() + if signal == Signal::TERM { TERM_GRACE } else { KILL_WAIT };
@@ -47,7 +47,7 @@ pub async fn end_all(records: &Path) {
             tracing::error!("cannot kill an agent started by the previous daemon; it hangs in the kernel");
             continue;
         }
-        // Overwritten by a run with the same number otherwise.
+        // If this fails, a run with the same number overwrites the record.
         let _ = std::fs::remove_file(record);
     }
 }

@@ -24,23 +24,23 @@ enum Line {
     },
 }
 
-/// What is said if neither the environment nor cluster.conf says how much.
+/// The level if neither the environment nor cluster.conf sets one.
 const LEVEL: &str = "info";
 
 type SetLevel = Box<dyn Fn(&str) + Send + Sync>;
 
-/// There is one log, so there is one way to change how much it says. Empty while nothing logs, and for good when the
-/// environment has decided.
+/// Changes the level of the process-wide log. Unset before logging starts, and permanently if the environment sets the
+/// level.
 static SET_LEVEL: OnceLock<SetLevel> = OnceLock::new();
 
-/// Logs as much as cluster.conf wants from here on (`Conf::log_level`; `None`: the usual).
+/// Applies the log level of cluster.conf (`Conf::log_level`; `None`: the default).
 pub fn follow(level: Option<usize>) {
     if let Some(set_level) = SET_LEVEL.get() {
         set_level(level.map_or(LEVEL, word));
     }
 }
 
-/// Levels of syslog, as this log has them.
+/// Maps a syslog level to a level of this log.
 fn word(level: usize) -> &'static str {
     match level {
         0..=3 => "error",
@@ -61,7 +61,7 @@ pub fn start() {
     let filter = chosen.unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(LEVEL));
     let log = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
-        // The journal and log files are no terminals, and a terminal reads plain lines as well.
+        // The journal and log files need plain text, which also works on a terminal.
         .with_ansi(false)
         .with_env_filter(filter)
         .event_format(line)

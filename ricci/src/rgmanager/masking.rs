@@ -1,12 +1,12 @@
-//! Keeps secrets out of what agents print: their output goes to the log, to all members and to the pages.
+//! Keeps secrets out of agent output, which goes to the log, to all members and to the pages.
 //!
-//! Used by `agents`, `fence` and `judge` on every output before it leaves them. Which parameters are secrets is for
-//! `shared::conf::secret` to say.
+//! `agents`, `fence` and `judge` mask all output before passing it on. `shared::conf::secret` defines which parameters
+//! are secrets.
 
 use shared::conf::secret::{MASK, is_secret};
 
-/// The text without the secrets among the arguments, also where the agent quoted them. `referred`: secrets that stood
-/// in files, whatever their arguments are called.
+/// Masks the secret arguments in the text, even if the agent quoted them. `referred`: secrets from files, which are
+/// masked regardless of the argument name.
 pub(crate) fn mask<'a>(
     text: &str,
     arguments: impl Iterator<Item = (&'a str, &'a str)>,
@@ -14,7 +14,7 @@ pub(crate) fn mask<'a>(
 ) -> String {
     let named = arguments.filter(|(name, value)| is_secret(name) && !value.is_empty()).map(|(_, value)| value);
     let mut secrets: Vec<String> = named.chain(referred.iter().map(String::as_str)).flat_map(spellings).collect();
-    // Longest first, so that a secret that begins with another one leaves no rest.
+    // Longest first, so that a secret that begins with another one is masked completely.
     secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
     secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret.as_str(), MASK))
 }
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_masked_however_the_agent_spells_them() {
+    fn secrets_are_masked_in_every_encoding() {
         let arguments = [("passwd", "it's a \"s3=cr3t\""), ("ip", "10.0.0.1")];
         let text = r#"run -P it's a "s3=cr3t" -a 10.0.0.1; 'it'"'"'s a "s3=cr3t"'; 'it\'s a "s3=cr3t"'; "it's a \"s3=cr3t\""; reached it%27s%20a%20%22s3%3Dcr3t%22"#;
         let masked = mask(text, arguments.into_iter(), &["reached".into()]);

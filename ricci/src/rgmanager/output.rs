@@ -13,10 +13,10 @@ use tokio::task::JoinHandle;
 
 use crate::pipe::drain;
 
-/// What is kept of one run's output.
+/// Maximum output kept per run.
 pub(super) const OUTPUT_KEPT_BYTES: usize = 64 * 1024;
 
-/// Pipes read on after their run, for processes left behind. Each costs one descriptor; beyond this number a pipe
+/// Maximum pipes kept open after their run for leftover processes. Each costs one descriptor; beyond this number a pipe
 /// is closed instead.
 const LEFT_OPEN_MAX: usize = 256;
 
@@ -32,7 +32,7 @@ struct Tail {
 impl Tail {
     fn push(&mut self, more: &[u8]) {
         self.bytes.extend_from_slice(more);
-        // Twice the size before it is moved down, so that each byte is moved once at most.
+        // Compact only at twice the limit, so that each byte is moved at most once.
         if self.bytes.len() > 2 * OUTPUT_KEPT_BYTES {
             self.cut_to_size();
         }
@@ -45,8 +45,8 @@ impl Tail {
         }
     }
 
-    /// As text. After a cut the first line is dropped: half a line is no use, and half a password could not be
-    /// recognised and masked.
+    /// Converts to text. After truncation the first line is dropped: half a line is no use, and half a password could
+    /// not be recognised and masked.
     fn into_text(mut self) -> String {
         self.cut_to_size();
         let whole = String::from_utf8_lossy(&self.bytes);
@@ -64,7 +64,7 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    /// Begins to read. The writing end belongs to the child alone by now.
+    /// Starts reading. Only the child holds the write end by now.
     pub(super) fn start(reader: PipeReader) -> std::io::Result<Self> {
         let receiver = pipe::Receiver::from_owned_fd(OwnedFd::from(reader))?;
         let (ended, on_end) = oneshot::channel();
@@ -73,15 +73,15 @@ impl Collector {
         Ok(Self { ended: Some(ended), text, task })
     }
 
-    /// The end of what was printed until now. Called when the child has ended; does not wait for whoever else
-    /// holds the pipe.
+    /// The tail of the output so far. Called after the child exits; does not wait for other processes that hold the
+    /// pipe.
     pub(super) async fn finish(mut self) -> String {
         if let Some(ended) = self.ended.take() {
-            // The task is gone already if the pipe closed by itself; its text is waiting then.
+            // If the pipe has closed, the task has already exited and its text is ready.
             let _ = ended.send(());
         }
         let text = (&mut self.text).await.unwrap_or_default();
-        // The task may go on throwing away what processes left behind print; it ends with the pipe.
+        // The task continues to discard the output of leftover processes until the pipe closes.
         drop(self.task);
         text
     }
@@ -101,7 +101,7 @@ async fn collect(receiver: pipe::Receiver, mut on_end: oneshot::Receiver<()>, gi
             }
         }
     };
-    // Nobody listens if the run was dropped with the daemon.
+    // There is no receiver if the run was dropped with the daemon.
     let _ = give.send(tail.into_text());
     if !closed && let Ok(_permit) = LEFT_OPEN.try_acquire() {
         while receiver.readable().await.is_ok() {
@@ -115,7 +115,7 @@ async fn collect(receiver: pipe::Receiver, mut on_end: oneshot::Receiver<()>, gi
     }
 }
 
-/// `None`: nothing there just now. `Some(0)`: closed.
+/// `None`: no data available. `Some(0)`: closed.
 fn read_some(receiver: &pipe::Receiver, buffer: &mut [u8], tail: &mut Tail) -> Option<usize> {
     match receiver.try_read(buffer) {
         Ok(count) => {
@@ -147,14 +147,14 @@ const FAULTS: [&str; 16] = [
     "already in use",
 ];
 
-/// A longer line is cut: one must not take the place of all others.
+/// Longer lines are truncated, so that one line cannot displace all others.
 const LINE_MAX: usize = 400;
 
 /// Between the errors and the last lines.
 const GAP: &str = "[...]";
 
-/// What people need of a long output, in at most `most` bytes: the first errors, which are mostly the cause, then the last lines. An output
-/// that fits stays as it is.
+/// Summarizes a long output in at most `most` bytes: the first errors, which are usually the cause, then the last
+/// lines. An output that fits stays as it is.
 pub(super) fn telling(output: &str, most: usize) -> String {
     if output.len() <= most {
         return output.to_owned();
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_output_keeps_the_error_that_stands_at_its_beginning() {
+    fn long_output_keeps_its_first_error() {
         let mut output = "ERROR: /data is not writable\n".to_owned();
         for number in 0..200 {
             output.push_str(&format!("shutting down thread {number}\n"));
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_kept_and_half_a_line_is_dropped() {
+    fn tail_is_kept_and_partial_line_is_dropped() {
         let mut tail = Tail::default();
         for number in 0..100_000 {
             tail.push(format!("line {number}\n").as_bytes());

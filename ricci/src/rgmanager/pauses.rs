@@ -12,9 +12,9 @@ use crate::corosync::{TokenSeen, TokenWatch};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;
-/// Between attempts to reach corosync.
+/// Delay between attempts to reach corosync.
 const RETRY: Duration = Duration::from_secs(5);
-/// A new longest pause is written with the next minute, everything else this often.
+/// A new longest pause is written within the next minute, everything else this often.
 const WRITE_MINUTES: u32 = 10;
 const FILE_MODE: u32 = 0o644;
 
@@ -26,7 +26,7 @@ pub fn record(path: PathBuf) {
     }
 }
 
-/// The file is made by us alone; one that cannot be read is begun anew.
+/// Only this daemon writes the file. If it is unreadable, recording starts from scratch.
 pub fn read(path: &std::path::Path) -> Option<Pauses> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
@@ -69,12 +69,12 @@ struct Recorder {
 impl Recorder {
     fn take(&mut self, seen: TokenSeen, day: u32) {
         match self.before {
-            // Still on its way. Whether another ring is formed meanwhile is seen when it comes.
+            // The token is still outstanding. A ring change in the meantime is detected when it arrives.
             Some(before) if seen.late_ms > before.late_ms => {
                 self.before = Some(TokenSeen { late_ms: seen.late_ms, ..before })
             }
             before => {
-                // A wait that ended in another ring was no pause: a node was lost or came.
+                // A wait that ended in a new ring is not a pause: a node failed or joined.
                 if let Some(before) = before.filter(|before| before.gatherings == seen.gatherings) {
                     self.has_news |= self.pauses.add(day, u32::try_from(before.late_ms).unwrap_or(u32::MAX));
                 }

@@ -11,18 +11,19 @@ use shared::conf::model::Resource;
 use super::agents::{RunFinished, RunSpec, Runner};
 use super::times::Times;
 
-/// OCF's number for "is configured wrongly".
+/// OCF exit code: invalid configuration.
 const OCF_ERR_CONFIGURED: i32 = 6;
-/// OCF's number for "is not installed".
+/// OCF exit code: not installed.
 const OCF_ERR_INSTALLED: i32 = 5;
 
-/// What VirtualDomain advises is a minute; guests with much memory take longer.
+/// VirtualDomain recommends one minute, but VMs with a lot of memory take longer.
 const MIGRATE_TIMEOUT_MS: u64 = 300_000;
 
-/// For the start or stop of an init script, as systemd grants it.
+/// Timeout for starting or stopping an init script, the same as in systemd.
 const SCRIPT_TIMEOUT_MS: u64 = 300_000;
 
-/// What is to be run; `Err`: the result of a run that cannot be tried. `probing`: the daemon finds out what runs here.
+/// Builds the run specification. `Err`: the result of a run that cannot be attempted. `probing`: the daemon is
+/// detecting what runs here.
 pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result<RunSpec, RunFinished> {
     let resource = &run.resource;
     let mapped = mapping::map(resource).map_err(|error| unmapped(id, run, &error))?;
@@ -48,7 +49,7 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         depth: run.depth,
         peer: run.peer.as_ref().map(|peer| peer.0.clone()),
         hands_over: run.hands_over,
-        // A probe asks whether it runs here, a stop only whether it is gone.
+        // A probe checks whether the resource runs here, a stop only whether it is gone.
         link_of: mapping::monitored_link(resource).filter(|_| is_check || run.operation == Operation::Start),
         vacant: things(resource).into_iter().filter(|_| run.is_first).find_map(|thing| match thing {
             Thing::Address(address) => Some(address),
@@ -57,7 +58,7 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
     })
 }
 
-/// What has no agent today can neither be started nor run: a stop of it has nothing to do.
+/// A resource that no longer has an agent cannot start or be running, so stopping it is a no-op.
 fn unmapped(id: RunId, run: &Run, error: &MappingError) -> RunFinished {
     let code = if run.operation == Operation::Start { OCF_ERR_CONFIGURED } else { OCF_ERR_INSTALLED };
     RunFinished {
@@ -93,14 +94,14 @@ fn default_ms(runner: &mapping::Runner, run: &Run, times: &Times) -> Option<u64>
         Operation::Start => DEFAULT_TIMES.start_timeout_ms,
         Operation::Stop => DEFAULT_TIMES.stop_timeout_ms,
         Operation::Monitor => DEFAULT_TIMES.monitor_timeout_ms,
-        // A guest's memory goes over the network; the agent's own advice, or cluster.conf's, says how long that may take.
+        // Migration copies the VM's memory over the network. The timeout comes from the agent or from cluster.conf.
         Operation::MigrateTo | Operation::MigrateFrom => MIGRATE_TIMEOUT_MS,
     }))
 }
 
 fn declared(resource: &Resource, operation: Operation, depth: u32, default_ms: Option<u64>) -> Declared {
     let mut declared = Declared { timeout_ms: default_ms, interval_ms: DEFAULT_TIMES.monitor_interval_ms };
-    // An override for every depth first, one for this very depth over it.
+    // Apply the override for all depths first, then the one for this exact depth.
     for exact in [false, true] {
         let fitting = resource
             .actions
@@ -115,7 +116,7 @@ fn declared(resource: &Resource, operation: Operation, depth: u32, default_ms: O
     declared
 }
 
-/// `status` is what cluster.conf of old calls the check.
+/// `status` is the RHEL 6 name of the check in cluster.conf.
 fn is_named(name: &str, operation: Operation) -> bool {
     name == operation.name() || (operation == Operation::Monitor && name == "status")
 }
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timeout_of_cluster_conf_wins_and_the_one_for_the_very_depth_wins_most() {
+    fn configured_timeout_overrides_default_and_exact_depth_has_priority() {
         let action = |depth, timeout_ms| ActionOverride {
             name: "status".into(),
             depth,

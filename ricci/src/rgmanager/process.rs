@@ -17,18 +17,18 @@ use tokio_util::sync::CancellationToken;
 
 use super::output::Collector;
 
-/// Between SIGTERM and SIGKILL. Long enough for an agent's trap to remove its lock file, short enough not to count
-/// beside any declared timeout.
+/// Between SIGTERM and SIGKILL. Long enough for an agent's trap to remove its lock file, short enough to be negligible
+/// next to any declared timeout.
 const TERM_GRACE: Duration = Duration::from_secs(2);
 
-/// How often it is looked whether a process that was sent SIGTERM has ended. Only on the way of a timeout.
+/// Polling interval for a process that was sent SIGTERM. Used only after a timeout.
 const TERM_POLL: Duration = Duration::from_millis(10);
 
-/// How long the exit of a killed process is waited for. One that hangs in the kernel (a dead NFS server, a lost
-/// disk) takes longer; the run then ends without it, and the runtime reaps it when it goes.
+/// How long to wait for a killed process to exit. One that hangs in the kernel (a dead NFS server, a lost disk) takes
+/// longer; the run then ends without it, and the runtime reaps it when it exits.
 const KILL_WAIT: Duration = Duration::from_secs(5);
 
-/// Between two attempts to run a program that is being replaced, and their number.
+/// Delay and number of retries for a program that is being replaced.
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 const BUSY_TRIES: u32 = 20;
 
@@ -41,7 +41,7 @@ pub struct Program {
     pub environment: Vec<(String, String)>,
     /// Written to standard input, which is `/dev/null` otherwise.
     pub stdin: Option<Vec<u8>>,
-    /// `None`: it may take as long as it likes.
+    /// `None`: no timeout.
     pub timeout: Option<Duration>,
 }
 
@@ -49,7 +49,7 @@ pub struct Program {
 #[derive(Debug)]
 pub struct Ended {
     pub how: How,
-    /// The end of standard output and standard error, as they came.
+    /// The tail of standard output and standard error, interleaved.
     pub output: String,
     pub duration: Duration,
 }
@@ -57,16 +57,16 @@ pub struct Ended {
 #[derive(Debug)]
 pub enum How {
     Exited(i32),
-    /// Somebody else killed it.
+    /// Killed by another process.
     Signalled(i32),
-    /// Killed because its time was over.
+    /// Killed after its timeout.
     TimedOut,
-    /// Killed because the caller wanted it.
+    /// Killed at the caller's request.
     Aborted,
     NotStarted(std::io::Error),
 }
 
-/// Runs it to its end. Cancelling `abort` kills the whole process group.
+/// Runs the program until it exits. Cancelling `abort` kills the whole process group.
 pub async fn run(program: Program, abort: CancellationToken) -> Ended {
     let begun = Instant::now();
     let (mut child, collector) = match spawn_soon(&program).await {
@@ -93,7 +93,7 @@ pub async fn run(program: Program, abort: CancellationToken) -> Ended {
     Ended { how, output, duration: begun.elapsed() }
 }
 
-/// A program that somebody has open for writing is being replaced just now, which takes a moment.
+/// Retries briefly if the program is open for writing, which means that it is being replaced.
 async fn spawn_soon(program: &Program) -> std::io::Result<(Child, Collector)> {
     for _ in 0..BUSY_TRIES {
         match spawn(program) {
@@ -122,7 +122,7 @@ fn spawn(program: &Program) -> std::io::Result<(Child, Collector)> {
     Ok((child, Collector::start(reader)?))
 }
 
-/// A program that does not read its input is not an error: it answers with its exit code.
+/// A program that does not read its input is not an error: its exit code is the result.
 async fn feed(mut stdin: ChildStdin, text: Vec<u8>) {
     if let Err(error) = stdin.write_all(&text).await
         && error.kind() != ErrorKind::BrokenPipe
@@ -160,8 +160,7 @@ async fn kill_group(child: &mut Child) {
     while !has_ended(pid) && Instant::now() < grace_ends {
         tokio::time::sleep(TERM_POLL).await;
     }
-    // The leader is still unreaped here, so that its number cannot have gone to another group; whatever of the
-    // group survived the leader gets this.
+    // The leader is not reaped yet, so its ID cannot have been reused. This kills the remaining group members.
     signal_group(pid, Signal::KILL);
     if tokio::time::timeout(KILL_WAIT, child.wait()).await.is_err() {
         tracing::warn!("cannot kill process {pid}: it hangs in the kernel; continuing without it");
@@ -176,7 +175,7 @@ fn signal_group(pid: Pid, signal: Signal) {
     }
 }
 
-/// Looks without reaping.
+/// Checks without reaping.
 fn has_ended(pid: Pid) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     // An error means that there is no such child any more.

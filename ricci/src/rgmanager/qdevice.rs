@@ -14,7 +14,7 @@ use tokio::time::timeout;
 const UNIT: &str = "corosync-qdevice.service";
 const WAIT: Duration = Duration::from_secs(90);
 
-/// Starts it, also at boot, or stops it.
+/// Starts the daemon and enables it at boot, or stops it.
 pub(super) async fn follow(wanted: bool) {
     if !Path::new("/run/systemd/system").is_dir() || wanted == systemctl(&["is-active", "--quiet", UNIT]).await {
         return;

@@ -21,25 +21,25 @@ use super::started::Started;
 use super::watchdog::WatchdogError;
 use crate::corosync::query;
 
-/// Between two questions to a corosync that is not there yet.
+/// Delay between queries while corosync is not running yet.
 const COROSYNC_PAUSE: Duration = Duration::from_secs(1);
-/// Questions asked. A corosync that starts takes some seconds; one that stays away is a failed start.
+/// Maximum attempts. corosync starts within a few seconds; if it does not, this start fails.
 const COROSYNC_ATTEMPTS: u32 = 30;
-/// For the answer to one of them.
+/// Timeout for each attempt.
 const COROSYNC_DEADLINE: Duration = Duration::from_secs(2);
 
-/// What `main` was told.
+/// The options from `main`.
 #[derive(Debug, Clone)]
 pub struct Options {
     pub paths: Paths,
     pub socket: PathBuf,
-    /// Or why there are none.
+    /// The cgroups, or why they are unavailable.
     pub cgroups: Result<Cgroups, String>,
     pub places: Places,
     pub fence_agents: FenceAgents,
     /// Writing `b` to it resets the machine: `/proc/sysrq-trigger`, or a file in tests.
     pub sysrq: PathBuf,
-    /// Speak no newer protocol than this with the other members.
+    /// Highest protocol version to use with the other members.
     pub protocol: u8,
 }
 
@@ -72,7 +72,7 @@ pub enum StartError {
     System(#[from] std::io::Error),
 }
 
-/// Runs the daemon to its end.
+/// Runs the daemon until it exits.
 pub async fn run(options: Options) -> Result<End, StartError> {
     let files = Files::open(options.paths.clone());
     let boot = files.boot_id()?;
@@ -104,7 +104,7 @@ fn conf_on_disk(files: &Files) -> Result<ConfText, StartError> {
     let path = || files.paths().cluster_conf.clone();
     let bytes = files.cluster_conf()?.ok_or_else(|| StartError::NoConf { path: path() })?;
     let text = decode(bytes).map_err(|source| StartError::ConfNotText { path: path(), source })?;
-    // A text that is no cluster.conf has no version; the engine refuses it with all findings.
+    // A text that is not a cluster.conf has no version; the engine refuses it with all findings.
     let version = shared::conf::load(&text).conf.map(|conf| conf.version).unwrap_or_default();
     Ok(ConfText { version, digest: shared::conf::digest(&text), text })
 }
@@ -114,7 +114,7 @@ fn intents_on_disk(files: &Files) -> Result<Option<Intents>, StartError> {
     match serde_json::from_slice(&bytes) {
         Ok(intents) => Ok(Some(intents)),
         Err(error) => {
-            // Other members have them too; without any, services start as cluster.conf says.
+            // Other members have the intents too. Without intents, services start as configured in cluster.conf.
             tracing::error!("ignoring {}: {error}", files.paths().intents.display());
             Ok(None)
         }
@@ -138,7 +138,7 @@ async fn local_node() -> Result<NodeId, StartError> {
     }
 }
 
-/// Gives this node its access back (to storage, mostly) before anything is looked for or started on it.
+/// Restores this node's access (usually to storage) before any resource is probed or started.
 async fn unfence(node: NodeId, conf: &ConfText, agents: &FenceAgents) -> Result<(), StartError> {
     let Some(conf) = shared::conf::load(&conf.text).conf else { return Ok(()) };
     let Some(local) = conf.node_by_id(node).filter(|local| !local.unfence.is_empty()) else { return Ok(()) };

@@ -17,7 +17,7 @@ use super::cgroup::file_name;
 
 /// Parameters of resources may hold passwords.
 const MODE: u32 = 0o600;
-/// Ends the name of a file that is being written.
+/// Suffix of a file that is being written.
 const UNFINISHED: &str = ".unfinished";
 
 #[derive(Serialize, Deserialize)]
@@ -33,13 +33,13 @@ pub struct Started {
 }
 
 impl Started {
-    /// Keeps them in `directory`, which is made when it is needed.
+    /// Stores the files in `directory`, which is created on demand.
     pub fn new(directory: PathBuf) -> Self {
         Self { directory }
     }
 
-    /// What may run of a service; no trees: nothing does. The caller tells an error; without the file, a daemon that is killed
-    /// later finds only what cluster.conf names then.
+    /// Records the trees of a service that may be running; empty if nothing is. The caller logs errors. Without the
+    /// file, a daemon that restarts after a crash finds only the resources in the cluster.conf of that time.
     pub fn keep(&self, service: &ServiceName, trees: Vec<Arc<Service>>) -> std::io::Result<()> {
         let path = self.path(service);
         if trees.is_empty() {
@@ -62,11 +62,11 @@ impl Started {
         std::fs::rename(&unfinished, path)
     }
 
-    /// All that is kept. What cannot be read is told and left out: what cluster.conf names is looked for all the same.
+    /// Reads all records. Unreadable ones are logged and skipped; the resources in cluster.conf are still probed.
     pub fn read(&self) -> BTreeMap<ServiceName, Vec<Service>> {
         let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let files = entries.map(|entry| entry.path()).filter(|path| {
-            // One that was being written tells of a start that never began.
+            // An unfinished file belongs to a start that never began.
             !path.to_string_lossy().ends_with(UNFINISHED)
         });
         files.filter_map(|path| read(&path)).collect()
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_read_again_until_it_is_dropped() {
+    fn started_record_persists_until_removed() {
         let root = tempfile::tempdir().unwrap();
         let started = Started::new(root.path().join("started"));
         assert!(started.read().is_empty());

@@ -20,20 +20,21 @@ use super::process::{self, Ended, How, Program};
 /// The unit of this daemon.
 pub(super) const OWN_UNIT: &str = "rgmanager.service";
 
-/// For systemd to answer a question about a unit.
+/// Timeout for a query about a unit.
 const ANSWER_WAIT: Duration = Duration::from_secs(20);
 
-/// systemd grants the timeout of a unit to each step of a start or stop: the commands before and after, SIGTERM, SIGKILL.
+/// systemd applies the timeout of a unit to each step of a start or stop: the commands before and after, SIGTERM,
+/// SIGKILL.
 const STEPS: u32 = 4;
 
-/// For what a unit waits for before its own start or stop begins.
+/// Time allowed for jobs that must finish before the unit starts or stops.
 const QUEUE_WAIT: Duration = Duration::from_secs(90);
 
-/// Between two looks at a unit that somebody is restarting. systemd's bus, which would report the end, may not run.
+/// Polling interval while a unit is restarted externally. D-Bus would report completion, but may not be running.
 const JOB_POLL: Duration = Duration::from_millis(250);
 
-/// Attempts to start or stop a unit: systemd may be replaced at that moment, or the job by another one, as by an administrator who
-/// restarts the unit.
+/// Attempts to start or stop a unit. systemd may be re-executing, or another job may replace ours, for example if an
+/// administrator restarts the unit.
 const TRIES: u32 = 3;
 
 /// Dependent units that are stopped before a unit, at most.
@@ -41,7 +42,7 @@ const DEPENDENTS_MAX: usize = 64;
 
 const PROPERTIES: &str = "--property=Id,LoadState,ActiveState,SubState,Job,Result,ConditionResult,InvocationID,TimeoutStartUSec,TimeoutStopUSec,RequiredBy,BoundBy,ConsistsOf";
 
-/// What systemd reports of one unit.
+/// The properties of one unit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Shown {
     id: String,
@@ -51,7 +52,7 @@ struct Shown {
     result: String,
     /// A condition of the unit was not met at its last start.
     is_skipped: bool,
-    /// Another one after each start.
+    /// Changes with each start.
     invocation: String,
     /// A start, stop or restart of it is under way or queued.
     has_job: bool,
@@ -65,11 +66,11 @@ struct Shown {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Running,
-    /// Somebody starts, stops or restarts it.
+    /// A job is starting, stopping or restarting the unit.
     Changing,
     Stopped,
     NotInstalled,
-    /// On its way up or down by itself: neither running nor safely stopped.
+    /// Starting or stopping by itself: neither running nor safely stopped.
     Unclear,
 }
 
@@ -84,7 +85,7 @@ impl Shown {
         }
     }
 
-    /// For an operation to end by itself, whatever the unit does; `None`: it may take as long as it likes.
+    /// The longest time that an operation can take, whatever the unit does; `None`: unlimited.
     fn limit(&self, operation: Operation) -> Option<Duration> {
         let whole = |limit: Duration| limit * STEPS + QUEUE_WAIT;
         match operation {
@@ -108,13 +109,13 @@ impl Shown {
 pub(super) struct Unit<'a> {
     pub(super) systemctl: &'a Path,
     pub(super) name: &'a str,
-    /// As cluster.conf has it; `None`: the unit's own limits count.
+    /// From cluster.conf; `None`: the unit's own limits apply.
     pub(super) timeout: Option<Duration>,
     pub(super) abort: &'a CancellationToken,
 }
 
 impl Unit<'_> {
-    /// Runs the operation to its end. The exit code is OCF's.
+    /// Runs the operation to completion. Returns an OCF exit code.
     pub(super) async fn run(&self, operation: Operation) -> Ended {
         let begun = Instant::now();
         let ended = match operation {
@@ -138,7 +139,7 @@ impl Unit<'_> {
                 How::Exited(_) => {}
                 _ => return Ok(ended),
             }
-            // systemd may have been replaced meanwhile, so that systemctl saw no end of the start, or there was none.
+            // systemd may have re-executed meanwhile, so systemctl missed the end of the start, or the start never ran.
             if matches!(self.check(begun).await?.how, How::Exited(OCF_SUCCESS)) {
                 return Ok(exited(OCF_SUCCESS, ended.output));
             }
@@ -220,7 +221,7 @@ impl Unit<'_> {
         Ok(last)
     }
 
-    /// Somebody who restarts the unit by hand, or a package that does, means no failure: the end of that is waited for.
+    /// A restart by an administrator or a package is not a failure, so the check waits until it finishes.
     async fn check(&self, begun: Instant) -> Result<Ended, Ended> {
         loop {
             let shown = self.show(self.name).await?;
@@ -246,7 +247,7 @@ impl Unit<'_> {
         }
     }
 
-    /// What is left of the time: cluster.conf's limit, else the unit's.
+    /// The remaining time, based on the limit in cluster.conf or else the unit's limit.
     fn left(&self, begun: Instant, limit: Option<Duration>) -> Option<Duration> {
         Some(self.timeout.or(limit)?.saturating_sub(begun.elapsed()))
     }
@@ -285,7 +286,7 @@ fn exited(code: i32, output: String) -> Ended {
     Ended { how: How::Exited(code), output: output.trim().to_owned(), duration: Duration::ZERO }
 }
 
-/// Reads a text as what systemctl prints. Only for tests with damaged text.
+/// Parses text as systemctl output. Only for tests with malformed input.
 pub(super) fn read_output(text: &str) {
     drop((read_shown(text), read_unsuitable(text), text.lines().filter_map(read_span).max()));
 }
@@ -314,7 +315,7 @@ fn read_shown(output: &str) -> Shown {
     shown
 }
 
-/// A time as systemctl prints it (systemd.time(7)): `1min 30s`, `infinity`. What cannot be read is no limit.
+/// A time as systemctl prints it (systemd.time(7)): `1min 30s`, `infinity`. An invalid value means no limit.
 fn read_span(text: &str) -> Option<Duration> {
     text.split_whitespace().try_fold(Duration::ZERO, |sum, part| {
         let digits = part.find(|c: char| !c.is_ascii_digit() && c != '.')?;
@@ -335,8 +336,9 @@ fn read_span(text: &str) -> Option<Duration> {
     })
 }
 
-/// Tells systemd which units belong to the cluster, by a drop-in that a reboot removes. At shutdown such a unit stays until this daemon has
-/// moved the services away; and systemd does not restart it by itself, because the cluster decides about recovery.
+/// Marks units as managed by the cluster, with a drop-in that a reboot removes. At shutdown such a unit keeps running
+/// until this daemon has moved the services away; and systemd does not restart it by itself, because the cluster
+/// decides about recovery.
 pub(super) mod drop_ins {
     use std::io;
 
@@ -344,7 +346,7 @@ pub(super) mod drop_ins {
 
     const FILE: &str = "50-rgmanager.conf";
 
-    /// Makes the drop-ins below `directory` those of exactly these units.
+    /// Updates `directory` so that exactly these units have a drop-in.
     pub(in crate::rgmanager) async fn follow(directory: &Path, path: &Path, units: &BTreeSet<String>) {
         // systemd does not run here; the directory would tell other programs that it does (sd_booted(3)).
         if !directory.is_dir() {
@@ -373,7 +375,7 @@ pub(super) mod drop_ins {
             let Some(unit) = name.strip_suffix(".d") else { continue };
             if !units.contains(unit) && std::fs::remove_file(entry.path().join(FILE)).is_ok() {
                 changed = true;
-                // Others may have drop-ins of their own there.
+                // The directory may contain other drop-ins.
                 let _ = std::fs::remove_dir(entry.path());
             }
         }
@@ -441,7 +443,7 @@ pub(crate) fn managed(conf: &Conf) -> BTreeSet<String> {
     units.collect()
 }
 
-/// What is said of a unit that systemd starts at boot, too.
+/// The message for a unit that systemd also starts at boot.
 pub(crate) fn enabled_text(unit: &str) -> String {
     format!(
         "{unit} belongs to the cluster but also starts at boot, so that it may run on two nodes. Disable it with: systemctl disable {unit}"
@@ -510,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_may_take_what_systemd_grants_the_unit() {
+    fn stop_limit_follows_the_unit_timeout() {
         let shown = read_shown("TimeoutStopUSec=1min\nTimeoutStartUSec=infinity\n");
         assert!(shown.limit(Operation::Stop).is_some_and(|limit| limit >= Duration::from_secs(240)));
         assert_eq!((shown.limit(Operation::Start), shown.limit(Operation::Monitor)), (None, None));

@@ -19,49 +19,49 @@ use tokio_util::sync::CancellationToken;
 use super::agents::Places;
 use super::process::{self, How, Program};
 
-/// For one agent to print its metadata. Agents advise 5 seconds, but on a busy node an agent that needs longer for that also needs
-/// longer than the default timeout to start.
+/// Timeout for one agent to print its metadata. Agents recommend 5 seconds, but on a busy node an agent that needs
+/// longer for that also needs longer than the default timeout to start.
 const METADATA_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Agents asked at the same time, so that a start of the daemon with many types does not crowd out its probes.
+/// Maximum concurrent queries, so that many resource types do not delay the probes at startup.
 const ASKED_AT_ONCE: usize = 2;
 
-/// What is known, by the name of the runner (`ocf:heartbeat:IPaddr2`).
+/// Recommended timeouts by runner name (`ocf:heartbeat:IPaddr2`).
 #[derive(Debug, Clone, Default)]
 pub(super) struct Times {
     agents: BTreeMap<String, AgentTimes>,
-    /// Asked for the first time and not answered yet.
+    /// Agents whose first query is still pending.
     pending: BTreeSet<String>,
 }
 
-/// One agent's advice.
+/// The recommended timeouts of one agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct AgentTimes {
     schema: AgentSchema,
 }
 
 impl AgentTimes {
-    /// For an operation at a depth; else for the operation at all.
+    /// The timeout for the operation at this depth, or else at any depth.
     pub(super) fn timeout_ms(&self, operation: Operation, depth: u32) -> Option<u64> {
         self.schema.timeout_ms(operation.name(), depth)
     }
 }
 
-/// One agent has answered, or why it has not.
+/// The result of querying one agent.
 pub(super) type Answer = (String, Result<AgentTimes, String>);
 
 impl Times {
-    /// The advice of one agent.
+    /// The recommended timeouts of one agent.
     pub(super) fn of(&self, runner: &str) -> Option<&AgentTimes> {
         self.agents.get(runner)
     }
 
-    /// Whether the advice for this resource is still to come.
+    /// Whether the query for this resource's agent is pending.
     pub(super) fn is_pending(&self, resource: &Resource) -> bool {
         !self.pending.is_empty() && ocf_runner(resource).is_some_and(|runner| self.pending.contains(&runner.name()))
     }
 
-    /// Asks every agent that the configuration needs. Each answer is to be learned.
+    /// Queries every agent that the configuration needs. Pass each result to `learn`.
     pub(super) fn ask(&mut self, conf: &Conf, places: &Places) -> JoinSet<Answer> {
         let resources = conf.services.iter().flat_map(shared::tree::start_order);
         let runners: BTreeMap<String, Runner> =
@@ -79,7 +79,7 @@ impl Times {
         asked
     }
 
-    /// Takes an answer into use; `None`: there are no more, and nobody waits any longer.
+    /// Applies a result. `None`: all queries have finished, and no run needs to wait.
     pub(super) fn learn(&mut self, answer: Option<Answer>) {
         let Some((name, answer)) = answer else { return self.pending.clear() };
         self.pending.remove(&name);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_that_prints_no_metadata_is_told_apart() {
+    fn agent_without_metadata_is_detected() {
         for output in ["", "usage: x", "<?xml version=\"1.0\"?><resource-agent", "<?xml version=\"1.0\"?><other/>"] {
             assert!(read_times(output).is_err(), "{output}");
         }

@@ -22,18 +22,18 @@ use crate::corosync::query;
 /// `ping -w 1` ends after a second.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// For all names of nodes together.
+/// Total timeout for resolving all node names.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// corosync answers at once or hangs, and a service waits meanwhile.
 const LINKS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// New addresses of one configuration that are looked at; more come only from a file that was made by a program.
+/// Maximum new addresses checked per configuration. Only generated files have more.
 const ADDRESSES_MAX: usize = 64;
 
-/// Whether another machine answers at an address. One that is silent, or out of reach, is not found.
+/// Whether another machine responds at an address. Unresponsive or unreachable machines are not detected.
 pub(super) async fn is_taken(ping: &Path, address: IpAddr, abort: CancellationToken) -> bool {
-    // It may be on this node already, put there by hand.
+    // The address may have been added to this node manually.
     if matches!(links::find(address), Ok(Some(_))) {
         return false;
     }
@@ -65,7 +65,7 @@ pub(super) async fn is_of_corosync(address: IpAddr) -> bool {
     links.any(|link| parse_address(&link.from_address) == Some(address))
 }
 
-/// What comes of a run about an address of the node itself: no service ever has it, so that no stop takes it from the node.
+/// The result of a run for one of the node's own addresses. No service ever owns it, so a stop never removes it.
 pub(super) fn leave_alone(operation: Operation, address: IpAddr) -> (i32, String) {
     match operation {
         Operation::Stop => (OCF_SUCCESS, format!("keeping {address}: it is the address of this node")),

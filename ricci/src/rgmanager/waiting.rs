@@ -12,13 +12,13 @@ use shared::socket::PutConf;
 use shared::status::{Answer, Outcome};
 use tokio::sync::oneshot;
 
-/// Questions of one kind that may be open. The socket allows fewer connections, and each asks one at a time.
+/// Maximum pending requests of one kind. The socket allows fewer connections, each with one request at a time.
 const OPEN_MAX: usize = 1024;
 
-/// Outcomes remembered for those who ask after the end.
+/// Maximum outcomes kept for clients that query after completion.
 const OUTCOMES_MAX: usize = 1024;
 
-/// A configuration that has come into force, whose answer still waits.
+/// An activated configuration whose response is still pending.
 #[derive(Debug)]
 pub(super) struct Accepted {
     version: ConfVersion,
@@ -28,7 +28,7 @@ pub(super) struct Accepted {
 }
 
 impl Accepted {
-    /// `fault`: why corosync does not follow it.
+    /// `fault`: why corosync did not apply it.
     pub(super) fn answer(mut self, fault: Option<&str>) {
         if let Some(fault) = fault {
             self.findings.push(Finding {
@@ -40,7 +40,7 @@ impl Accepted {
             });
         }
         let Self { version, digest, findings, reply } = self;
-        // The asker may have gone; the configuration goes its way all the same.
+        // The client may have disconnected. The configuration applies anyway.
         drop(reply.send(PutConf::Accepted { version, digest, findings }));
     }
 }
@@ -50,9 +50,9 @@ impl Accepted {
 pub(super) struct Waiting {
     answers: BTreeMap<RequestId, Vec<oneshot::Sender<Answer>>>,
     outcomes: BTreeMap<RequestId, Vec<oneshot::Sender<Outcome>>>,
-    /// With what the agents had to say.
+    /// Includes the agents' findings.
     offers: BTreeMap<OfferId, (oneshot::Sender<PutConf>, Vec<Finding>)>,
-    /// Accepted, and told when corosync follows or does not.
+    /// Accepted offers, answered once corosync has applied the configuration or failed to.
     accepted: Vec<Accepted>,
     ended: BTreeMap<RequestId, Outcome>,
     /// Ids of `ended`, oldest first.
@@ -61,26 +61,26 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// Somebody waits for the answer to a request. Too many: not taken, which its asker sees as no answer.
+    /// Registers a client that waits for the response to a request. Over the limit, the client gets no response.
     pub(super) fn for_answer(&mut self, id: RequestId, reply: oneshot::Sender<Answer>) {
         wait(&mut self.answers, id, reply);
     }
 
-    /// Tells those who wait for it.
+    /// Sends the response to the waiting clients.
     pub(super) fn answer(&mut self, id: &RequestId, answer: &Answer) {
         tell(&mut self.answers, id, answer);
     }
 
-    /// Somebody waits for the end of a request; told at once if it has ended.
+    /// Registers a client that waits for a request to finish. Replies immediately if it already has.
     pub(super) fn for_outcome(&mut self, id: RequestId, reply: oneshot::Sender<Outcome>) {
         match self.ended.get(&id) {
-            // An asker that has gone meanwhile does not matter.
+            // The client may have disconnected.
             Some(outcome) => drop(reply.send(outcome.clone())),
             None => wait(&mut self.outcomes, id, reply),
         }
     }
 
-    /// Whether somebody waits for the end of this request.
+    /// Whether a client is waiting for this request to finish.
     pub(super) fn is_awaited(&self, id: &RequestId) -> bool {
         self.outcomes.contains_key(id)
     }
@@ -98,7 +98,8 @@ impl Waiting {
         }
     }
 
-    /// Somebody has offered a configuration; the name under which the engine answers. `findings`: what else is to be told.
+    /// Registers an offered configuration and returns the ID for the engine's response. `findings` are added to that
+    /// response.
     pub(super) fn for_offer(&mut self, reply: oneshot::Sender<PutConf>, findings: Vec<Finding>) -> OfferId {
         self.offers.retain(|_, (open, _)| !open.is_closed());
         self.offered += 1;
@@ -116,12 +117,12 @@ impl Waiting {
             PutConf::Accepted { version, digest, .. } => {
                 self.accepted.push(Accepted { version, digest, findings, reply });
             }
-            // The asker may have gone.
+            // The client may have disconnected.
             refused @ PutConf::Refused { .. } => drop(reply.send(refused)),
         }
     }
 
-    /// Those who wait for a version, or for one before it, to reach this node's disk and corosync.
+    /// Takes the clients that wait for this version, or an earlier one, to reach this node's disk and corosync.
     pub(super) fn take_accepted(&mut self, version: ConfVersion) -> Vec<Accepted> {
         self.accepted.extract_if(.., |accepted| accepted.version <= version).collect()
     }
@@ -143,7 +144,7 @@ fn wait<T>(open: &mut BTreeMap<RequestId, Vec<oneshot::Sender<T>>>, id: RequestI
 
 fn tell<T: Clone>(open: &mut BTreeMap<RequestId, Vec<oneshot::Sender<T>>>, id: &RequestId, what: &T) {
     for reply in open.remove(id).into_iter().flatten() {
-        // Who has gone needs nothing.
+        // The client may have disconnected.
         drop(reply.send(what.clone()));
     }
 }
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outcome_reaches_who_asked_before_and_who_asks_after() {
+    fn outcome_reaches_clients_that_ask_before_or_after_completion() {
         let mut waiting = Waiting::default();
         let (give, mut before) = oneshot::channel();
         waiting.for_outcome(RequestId::from("1"), give);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_stays_bounded_whatever_clients_do() {
+    fn waiting_clients_and_outcomes_are_bounded() {
         let mut waiting = Waiting::default();
         for number in 0..5_000 {
             waiting.finish(RequestId(number.to_string()), outcome(""));
@@ -180,7 +181,7 @@ mod tests {
             waiting.for_outcome(RequestId(format!("never-{number}")), give);
         }
         assert!(waiting.ended.len() <= OUTCOMES_MAX && waiting.outcomes.len() <= OPEN_MAX);
-        // Those who went away make room for those who stay.
+        // Disconnected clients free their slots.
         let (give, mut stays) = oneshot::channel();
         waiting.for_outcome(RequestId::from("late"), give);
         waiting.finish(RequestId::from("late"), outcome("x"));

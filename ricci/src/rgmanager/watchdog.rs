@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// How often the device is fed. The shortest timeout that drivers offer in practice is some seconds.
 const FEED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Written before the device is closed, it says that the end is meant (Documentation/watchdog/watchdog-api.rst).
+/// Written before closing the device, to mark the close as intentional (Documentation/watchdog/watchdog-api.rst).
 const MAGIC_CLOSE: &[u8] = b"V";
 
 /// Any other byte feeds it.
@@ -48,7 +48,7 @@ struct Armed {
 }
 
 impl Watchdog {
-    /// Arms the device at `path`, or disarms what is armed if there shall be none.
+    /// Arms the device at `path`, or disarms the current device if there is no path.
     pub(super) fn follow(&mut self, path: Option<&Path>, now: Instant) -> Result<(), WatchdogError> {
         if self.armed.as_ref().map(|armed| armed.path.as_path()) == path {
             return Ok(());
@@ -56,7 +56,7 @@ impl Watchdog {
         self.disarm();
         let Some(path) = path else { return Ok(()) };
         let failed = |source| WatchdogError { path: path.to_owned(), source };
-        // Opening arms it. Never created: a plain file at /dev/watchdog would keep nobody safe.
+        // Opening arms the device. Never create it: a plain file at /dev/watchdog gives no protection.
         let mut device = OpenOptions::new().append(true).open(path).map_err(failed)?;
         device.write_all(FOOD).map_err(failed)?;
         tracing::info!("watchdog {} enabled: it resets this node if rgmanager hangs", path.display());
@@ -65,7 +65,7 @@ impl Watchdog {
         Ok(())
     }
 
-    /// Says that the end of this daemon resets the node, where that is so: when the device is armed, and before the node leaves.
+    /// Warns if stopping this daemon will reset the node. Called when the device is armed and before the node leaves.
     pub(super) fn warn_without_end(&self) {
         let Some(path) = self.armed.as_ref().map(|armed| &armed.path) else { return };
         if let Some(timeout) = without_end(path) {
@@ -91,7 +91,7 @@ impl Watchdog {
         self.armed.as_ref().map(|armed| armed.fed + FEED_INTERVAL)
     }
 
-    /// The end is meant, nothing runs here any more: the device must not reset the machine.
+    /// Disarms the device on a clean exit: nothing runs here any more, so it must not reset the machine.
     pub(super) fn disarm(&mut self) {
         let Some(mut armed) = self.armed.take() else { return };
         match armed.device.write_all(MAGIC_CLOSE) {
@@ -101,7 +101,7 @@ impl Watchdog {
     }
 }
 
-/// For a device that no program can disarm: after which time it resets the node.
+/// The reset timeout of a device that cannot be disarmed.
 pub(crate) fn without_end(device: &Path) -> Option<String> {
     use std::os::unix::fs::MetadataExt as _;
     let number = std::fs::metadata(device).ok()?.rdev();
@@ -114,7 +114,7 @@ pub(crate) fn without_end(device: &Path) -> Option<String> {
     read_without_end(Path::new(&folder))
 }
 
-/// From what the kernel shows of a watchdog (Documentation/ABI/testing/sysfs-class-watchdog).
+/// Reads the sysfs attributes of a watchdog (Documentation/ABI/testing/sysfs-class-watchdog).
 fn read_without_end(folder: &Path) -> Option<String> {
     let read = |name: &str| std::fs::read_to_string(folder.join(name)).map(|text| text.trim().to_owned());
     let timeout = read("timeout").map_or_else(|_| "some seconds".to_owned(), |seconds| format!("{seconds} s"));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_fed_at_its_interval_and_only_a_meant_end_writes_the_magic() {
+    fn watchdog_is_fed_at_its_interval_and_only_clean_exit_writes_magic_close() {
         let directory = tempfile::tempdir().unwrap();
         let device = directory.path().join("watchdog");
         File::create(&device).unwrap();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_without_it_disarms_it() {
+    fn watchdog_is_disarmed_when_removed_from_configuration() {
         let directory = tempfile::tempdir().unwrap();
         let device = directory.path().join("watchdog");
         File::create(&device).unwrap();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_that_is_not_there_is_no_device() {
+    fn missing_watchdog_device_is_not_armed() {
         let directory = tempfile::tempdir().unwrap();
         let device = directory.path().join("watchdog");
         let error = Watchdog::default().follow(Some(&device), Instant::now()).unwrap_err();

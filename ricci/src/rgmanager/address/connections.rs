@@ -14,10 +14,10 @@ const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;
 /// NLM_F_REQUEST | NLM_F_ACK.
 const CHANGE: u16 = 0x5;
-/// Servers that listen on all addresses have connections of IPv4 in sockets of IPv6.
+/// Servers that listen on all addresses have IPv4 connections on IPv6 sockets.
 const FAMILIES: [u8; 2] = [2, 10];
 const IPPROTO_TCP: u8 = 6;
-/// INET_DIAG_INFO, which a question selects by its bit.
+/// INET_DIAG_INFO, which a query selects by its bit.
 const INFO: u16 = 2;
 const SELECT_INFO: u8 = 1 << (INFO - 1);
 
@@ -29,7 +29,7 @@ const LAST_ACK: u8 = 9;
 const CLOSING: u8 = 11;
 const STATES: [u8; 6] = [ESTABLISHED, SYN_RECEIVED, FIN_WAIT_1, CLOSE_WAIT, LAST_ACK, CLOSING];
 
-/// A client that connects sends its request at once; one that does not, keeps a connection in reserve.
+/// A client normally sends its request right after connecting. Otherwise the connection is a spare.
 const REQUEST_WITHIN_MS: u32 = 100;
 /// After a response, a server may close the connection, or has the next request within the same kernel tick (up to 10
 /// ms).
@@ -41,7 +41,7 @@ pub(super) struct Connection {
     family: u8,
     state: u8,
     retransmits: u8,
-    /// Ports, addresses and the kernel's mark, as they came.
+    /// Ports, addresses and the kernel's cookie, as received.
     id: Vec<u8>,
     unread: u32,
     unacknowledged: u32,
@@ -79,7 +79,7 @@ impl Connection {
     }
 }
 
-/// All connections of the address that are not over.
+/// All connections of the address that are not closed.
 pub(super) fn list(address: Ipv4Addr) -> io::Result<Vec<Connection>> {
     let mut found = Vec::new();
     for family in FAMILIES {
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_in_reserve_is_not_busy() {
+    fn spare_connection_is_not_busy() {
         let reserve = Connection { state: ESTABLISHED, received_ms: 5000, sent_ms: 5000, ..Connection::default() };
         assert!(!reserve.is_busy(LIMIT_MS));
         let silent = Connection { received_ms: 5000, sent_ms: 9000, has_received: true, ..reserve };

@@ -16,7 +16,7 @@ use rustix::net::{
 const LIMIT: Duration = Duration::from_secs(5);
 /// Some clients still send to this node after the announcement.
 const STRAGGLERS: Duration = Duration::from_secs(1);
-/// More is a flood.
+/// More requests than this indicate a flood.
 const KEPT_MAX: usize = 4096;
 const ETH_P_IP: u16 = 0x0800;
 const ETH_P_ARP: u16 = 0x0806;
@@ -34,7 +34,7 @@ pub(super) struct Latecomers {
 }
 
 impl Latecomers {
-    /// From now on, requests are kept.
+    /// Starts storing requests.
     pub(super) fn open(address: Ipv4Addr) -> io::Result<Self> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let copies = |kind: u16| {
@@ -87,7 +87,7 @@ fn sender(packet: &[u8]) -> Option<Ipv4Addr> {
     Some(<[u8; 4]>::try_from(packet.get(14..18)?).ok()?.into())
 }
 
-/// The packet, if a client asks for a TCP connection with the address.
+/// The packet, if it is a TCP connection request to the address.
 fn connection_request(packet: &[u8], address: Ipv4Addr) -> Option<Vec<u8>> {
     let header = usize::from(packet.first()? & 0xf) * 4;
     let length = usize::from(u16::from_be_bytes([*packet.get(2)?, *packet.get(3)?]));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checksum_that_is_in_the_packet_adds_up() {
+    fn tcp_checksum_in_packet_is_valid() {
         let packet = connection_request(&request(), Ipv4Addr::new(10, 77, 0, 100)).unwrap();
         let words = packet[12..].chunks(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]])));
         let sum: u32 = words.sum::<u32>() + u32::from(TCP) + 20;

@@ -28,7 +28,7 @@ const ANSWERS_LIMIT_MS: u32 = 1000;
 const ANSWERS_POLL: Duration = Duration::from_millis(2);
 /// For `nft`, which takes some milliseconds.
 const FIREWALL_TIMEOUT: Duration = Duration::from_millis(500);
-/// The kernel lets connections through again after this time, also if this daemon has been killed.
+/// The kernel lets connections through again after this time, even if this daemon has been killed.
 const HOLD: &str = "3s";
 const NFT: &str = "/usr/sbin/nft";
 
@@ -49,7 +49,7 @@ fn address_of(spec: &RunSpec) -> Option<Ipv4Addr> {
     }
 }
 
-/// Sets and announces the address of a start.
+/// Sets and announces the address for a start operation.
 pub(super) fn place(spec: &RunSpec) {
     let Some(address) = address_of(spec) else { return };
     let Some(send_arp) = SEND_ARP.iter().map(Path::new).find(|path| path.is_file()) else { return };
@@ -77,7 +77,7 @@ fn announce(send_arp: &Path, address: Ipv4Addr, place: &Place) {
     let program = Program { path, arguments, environment: essentials(), stdin: None, timeout: Some(ANNOUNCE_TIMEOUT) };
     tokio::spawn(async move {
         let ended = process::run(program, CancellationToken::new()).await;
-        // The agent's stop ends it.
+        // The agent's stop action kills the announcer.
         if !matches!(ended.how, How::Exited(0) | How::Signalled(_)) {
             tracing::warn!("cannot announce {address}: {}", ended.output);
         }
@@ -89,7 +89,7 @@ fn announcer(address: Ipv4Addr) -> PathBuf {
     Path::new(AGENT_STATE).join(format!("send_arp-{address}"))
 }
 
-/// Removes the address of a stop whose service is ready on the next node. `false`: the agent must stop it.
+/// Removes the address for a stop operation if the service is ready on the next node. `false`: the agent must stop it.
 pub(super) async fn hand_over(spec: &RunSpec) -> bool {
     let Some(address) = address_of(spec).filter(|address| !announcer(*address).exists()) else { return false };
     let Ok(Some(place)) = place::find(address) else { return false };

@@ -14,7 +14,7 @@ const CHANGE: u16 = 0x5;
 const CREATE: u16 = 0x605;
 const NLM_F_REQUEST: u16 = 0x1;
 const AF_INET: u8 = 2;
-/// ARPHRD_ETHER: what `send_arp` can announce an address on.
+/// ARPHRD_ETHER: the link type that `send_arp` supports.
 const ETHERNET: u16 = 1;
 const IFA_ADDRESS: u16 = 1;
 const IFA_LOCAL: u16 = 2;
@@ -60,7 +60,8 @@ pub(super) fn choose(address: Ipv4Addr, prefix: Option<u8>, nic: Option<&str>) -
     Ok(link.map(|link| Place { index, prefix: subnet, link }))
 }
 
-/// The link whose subnet contains the address, and the prefix. `None`: several have, or this node has the address.
+/// The link whose subnet contains the address, and the prefix. `None`: several links match, or this node already has
+/// the address.
 fn subnet_of(address: Ipv4Addr, own: &[Own]) -> Option<(u32, u8)> {
     if own.iter().any(|(own, ..)| *own == address) {
         return None;
@@ -79,7 +80,7 @@ pub(super) fn add(address: Ipv4Addr, place: &Place) -> io::Result<()> {
     let host_bits = u32::MAX.checked_shr(place.prefix.into()).unwrap_or_default();
     let broadcast = Ipv4Addr::from(u32::from(address) | host_bits);
     let mut body = message(address, place);
-    // Smaller networks have none.
+    // Smaller networks have no broadcast address.
     if place.prefix < 31 {
         body.extend(attribute(IFA_BROADCAST, broadcast));
     }
@@ -126,7 +127,7 @@ fn is_direct(address: Ipv4Addr, index: u32) -> io::Result<bool> {
         is_direct = values.contains(&(RTA_OIF, Some(index))) && values.iter().all(|(kind, _)| *kind != RTA_GATEWAY);
     });
     match answered {
-        // A single answer has no end.
+        // A single response has no end marker.
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(is_direct),
         other => other.map(|()| is_direct),
     }
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_says_which_addresses_this_machine_has() {
+    fn local_addresses_are_read_from_the_kernel() {
         assert_eq!(find(Ipv4Addr::LOCALHOST).unwrap().map(|place| place.prefix), Some(8));
         assert_eq!(find(Ipv4Addr::new(192, 0, 2, 213)).unwrap(), None);
         assert_eq!(choose(Ipv4Addr::new(127, 0, 0, 9), None, None).unwrap(), None, "the loopback is not Ethernet");

@@ -35,7 +35,7 @@ use super::links;
 /// Notices that wait for the loop. If there are more, some are lost, and the regular checks find the failure.
 const NOTICES_MAX: usize = 256;
 
-/// After a process of a resource has died its others are looked up again: a daemon may have replaced it.
+/// Delay before rescanning a resource's processes after one has died: a daemon may have replaced it.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
 /// Something happened to this resource.
@@ -45,10 +45,10 @@ pub struct Notice {
     pub resource: ResourceName,
 }
 
-/// A resource of which the kernel told, and in which words if they leave no doubt that it has failed.
+/// A resource affected by a kernel event, with a message if the event proves that it has failed.
 pub type Noticed = (Notice, Option<String>);
 
-/// What one round of listening has found; a burst about one resource is one notice.
+/// The results of one polling round. A burst of events for one resource becomes one notice.
 type Concerned = BTreeMap<Notice, Option<String>>;
 
 fn note(concerned: &mut Concerned, name: &Notice, evidence: Option<String>) {
@@ -56,13 +56,13 @@ fn note(concerned: &mut Concerned, name: &Notice, evidence: Option<String>) {
     *known = known.take().or(evidence);
 }
 
-/// What to listen for on behalf of one started resource.
+/// The events to monitor for one started resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Target {
     address: Option<IpAddr>,
     directory: Option<String>,
     group: Option<Group>,
-    /// Where systemd shows the unit on its bus.
+    /// The D-Bus object path of the unit.
     unit: Option<String>,
     /// When it was started; a restarted one has new processes.
     since: Time,
@@ -91,7 +91,7 @@ type Targets = BTreeMap<Notice, Target>;
 #[derive(Debug)]
 pub struct Watched {
     cgroups: Option<Cgroups>,
-    /// Of every configured resource what there is to listen for.
+    /// The events to monitor for every configured resource.
     configured: Targets,
     started: Targets,
     shared: Arc<Shared>,
@@ -111,7 +111,7 @@ pub fn start(cgroups: Result<Cgroups, String>) -> std::io::Result<(Watched, mpsc
     let shared = Arc::new(Shared { targets: Mutex::default(), wake });
     let (give, notices) = mpsc::channel(NOTICES_MAX);
     let (say_missing, bus) = watch::channel(Some(units::NOT_YET.to_owned()));
-    // Ends by itself when nobody takes its notices any more.
+    // Exits when the receiver of the notices is dropped.
     tokio::spawn(units::listen(None, Arc::clone(&shared), give.clone(), say_missing));
     let (listener, mut sources) = Listener::new(Arc::clone(&shared), give);
     sources.insert(0, Watch::of(Source::Cgroups, &cgroups));
@@ -122,18 +122,18 @@ pub fn start(cgroups: Result<Cgroups, String>) -> std::io::Result<(Watched, mpsc
 }
 
 impl Watched {
-    /// What can be listened to on this node, and what not.
+    /// The event sources and their availability on this node.
     pub fn sources(&self) -> Vec<Watch> {
         let units = Watch { source: Source::Units, missing: self.bus.borrow().clone() };
         self.sources.iter().cloned().chain([units]).collect()
     }
 
-    /// Changes when systemd's bus comes or goes.
+    /// Changes when systemd's bus connects or disconnects.
     pub fn bus(&self) -> watch::Receiver<Option<String>> {
         self.bus.clone()
     }
 
-    /// A configuration is in force.
+    /// Applies a newly activated configuration.
     pub fn watch(&mut self, conf: &Conf) {
         self.configured.clear();
         for service in &conf.services {
@@ -162,7 +162,7 @@ impl Watched {
         }
     }
 
-    /// The status is this now: what runs here is listened for, and nothing else.
+    /// Applies a new status: monitors exactly the resources that run here.
     pub fn follow(&mut self, status: &ClusterStatus) {
         let local = status.nodes.iter().find(|node| node.local).map(|node| &node.name);
         let here = status.services.iter().filter(|service| service.owner.is_some() && service.owner.as_ref() == local);
@@ -186,14 +186,14 @@ impl Watched {
 
 impl Drop for Watched {
     fn drop(&mut self) {
-        // The thread finds that nobody takes its notices any more.
+        // Wake the thread, so that it detects the dropped receiver.
         self.shared.wake();
     }
 }
 
 impl Shared {
     fn wake(&self) {
-        // The counter cannot overflow by ones.
+        // Increments of one cannot overflow the counter.
         let _ = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());
     }
 }
@@ -210,7 +210,7 @@ struct Listener {
 }
 
 impl Listener {
-    /// With what of it works here.
+    /// Also returns which sources are available on this node.
     fn new(shared: Arc<Shared>, notices: mpsc::Sender<Noticed>) -> (Self, Vec<Watch>) {
         let (netlink, mounts, processes) = (Netlink::open(), Mounts::open(), Processes::open());
         let pidfd = processes.as_ref().map_err(ToString::to_string).and_then(|_| processes::pidfd_works());
@@ -267,7 +267,7 @@ impl Listener {
     }
 
     fn wait<'a>(&'a self) -> std::io::Result<Ready> {
-        // A source that is not there is one that never tells: the wake-up stands in for it.
+        // The wake-up descriptor is a placeholder for an unavailable source, which has no events.
         let source = |fd: Option<BorrowedFd<'a>>, flags| match fd {
             Some(fd) => PollFd::from_borrowed_fd(fd, flags),
             None => PollFd::from_borrowed_fd(self.shared.wake.as_fd(), PollFlags::empty()),
@@ -314,7 +314,7 @@ impl Listener {
             if let Some(group) = &target.group {
                 self.processes.watch(name, &group.path());
             }
-            // What went between its start and now was told before anybody listened for it.
+            // Events between the resource's start and now were missed.
             if self.is_gone(target) {
                 note(concerned, name, None);
             }
@@ -322,8 +322,8 @@ impl Listener {
         self.targets = next;
     }
 
-    /// Whether the kernel does not know the address or the mount of a resource that has just been started. A directory may be
-    /// known by another path: its agent is asked.
+    /// Whether the address or mount of a just-started resource is missing in the kernel. A directory may be mounted
+    /// under another path, so its agent decides.
     fn is_gone(&self, target: &Target) -> bool {
         let mounted = |directory: &String| self.mounts.is_none() || mounts::is_mounted(directory.trim_end_matches('/'));
         target.address.is_some_and(|address| matches!(links::find(address), Ok(None)))
@@ -335,11 +335,11 @@ impl Listener {
         for told in netlink.take() {
             let concerns = |address: IpAddr| match told {
                 netlink::Told::AddressGone(gone) => gone == address,
-                // Which addresses a link carried is quicker asked of their agents than kept.
+                // Running the agents' checks is cheaper than tracking the addresses of each link.
                 netlink::Told::LinkDown | netlink::Told::Missed => true,
             };
             let evidence = match told {
-                // Asked once more: somebody may have put it back at once, or on another link.
+                // Check again: the address may have been restored immediately, possibly on another link.
                 netlink::Told::AddressGone(gone) => matches!(links::find(gone), Ok(None))
                     .then(|| format!("the address {gone} was removed from this node")),
                 netlink::Told::LinkDown | netlink::Told::Missed => None,
@@ -382,7 +382,7 @@ impl Listener {
     }
 }
 
-/// Which sources have something.
+/// The sources that have pending events.
 struct Ready {
     wake: bool,
     netlink: bool,

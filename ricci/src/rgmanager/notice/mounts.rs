@@ -24,7 +24,7 @@ impl Mounts {
         self.file.as_fd()
     }
 
-    /// Places whose mount is gone or another one (also one that became read-only); true: nothing is mounted there any more.
+    /// Mount points whose mount was removed or changed (including to read-only). True: nothing is mounted there now.
     pub(super) fn take(&mut self) -> BTreeMap<String, bool> {
         let Ok(text) = std::fs::read_to_string(MOUNTINFO) else { return BTreeMap::new() };
         let now = parse(&text);
@@ -35,7 +35,7 @@ impl Mounts {
     }
 }
 
-/// Whether something is mounted there now. What cannot be read is taken for mounted: nobody is told in vain.
+/// Whether something is mounted there now. A read error counts as mounted, to avoid false alarms.
 pub(super) fn is_mounted(place: &str) -> bool {
     std::fs::read_to_string(MOUNTINFO).map_or(true, |text| parse(&text).contains_key(place))
 }
@@ -44,13 +44,14 @@ fn changed(before: &BTreeMap<String, String>, now: &BTreeMap<String, String>) ->
     before.iter().filter(|(place, mount)| now.get(*place) != Some(mount)).map(|(place, _)| place.clone()).collect()
 }
 
-/// Place → everything about its topmost mount. A line: id, parent, device, root, place, options, … - type, source, …
+/// Maps each mount point to the details of its topmost mount. Line format: id, parent, device, root, mount point,
+/// options, … - type, source, …
 pub(in crate::rgmanager) fn parse(mountinfo: &str) -> BTreeMap<String, String> {
     let mounts = mountinfo.lines().filter_map(|line| {
         let place = line.split(' ').nth(4)?;
         Some((unescape(place), line.to_owned()))
     });
-    // A later line lies over an earlier one.
+    // A later mount hides an earlier one.
     mounts.collect()
 }
 
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mount_that_is_gone_or_became_read_only_is_told_and_a_new_one_is_not() {
+    fn removed_and_read_only_mounts_are_reported_but_new_mounts_are_not() {
         let before =
             parse("1 0 8:1 / / rw - ext4 a rw\n2 1 8:2 / /srv\\040x rw - ext4 b rw\n3 1 8:3 / /mnt rw - ext4 c rw");
         let now = parse("1 0 8:1 / / rw - ext4 a rw\n3 1 8:3 / /mnt ro - ext4 c rw\n4 1 8:4 / /new rw - ext4 d rw");

@@ -13,7 +13,7 @@ use rustix::net::{AddressFamily, RecvFlags, SocketFlags, SocketType, bind, recv,
 /// Groups of rtnetlink: links, IPv4 addresses, IPv6 addresses (RTMGRP_*).
 const GROUPS: u32 = 0x1 | 0x10 | 0x100;
 
-/// The kernel sends no longer datagram.
+/// The maximum size of a kernel datagram.
 const DATAGRAM_MAX: usize = 32 * 1024;
 
 const RTM_NEWLINK: u16 = 16;
@@ -27,9 +27,9 @@ pub(in crate::rgmanager) const IFF_RUNNING: u32 = 0x40;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Told {
     AddressGone(IpAddr),
-    /// A link went down or away.
+    /// A link went down or was removed.
     LinkDown,
-    /// The kernel told more than was read; something may have been missed.
+    /// The receive buffer overflowed, so events may have been lost.
     Missed,
 }
 
@@ -53,7 +53,7 @@ impl Netlink {
         self.socket.as_fd()
     }
 
-    /// Everything told until now.
+    /// Reads all pending events.
     pub(super) fn take(&mut self) -> Vec<Told> {
         let mut told = Vec::new();
         loop {
@@ -87,7 +87,7 @@ fn read_datagram(datagram: &[u8], links: &mut BTreeMap<u32, bool>, told: &mut Ve
             RTM_NEWLINK => {
                 let (Some(index), Some(flags)) = (number_u32(body, 4), number_u32(body, 8)) else { return };
                 let works = flags & (IFF_UP | IFF_RUNNING) == IFF_UP | IFF_RUNNING;
-                // Told for every small change of a link; only the fall counts.
+                // The kernel reports every link change. Only the transition to down matters.
                 if links.insert(index, works) != Some(works) && !works {
                     told.push(Told::LinkDown);
                 }
@@ -121,7 +121,7 @@ pub(in crate::rgmanager) fn address_of(body: &[u8]) -> Option<IpAddr> {
 }
 
 fn aligned(length: usize) -> usize {
-    // A length below its own header would never end the loop.
+    // A length smaller than the header would cause an endless loop.
     length.max(4).next_multiple_of(4)
 }
 
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_address_is_named_by_its_local_side() {
+    fn removed_address_is_reported_by_its_local_address() {
         let mut body = vec![2, 24, 0, 0, 1, 0, 0, 0];
         body.extend([8, 0, 1, 0, 10, 0, 0, 1, 8, 0, 2, 0, 10, 0, 0, 9]);
         let mut both = message(RTM_DELADDR, &body);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_fall_of_a_link_is_told_and_only_once() {
+    fn only_link_down_is_reported_and_only_once() {
         let mut links = BTreeMap::new();
         assert_eq!(read(&link(3, IFF_UP | IFF_RUNNING), &mut links), []);
         assert_eq!(read(&link(3, IFF_UP), &mut links), [Told::LinkDown]);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_ends_the_reading_and_nothing_else() {
+    fn malformed_datagram_only_stops_parsing() {
         for length in 0..64_u8 {
             let bytes: Vec<u8> = (0..length).map(|byte| byte.wrapping_mul(7)).collect();
             read(&bytes, &mut BTreeMap::new());

@@ -14,7 +14,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::Notice;
 
-/// Processes watched for one resource. A daemon has few that are nobody's children.
+/// Maximum processes watched per resource. A daemon has few top-level processes.
 const PROCESSES_MAX: usize = 16;
 
 #[derive(Default)]
@@ -41,7 +41,7 @@ impl Processes {
         self.inotify.iter().map(AsFd::as_fd).chain(self.leaders.iter().map(|leader| leader.fd.as_fd()))
     }
 
-    /// Watches what lives in a cgroup now; what is watched already stays so.
+    /// Watches the current processes of a cgroup. Existing watches remain.
     pub(super) fn watch(&mut self, name: &Notice, cgroup: &Path) {
         let events = cgroup.join("cgroup.events");
         // A resource without processes (an address) or without cgroup (a unit that is gone) has nothing to watch.
@@ -54,7 +54,7 @@ impl Processes {
             if self.leaders.iter().any(|leader| leader.pid == pid && leader.name == *name) {
                 continue;
             }
-            // It may have ended just now; then the cgroup tells.
+            // If the process has just exited, the cgroup event reports it.
             if let Ok(fd) = pidfd_open(pid, PidfdFlags::empty()) {
                 self.leaders.push(Leader { name: name.clone(), pid, fd });
             }
@@ -68,13 +68,13 @@ impl Processes {
         for watch in watches {
             self.groups.remove(&watch);
             if let Some(inotify) = &self.inotify {
-                // Gone already if the cgroup is.
+                // Removing the cgroup also removes the watch.
                 let _ = inotify::remove_watch(inotify, watch);
             }
         }
     }
 
-    /// Resources of which a process has died or nothing lives any more.
+    /// Resources that lost a process or have none left.
     pub(super) fn take(&mut self) -> BTreeSet<Notice> {
         let mut concerned: BTreeSet<Notice> = self.emptied().into_iter().collect();
         self.leaders.retain(|leader| {
@@ -100,7 +100,7 @@ impl Processes {
     }
 }
 
-/// Whether the kernel hands out pidfds and lets them be waited for.
+/// Whether the kernel supports opening and polling pidfds.
 pub(super) fn pidfd_works() -> Result<(), String> {
     let own = rustix::process::getpid();
     pidfd_open(own, PidfdFlags::empty()).map(drop).map_err(|error| error.to_string())

@@ -24,25 +24,26 @@ const MANAGER_PATH: &str = "/org/freedesktop/systemd1";
 const UNITS_PATH: &str = "/org/freedesktop/systemd1/unit";
 const BUS: &str = "org.freedesktop.DBus";
 
-/// A bus that is there answers at once.
+/// A running bus responds immediately.
 const ANSWER_WAIT: Duration = Duration::from_secs(5);
-/// Before the first new attempt to connect. A bus that is restarted is back by then.
+/// Delay before the first reconnect. A restarted bus is back by then.
 const AGAIN_FIRST: Duration = Duration::from_secs(1);
-/// Between later attempts: a machine without a bus gets none.
+/// Maximum delay between reconnects. A machine without a bus is unlikely to get one.
 const AGAIN_MAX: Duration = Duration::from_secs(60);
-/// Signals that wait for us. A boot or a reload of many units brings bursts.
+/// Maximum queued signals. A boot or a reload of many units causes bursts.
 const SIGNALS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("not zero");
 
-/// In these states a unit does its work, or will without our doing.
+/// In these states a unit is working, or will be without intervention.
 const FINE: [&str; 4] = ["active", "activating", "reloading", "refreshing"];
 
-/// What is known of the bus: why it tells nothing, or `None`: it tells.
+/// Why the bus is unavailable; `None` if it works.
 pub(super) type Missing = Option<String>;
 
-/// Before the first attempt has come to an end.
+/// The reason shown until the first connection attempt finishes.
 pub(super) const NOT_YET: &str = "not connected yet";
 
-/// Listens until nobody takes its notices; connects anew for ever. `address` of the bus: the system's if `None`.
+/// Listens until the receiver of the notices is dropped, and reconnects indefinitely. If `address` is `None`, uses the
+/// system bus.
 pub(super) async fn listen(
     address: Option<String>,
     shared: Arc<Shared>,
@@ -55,7 +56,7 @@ pub(super) async fn listen(
             Ok(mut signals) => {
                 pause = AGAIN_FIRST;
                 tell(&missing, None);
-                // What happened while nobody listened.
+                // Check all units, because events were missed while disconnected.
                 notice(&shared, &notices, |_| true);
                 follow(&mut signals, &shared, &notices).await
             }
@@ -70,7 +71,7 @@ pub(super) async fn listen(
     }
 }
 
-/// Once per change, in the log and for the status.
+/// Reports each change once, in the log and in the status.
 fn tell(missing: &watch::Sender<Missing>, now: Missing) {
     missing.send_if_modified(|known| {
         let changed = *known != now;
@@ -119,12 +120,12 @@ async fn subscribe(address: Option<&str>) -> zbus::Result<Signals> {
     for rule in [of_units, of_manager, of_bus] {
         all.push(MessageStream::for_match_rule(rule, &connection, Some(SIGNALS_MAX)).await?);
     }
-    // Without a subscriber systemd tells hardly anything. It forgets us when the connection ends.
+    // systemd sends few signals without a subscriber. The subscription ends with the connection.
     connection.call_method(Some(SYSTEMD), MANAGER_PATH, Some(MANAGER), "Subscribe", &()).await?;
     Ok(Signals { _connection: connection, all })
 }
 
-/// Takes signals until the connection ends; why it ended.
+/// Processes signals until the connection ends, and returns the reason.
 async fn follow(signals: &mut Signals, shared: &Shared, notices: &mpsc::Sender<Noticed>) -> String {
     loop {
         let signal = tokio::select! {
@@ -136,7 +137,7 @@ async fn follow(signals: &mut Signals, shared: &Shared, notices: &mpsc::Sender<N
             Some(Err(error)) => return shared::chain(&error),
             Some(Ok(message)) => match said(&message) {
                 Said::Unit(path) => notice(shared, notices, |unit| *unit == path),
-                // Its subscribers are forgotten with it: connect and subscribe again.
+                // The subscription is lost too, so reconnect and subscribe again.
                 Said::SystemdGone => return "systemd disconnected from D-Bus".to_owned(),
                 Said::Nothing => {}
             },
@@ -179,7 +180,7 @@ fn said(message: &Message) -> Said {
     said.map_or(Said::Nothing, Said::Unit)
 }
 
-/// Has the resources that are these units looked at.
+/// Triggers a check of the resources for these units.
 fn notice(shared: &Shared, notices: &mpsc::Sender<Noticed>, concerns: impl Fn(&String) -> bool) {
     let targets = shared.targets.lock().unwrap_or_else(PoisonError::into_inner);
     for (name, _) in targets.iter().filter(|(_, target)| target.unit.as_ref().is_some_and(&concerns)) {
@@ -188,7 +189,7 @@ fn notice(shared: &Shared, notices: &mpsc::Sender<Noticed>, concerns: impl Fn(&S
     }
 }
 
-/// Where systemd shows a unit on the bus: its name with everything but letters and digits escaped.
+/// The D-Bus object path of a unit: its name with everything but letters and digits escaped.
 pub(super) fn path_of(unit: &str) -> String {
     let mut path = format!("{UNITS_PATH}/");
     for (place, byte) in unit.bytes().enumerate() {
@@ -215,7 +216,7 @@ mod tests {
     use super::super::{Notice, Target};
     use super::*;
 
-    /// Debian's message bus, ours alone.
+    /// A private instance of Debian's message bus.
     struct Bus {
         daemon: Child,
         address: String,
@@ -252,7 +253,7 @@ mod tests {
         }
     }
 
-    /// Speaks as systemd does.
+    /// A mock of systemd.
     struct Systemd {
         connection: Connection,
         calls: MessageStream,
@@ -266,7 +267,7 @@ mod tests {
             Self { connection, calls }
         }
 
-        /// Answers the one method that is asked for.
+        /// Answers the only method that is called.
         async fn subscribed(&mut self) {
             while let Some(message) = self.calls.next().await {
                 let message = message.unwrap();
@@ -331,7 +332,7 @@ mod tests {
         (notices, missing)
     }
 
-    /// The next two notices are those that follow a connection: everything is looked at once.
+    /// Expects the two notices that follow a connection: every unit is checked once.
     async fn looked_at_once(notices: &mut mpsc::Receiver<Noticed>) {
         for expected in ["systemd:db", "systemd:nginx"] {
             assert_eq!(notices.recv().await, Some((name(expected), None)));
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_unit_that_stops_is_looked_at_and_one_that_works_or_concerns_nobody_is_not() {
+    async fn only_a_stopped_managed_unit_triggers_a_check() {
         let folder = tempfile::tempdir().unwrap();
         let bus = Bus::start(folder.path());
         let mut systemd = Systemd::start(&bus).await;
@@ -347,7 +348,7 @@ mod tests {
         systemd.subscribed().await;
         missing.wait_for(Option::is_none).await.unwrap();
         looked_at_once(&mut notices).await;
-        // Signals arrive in order: what is not to be noticed would come before what is.
+        // Signals arrive in order, so an unwanted notice would come before the expected one.
         systemd.state("nginx.service", "reloading").await;
         systemd.state("nginx.service", "active").await;
         systemd.state("ssh.service", "failed").await;
@@ -361,11 +362,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_bus_that_goes_is_told_and_what_it_told_meanwhile_is_looked_for_when_it_is_back() {
+    async fn bus_loss_is_reported_and_units_are_checked_after_reconnect() {
         let folder = tempfile::tempdir().unwrap();
         let bus = Bus::start(folder.path());
         let (mut notices, mut missing) = listening(&bus);
-        // Nobody there has the name of systemd.
+        // No client on this bus owns systemd's name.
         let said = missing.wait_for(|missing| missing.as_deref() != Some(NOT_YET)).await.unwrap().clone();
         assert!(said.is_some(), "{said:?}");
         let mut systemd = Systemd::start(&bus).await;
@@ -379,7 +380,7 @@ mod tests {
         systemd.subscribed().await;
         missing.wait_for(Option::is_none).await.unwrap();
         looked_at_once(&mut notices).await;
-        // systemd itself is replaced, as by `systemctl daemon-reexec`: subscribed to again.
+        // systemd itself is replaced, as by `systemctl daemon-reexec`. The listener subscribes again.
         drop(systemd);
         missing.wait_for(Option::is_some).await.unwrap();
         let mut systemd = Systemd::start(&bus).await;

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use shared::ids::Time;
 use shared::status::TargetStatus;
 
-/// Answers in a row until a lost target counts as reached.
+/// Consecutive responses until a lost target counts as reached.
 const ANSWERS_BACK: u32 = 3;
-/// Questions in a row without an answer until the target counts as silent.
+/// Consecutive unanswered probes until the target counts as silent.
 const MISSES_SILENT: u32 = 2;
 
-/// What is known of one target.
+/// The state of one target.
 #[derive(Debug)]
 pub(super) struct Judge {
     /// `None`: not known yet.
@@ -29,7 +29,7 @@ impl Judge {
         Self { reached: None, since: Time(0), answered_at: now, answers: 0, misses: 0, response: None, warned: false }
     }
 
-    /// Takes an answer, or that there was none. Whether the verdict has changed.
+    /// Records a response or a miss. Returns whether the verdict changed.
     pub(super) fn take(&mut self, now: Instant, time: Time, answer: Option<Duration>, patience: Duration) -> bool {
         let verdict = if answer.is_some() {
             self.answered_at = now;
@@ -56,7 +56,7 @@ impl Judge {
         Some(TargetStatus { name: name.to_owned(), reached: self.reached?, since: self.since, response_us: response })
     }
 
-    /// This node cannot ask: that says nothing of the target.
+    /// This node cannot send probes, which does not mean that the target is down.
     pub(super) fn warn_once(&mut self, target: &str, error: &io::Error) {
         if !std::mem::replace(&mut self.warned, true) {
             tracing::warn!("cannot check connectivity target {target}: {error}");
@@ -68,7 +68,7 @@ impl Judge {
 mod tests {
     use super::*;
 
-    /// The verdicts after answers (`!`) and misses (`.`), one every two seconds, with a patience of ten.
+    /// The verdicts after answers (`!`) and misses (`.`), one every two seconds, with a timeout of ten.
     fn verdicts(answers: &str) -> String {
         let begun = Instant::now();
         let mut judge = Judge::new(begun);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_is_lost_after_a_time_without_answers_and_back_after_some_in_a_row() {
+    fn target_is_lost_after_timeout_and_restored_by_consecutive_responses() {
         assert_eq!(verdicts("!..!....!"), "+++++++++", "single losses are no loss");
         assert_eq!(verdicts("!......!!.!!!!"), "+++++-------++");
         assert_eq!(verdicts("......"), "????--", "it never answered");

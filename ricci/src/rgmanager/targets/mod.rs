@@ -22,18 +22,18 @@ use super::clock::Clock;
 const REPORTS_MAX: usize = 16;
 /// Response times change all the time; they are reported this often.
 const REPORT_EVERY: Duration = Duration::from_secs(60);
-/// The shortest time between two questions, whatever cluster.conf says.
+/// Minimum interval between probes, regardless of cluster.conf.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// What this node reaches.
+/// The reachability of the targets from this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) targets: Vec<TargetStatus>,
-    /// No target has answered the last questions.
+    /// No target has answered the last probes.
     pub(super) silent: bool,
 }
 
-/// The questions under way.
+/// The running probes.
 #[derive(Debug)]
 pub(super) struct Targets {
     clock: Clock,
@@ -48,7 +48,7 @@ impl Targets {
         (Self { clock, asked: Connectivity::default(), task: None, reports }, seen)
     }
 
-    /// Asks what this configuration names from now on.
+    /// Switches to the targets of this configuration.
     pub(super) fn follow(&mut self, wanted: &Connectivity) {
         let asks = |conf: &Connectivity| (conf.interval_ms, conf.lost_after_ms, conf.targets.clone());
         if asks(&self.asked) == asks(wanted) {
@@ -107,7 +107,7 @@ async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<Seen>) {
     }
 }
 
-/// How long the first of its addresses took to answer; `None`: none did. An error: this node cannot even ask.
+/// The response time of the first address that responds; `None` if none does. Fails if this node cannot send probes.
 async fn ask(target: &Target, patience: Duration) -> io::Result<Option<Duration>> {
     let begun = Instant::now();
     let questions = target.addresses.iter().map(|address| {

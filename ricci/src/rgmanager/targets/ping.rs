@@ -10,10 +10,10 @@ use tokio::net::UdpSocket;
 const OF_V4: (u8, u8) = (8, 0);
 const OF_V6: (u8, u8) = (128, 129);
 const HEADER: usize = 8;
-/// Longer answers are none to our question.
+/// Longer packets cannot be replies to our request.
 const ANSWER_MAX: usize = 512;
 
-/// Ends when the address has answered. Waits for ever if it does not.
+/// Returns when the address responds. Has no timeout.
 pub(super) async fn ping(address: IpAddr) -> io::Result<()> {
     let (family, protocol, (request, answer)) = match address {
         IpAddr::V4(_) => (AddressFamily::INET, ipproto::ICMP, OF_V4),
@@ -21,7 +21,7 @@ pub(super) async fn ping(address: IpAddr) -> io::Result<()> {
     };
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(family, SocketType::RAW, flags, Some(protocol))?;
-    // It sends and receives packets like any socket without connections. Connected, it hears only this address.
+    // The socket works like any datagram socket. Once connected, it receives only from this address.
     let socket = UdpSocket::from_std(std::net::UdpSocket::from(socket))?;
     socket.connect((address, 0)).await?;
     let mark = uuid::Uuid::new_v4().into_bytes();
@@ -46,7 +46,7 @@ fn echo(kind: u8, mark: &[u8; 16]) -> Vec<u8> {
 }
 
 fn is_answer(packet: &[u8], from: IpAddr, kind: u8, mark: &[u8; 16]) -> bool {
-    // Raw sockets of IPv4 also hand over the header of the packet, whose length is in its first byte.
+    // Raw IPv4 sockets also return the packet header, whose length is in its first byte.
     let header = match from {
         IpAddr::V4(_) => packet.first().map_or(0, |first| usize::from(first & 0x0f) * 4),
         IpAddr::V6(_) => 0,
