@@ -9,10 +9,10 @@ use shared::conf::corosync::{RenderOptions, render_corosync_conf};
 use shared::conf::model::{Conf, Node};
 use shared::ids::NodeName;
 
-/// Any port does: nothing is sent.
+/// Any port works: nothing is sent.
 const PORT: u16 = 5405;
 
-/// The whole file. `corosync_dir`: where it belongs.
+/// Generates the whole file. `corosync_dir` is its destination folder.
 pub(crate) fn render(conf: &Conf, corosync_dir: &Path, logfile: Option<String>) -> String {
     let defaults = RenderOptions::default();
     let options = RenderOptions {
@@ -23,8 +23,8 @@ pub(crate) fn render(conf: &Conf, corosync_dir: &Path, logfile: Option<String>) 
     render_corosync_conf(conf, &options)
 }
 
-/// Debian's installer maps the node's own name to 127.0.1.1, where no other node can reach it: then the address from which the
-/// other nodes are reached takes the place of the name.
+/// Debian's installer maps the node's own name to 127.0.1.1, where no other node can reach it. In that case, the source
+/// address towards the other nodes replaces the name.
 fn own_address(conf: &Conf) -> Option<(NodeName, Vec<String>)> {
     let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let own = conf.nodes.iter().find(|node| is_host(node, &hostname))?;
@@ -41,7 +41,7 @@ fn own_address(conf: &Conf) -> Option<(NodeName, Vec<String>)> {
     Some((own.name.clone(), links.collect()))
 }
 
-/// As corosync finds its own node: by the host name, with or without its domain.
+/// Identifies the local node as corosync does: by the host name, with or without its domain.
 fn is_host(node: &Node, hostname: &str) -> bool {
     let short = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
     let name = node.name.as_str();
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn no_address_is_made_up_for_a_route_that_stays_on_this_host() {
+    fn local_route_yields_no_source_address() {
         assert_eq!(source_towards(Ipv4Addr::LOCALHOST.into()), None);
     }
 }

@@ -11,12 +11,12 @@ use sha2::{Digest, Sha256};
 pub(crate) struct Fingerprint(String);
 
 impl Fingerprint {
-    /// Of a certificate in DER.
+    /// The fingerprint of a DER certificate.
     pub(crate) fn of(der: &[u8]) -> Self {
         Self(sha256_hex(der))
     }
 
-    /// As `Display` or `pairs` writes it.
+    /// Parses the format of `Display` or `pairs`.
     pub(crate) fn from_hex(text: &str) -> Self {
         Self(text.replace(':', "").to_ascii_lowercase())
     }

@@ -8,7 +8,8 @@ use std::path::Path;
 /// VirtualDomain's name for the file.
 const PARAMETER: &str = "config";
 
-/// Names the first of these files that exists; if none does, the parameter stays and the agent complains of it.
+/// Selects the first of these files that exists. If none does, the parameter is unchanged and the agent reports the
+/// error.
 pub(crate) async fn choose_definition(files: &[String], parameters: &mut BTreeMap<String, String>) {
     if files.is_empty() {
         return;

@@ -11,8 +11,8 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// Whether standard error goes to the journal (systemd.exec(5), `JOURNAL_STREAM`). The variable is inherited, so that it counts only
-/// while it names the very stream.
+/// Whether standard error goes to the journal (systemd.exec(5), `JOURNAL_STREAM`). The variable is inherited, so it
+/// applies only if it identifies this stream.
 pub fn is_connected() -> bool {
     let named = std::env::var("JOURNAL_STREAM").unwrap_or_default();
     rustix::fs::fstat(std::io::stderr().as_fd()).is_ok_and(|stream| names(&named, stream.st_dev, stream.st_ino))
@@ -38,7 +38,7 @@ where
     }
 }
 
-/// Each line is an entry of its own for the journal, so that each needs the priority.
+/// The journal stores each line as a separate entry, so each needs the priority.
 fn with_priority(level: Level, text: &str) -> String {
     let priority = match level {
         Level::ERROR => 3,
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_stream_that_is_named_is_the_journal() {
+    fn journal_is_detected_only_for_the_matching_stream() {
         assert!(names("9:4711", 9, 4711));
         assert!(!names("9:4712", 9, 4711));
         assert!(!names("", 9, 4711));

@@ -26,21 +26,22 @@ use crate::rgmanager::process::{self, How, Program};
 use crate::rgmanager::{systemd, watchdog};
 use crate::secrets::{Resolved, Secrets};
 
-/// For one agent to print its metadata, and for one judgement. They take 0.1 s; whoever waits is a person.
+/// Timeout for one metadata query or one validation. They normally take 0.1 s, and a user is waiting.
 const AGENT_DEADLINE: Duration = Duration::from_secs(4);
 
-/// For all of them together. The control socket answers within 15 s, and the members have to store the version, too.
+/// Total timeout for all agents. The control socket answers within 15 s, and the members have to store the version,
+/// too.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// Agents asked at the same time. The node runs services meanwhile.
+/// Maximum concurrent agent runs. The node runs services meanwhile.
 const ASKED_AT_ONCE: usize = 4;
 
-/// What an agent of this node may know of the whole question.
+/// Agent schemas, read once for the whole validation.
 type Schemas = BTreeMap<String, OnceCell<Result<Arc<AgentSchema>, Word>>>;
 
-/// What the agents below `ocf_root` say of everything in `text` that `present` has otherwise or not at all. Empty for a text
-/// with errors of its own: those come first. An agent gets the secrets that its parameters refer to; one that this node lacks
-/// is said instead of its judgement.
+/// Has the agents below `ocf_root` validate everything in `text` that is new or changed since `present`. Empty if the
+/// text has errors of its own, which take priority. Agents get the secrets that their parameters refer to; if this node
+/// lacks one, that is reported instead.
 pub async fn judge(ocf_root: &Path, secrets: &Secrets, text: &str, present: Option<&str>) -> Vec<Finding> {
     let next = shared::conf::load(text);
     if next.conf.is_none() {
@@ -118,7 +119,7 @@ async fn ask_all(ocf_root: &Path, secrets: &Secrets, questions: Vec<Question>) -
     for (number, question) in questions.into_iter().enumerate() {
         let (schemas, few, give) = (Arc::clone(&schemas), Arc::clone(&few), give.clone());
         let (ocf_root, secrets) = (ocf_root.to_owned(), secrets.clone());
-        // Not aborted when the time is over: it ends by its own deadline, and only then is its agent killed.
+        // Not aborted at the total timeout: the task has its own deadline, and only that kills its agent.
         tokio::spawn(async move {
             let Ok(_place) = few.acquire().await else { return };
             if Instant::now() >= ends {
@@ -135,7 +136,7 @@ async fn ask_all(ocf_root: &Path, secrets: &Secrets, questions: Vec<Question>) -
                 }
                 Err(word) => findings(&question, None, &word),
             };
-            // Too late: nobody listens any more.
+            // The receiver is gone after the timeout.
             let _ = give.send((number, found)).await;
         });
     }

@@ -10,7 +10,7 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::fingerprint::Fingerprint;
 
-/// In the error of a handshake that ended because of it.
+/// Part of the handshake error if the certificate does not match.
 pub(crate) const OTHER_CERTIFICATE: &str = "the certificate does not match the stored one";
 
 /// Which certificate the server must have.
@@ -21,7 +21,7 @@ pub(crate) enum Trust {
     Any(Arc<Mutex<Option<Fingerprint>>>),
 }
 
-/// The one place that names the cryptography in use.
+/// The only place that selects the cryptography provider.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }

@@ -4,14 +4,14 @@ use std::os::fd::AsFd;
 
 use rustix::io::Errno;
 
-/// Bytes still taken from a pipe when the child has ended. A pipe holds 64 KiB, 1 MiB at most; more would mean that
-/// somebody goes on writing, and nobody must wait for that.
+/// Maximum bytes read from a pipe after the child exits. A pipe holds 64 KiB, at most 1 MiB. More means that another
+/// process is still writing, which must not delay the caller.
 const DRAIN_AFTER_END_BYTES: usize = 1024 * 1024;
 
-/// Takes what lies in a pipe that does not block; whether the pipe is closed.
+/// Reads the buffered data of a non-blocking pipe. Returns whether the pipe is closed.
 ///
-/// Asks the kernel and not the runtime, which knows of new bytes only after it has looked again: a child that prints
-/// its last words and ends at once would seem to have said nothing.
+/// Reads from the kernel directly, because the runtime sees new data only after its next poll. Otherwise output that a
+/// child prints just before it exits would be lost.
 pub(crate) fn drain(pipe: impl AsFd, buffer: &mut [u8], mut take: impl FnMut(&[u8])) -> bool {
     let mut taken = 0;
     while taken < DRAIN_AFTER_END_BYTES {
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn words_that_the_runtime_has_not_heard_of_yet_are_taken() {
+    async fn drain_reads_output_before_the_runtime_polls() {
         let (reader, mut writer) = std::io::pipe().expect("a pipe");
         let receiver = pipe::Receiver::from_owned_fd(OwnedFd::from(reader)).expect("a pipe of the runtime");
         writer.write_all(b"last words").expect("room in the pipe");

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use shared::conf::sealed::{self, Found, is_name, is_value, referred};
 use shared::conf::{Document, Finding, Severity};
 
-/// Why a secret cannot be had or kept.
+/// Why a secret cannot be read or stored.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error("the secret {name} is missing on this node ({}); luci copies it from another node, or create the file \
@@ -46,12 +46,12 @@ impl Default for Secrets {
 }
 
 impl Secrets {
-    /// In a folder of their own beside this cluster.conf.
+    /// Uses the secrets folder beside this cluster.conf.
     pub fn beside(conf: &Path) -> Self {
         Self { folder: conf.parent().unwrap_or(Path::new("/")).join("secrets") }
     }
 
-    /// Where they lie.
+    /// The folder that contains the secrets.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
@@ -60,7 +60,7 @@ impl Secrets {
         if is_name(name) { Ok(self.folder.join(name)) } else { Err(SecretError::Name { name: name.to_owned() }) }
     }
 
-    /// The value of a secret. A line end at its end does not belong to it: people write such files with `echo`.
+    /// The value of a secret, without a trailing newline: administrators write these files with `echo`.
     pub fn read(&self, name: &str) -> Result<String, SecretError> {
         let path = self.path(name)?;
         let bytes = match fs::read(&path) {
@@ -80,7 +80,7 @@ impl Secrets {
         self.read(name).is_ok()
     }
 
-    /// Keeps a secret; the same one again is fine. Whether it is new.
+    /// Stores a secret and returns whether it is new. Storing the same value again succeeds.
     pub fn write(&self, name: &str, value: &str) -> Result<bool, SecretError> {
         let path = self.path(name)?;
         if !is_value(value) {
@@ -103,7 +103,7 @@ impl Secrets {
         Ok(true)
     }
 
-    /// In one step that survives a power cut; the file never has another mode.
+    /// Writes atomically and durably. The file never has another mode.
     fn replace(&self, name: &str, value: &str) -> io::Result<()> {
         let unfinished = self.folder.join(format!(".{}", uuid::Uuid::new_v4().simple()));
         let written = (|| {
@@ -115,13 +115,13 @@ impl Secrets {
             File::open(&self.folder)?.sync_all()
         })();
         if written.is_err() {
-            // The first error is the one that counts.
+            // Report the first error.
             let _ = fs::remove_file(&unfinished);
         }
         written
     }
 
-    /// Forgets a secret; whether there was one.
+    /// Deletes a secret. Returns whether it existed.
     pub fn remove(&self, name: &str) -> Result<bool, SecretError> {
         let path = self.path(name)?;
         match fs::remove_file(&path) {
@@ -165,8 +165,8 @@ impl Secrets {
     }
 }
 
-/// What is to be said of the references of a configuration: those that this node cannot resolve. Fencing and starts that need
-/// one fail here, and go on from another node.
+/// Findings for the references that this node cannot resolve. Fencing and starts that need one fail here and continue
+/// on another node.
 pub fn findings(secrets: &Secrets, document: &Document) -> Vec<Finding> {
     let finding = |found: Found| {
         let name = referred(&found.value).unwrap_or_default();
@@ -185,7 +185,7 @@ pub fn findings(secrets: &Secrets, document: &Document) -> Vec<Finding> {
 #[derive(Clone, Default)]
 pub struct Resolved {
     pub arguments: Vec<(String, String)>,
-    /// The secrets that references stood for.
+    /// The values of the resolved references.
     pub secrets: Vec<String>,
 }
 
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_kept_for_root_alone_and_has_one_value_for_ever() {
+    fn secret_is_root_only_and_immutable() {
         let folder = tempfile::tempdir().unwrap();
         let secrets = Secrets::beside(&folder.path().join("cluster.conf"));
         assert!(secrets.write("bmc1.passwd.1", "geheim").unwrap());
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_leads_out_of_the_folder() {
+    fn secret_name_cannot_escape_the_folder() {
         let folder = tempfile::tempdir().unwrap();
         let secrets = Secrets::beside(&folder.path().join("cluster.conf"));
         for name in ["../cluster.conf", "..", "", "a/b"] {

@@ -20,18 +20,18 @@ use super::event::{Event, LeftReason, Member};
 use super::ffi::{CallError, Cpg, Quorum};
 use super::{RETRY, patiently};
 
-/// Longest payload. Corosync sends up to 1 047 552 bytes as one unit; anything longer it cuts up itself, in a
-/// blocking loop of requests that would hold our thread.
+/// Longest payload. Corosync sends up to 1 047 552 bytes as one unit; it fragments longer messages in a blocking loop
+/// of requests that would stall our thread.
 pub const MAX_MESSAGE_BYTES: usize = 1_000_000;
 /// Messages accepted and not yet handed to corosync. Far above what an engine sends in one step.
 const QUEUE_MESSAGES: usize = 1024;
 /// Bytes accepted and not yet handed to corosync, so that long messages cannot fill the memory.
 const QUEUE_BYTES: usize = 64 << 20;
-/// Events told and not yet taken. One more blocks the thread, and corosync then queues for us.
+/// Maximum unread events. Beyond this, the thread blocks and corosync queues the events.
 const EVENTS: usize = 1024;
 /// `cpg_dispatch` keeps a buffer of 1 MiB on its stack; a thread's default of 2 MiB is too close to it.
 const STACK_BYTES: usize = 4 << 20;
-/// How long joining may be refused as "busy": while a ring is being formed corosync accepts nothing.
+/// How long to retry a join that is refused as "busy". Corosync accepts nothing while a ring is forming.
 const JOIN_PATIENCE: Duration = Duration::from_secs(10);
 /// Events taken from one connection before the others get their turn.
 const BATCH: usize = 64;
@@ -39,27 +39,27 @@ const BATCH: usize = 64;
 /// Why the group could not be joined.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    /// Corosync is not there, or refused the group. The caller may try again when corosync runs.
+    /// Corosync is not running, or refused the group. The caller may try again when corosync runs.
     #[error("cannot join the group {group:?}: is corosync running on this node?")]
     Join {
         group: String,
         #[source]
         source: CallError,
     },
-    /// The operating system gave us no thread or descriptor.
+    /// A thread or descriptor could not be created.
     #[error("cannot start the thread for corosync")]
     Thread(#[source] io::Error),
-    /// The thread broke while starting.
+    /// The thread failed while starting.
     #[error("the thread for corosync stopped while starting")]
     Ended,
 }
 
-/// Why a message was not taken. Nothing was sent.
+/// Why a message was rejected. Nothing was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MulticastError {
     #[error("the message has {bytes} bytes; the limit is {MAX_MESSAGE_BYTES}")]
     TooLong { bytes: usize },
-    /// Corosync takes messages more slowly than we send; take events, then try again.
+    /// We send faster than corosync accepts. Read events, then retry.
     #[error("too many messages are waiting for corosync")]
     QueueFull,
     /// We left, or corosync is gone; the event stream says which.
@@ -70,9 +70,9 @@ pub enum MulticastError {
 /// How the thread ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// We left the group as asked, or nobody holds a handle or reads the events any longer.
+    /// We left the group on request, or all handles or the event receiver were dropped.
     Left,
-    /// As the last event said.
+    /// The connection was lost, as the last event reported.
     Lost { reason: String },
 }
 
@@ -81,22 +81,22 @@ enum Command {
     Leave,
 }
 
-/// What the handles and the thread share.
+/// State shared by the handles and the thread.
 struct Line {
     wake: OwnedFd,
     bytes_waiting: AtomicUsize,
-    /// Nobody holds a handle any longer.
+    /// All handles were dropped.
     abandoned: AtomicBool,
 }
 
 impl Line {
     fn ring(&self) {
-        // The counter of an eventfd cannot overflow by ones in our lifetime, so that there is nothing to handle.
+        // Increments of one cannot overflow an eventfd in practice, so there is no error to handle.
         let _ = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());
     }
 }
 
-/// What all clones of a handle hold.
+/// State shared by all clones of a handle.
 struct Shared {
     commands: SyncSender<Command>,
     line: Arc<Line>,
@@ -111,21 +111,21 @@ impl Drop for Shared {
     }
 }
 
-/// Our end of the membership in the group. Clones are the same membership; with the last of them the membership
-/// ends at once, like that of a process that died.
+/// Our membership in the group, shared by all clones. Dropping the last clone ends it immediately, as if the process
+/// had died.
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<Shared>,
 }
 
 impl Handle {
-    /// Ourselves as the other members see us.
+    /// This process, as the other members see it.
     pub fn local(&self) -> Member {
         self.shared.local
     }
 
-    /// Accepts a message for sending, after all accepted before it. Never blocks. It has arrived when it comes
-    /// back as [`Event::Delivered`]; if the connection is lost before, nobody can know whether others got it.
+    /// Queues a message for sending, in order. Never blocks. [`Event::Delivered`] confirms delivery; if the connection
+    /// is lost first, it is unknown whether other members received it.
     pub fn multicast(&self, payload: Vec<u8>) -> Result<(), MulticastError> {
         let bytes = payload.len();
         if bytes > MAX_MESSAGE_BYTES {
@@ -141,13 +141,13 @@ impl Handle {
         })
     }
 
-    /// Leaves the group after all accepted messages were sent. The events go on until the one that says that we
-    /// left; then the stream ends.
+    /// Leaves the group after all accepted messages were sent. The events continue until one reports that we left; then
+    /// the stream ends.
     pub fn leave(&self) -> Result<(), MulticastError> {
         self.send(Command::Leave)
     }
 
-    /// Waits for the thread's end (blocking) and says how it came. `None` if a clone has asked before.
+    /// Blocks until the thread exits and returns its outcome. `None` if a clone has already joined it.
     pub fn join(&self) -> Option<Outcome> {
         let thread = self.shared.thread.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take()?;
         Some(thread.join().unwrap_or_else(|_| Outcome::Lost { reason: "the thread for corosync crashed".into() }))
@@ -163,12 +163,13 @@ impl Handle {
     }
 }
 
-/// The door to corosync for a program that takes part in a group.
+/// The entry point for a program that joins a corosync group.
 pub struct Corosync;
 
 impl Corosync {
-    /// Connects, joins `group` and starts telling. Blocks until corosync has accepted the join, at most some
-    /// seconds. One process can be in one group only once. The stream ends after [`Event::Lost`], or after the event that says that we left ourselves.
+    /// Connects, joins `group` and starts sending events. Blocks until corosync has accepted the join, at most a few
+    /// seconds. One process can be in one group only once. The stream ends after [`Event::Lost`], or after the event
+    /// that reports that we left.
     pub fn spawn(group: &str) -> Result<(Handle, mpsc::Receiver<Event>), SpawnError> {
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)
             .map_err(|errno| SpawnError::Thread(errno.into()))?;
@@ -194,7 +195,7 @@ impl Corosync {
     }
 }
 
-/// The thread from start to end. A panic is told like a lost corosync, so that nobody waits for events for ever.
+/// The thread's main function. A panic is reported as a lost connection, so that receivers do not wait forever.
 fn run(
     group: String,
     line: &Line,
@@ -224,7 +225,7 @@ fn run(
     Outcome::Lost { reason }
 }
 
-/// Whether the loop goes on.
+/// Whether the loop continues.
 #[derive(PartialEq, Eq)]
 enum Flow {
     Continue,
@@ -239,7 +240,7 @@ struct Session<'a> {
     line: &'a Line,
     commands: &'a Receiver<Command>,
     events: &'a mpsc::Sender<Event>,
-    /// The command that corosync was too busy for; those behind it wait, so that the order stays.
+    /// The command to retry because corosync was busy. Later commands wait, to preserve the order.
     head: Option<Command>,
 }
 
@@ -284,7 +285,7 @@ impl<'a> Session<'a> {
         let timeout = self.head.as_ref().map(|_| Timespec { tv_sec: 0, tv_nsec: i64::from(RETRY.subsec_nanos()) });
         match poll(&mut fds, timeout.as_ref()) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            // Only a descriptor that is no longer valid or no memory can be meant; both end the connection.
+            // The only possible errors are an invalid descriptor and lack of memory. Both end the connection.
             Err(_) => {
                 return Err(CallError { call: "poll", code: 2 });
             }
@@ -302,7 +303,7 @@ impl<'a> Session<'a> {
         Ok(Flow::Continue)
     }
 
-    /// Passes on what cpg tells. A hung-up connection still gives out what was queued before its end.
+    /// Forwards cpg events. A closed connection still delivers the events that were already queued.
     fn take_cpg(&mut self, hung_up: bool) -> Result<Flow, CallError> {
         for _ in 0..BATCH {
             let Some(event) = self.cpg.dispatch()? else {
@@ -318,7 +319,7 @@ impl<'a> Session<'a> {
     }
 
     fn take_commands(&mut self) -> Result<(), CallError> {
-        // Resets the wake-up before looking, so that a command that comes in between wakes us again.
+        // Resets the wake-up before reading the queue, so that a command that comes in between wakes us again.
         let _ = rustix::io::read(&self.line.wake, &mut [0_u8; 8]);
         loop {
             let command = match self.head.take() {

@@ -4,7 +4,7 @@
 use serde::Serialize;
 use shared::ids::NodeId;
 
-/// One process in the group. The pid tells a restarted daemon from its predecessor on the same node.
+/// One process in the group. The pid distinguishes a restarted daemon from its predecessor on the same node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct Member {
     pub node: NodeId,
@@ -16,7 +16,7 @@ pub struct Member {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeftReason {
-    /// It asked to leave.
+    /// It left voluntarily.
     Leave,
     /// Its node is no longer in our ring: dead, cut off, or its corosync ended.
     NodeDown,
@@ -30,7 +30,7 @@ pub enum LeftReason {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum JoinReason {
-    /// It asked to join.
+    /// It joined explicitly.
     Join,
     /// It was in the group already when its node came into our ring.
     NodeUp,
@@ -46,18 +46,18 @@ pub struct RingId {
     pub seq: u64,
 }
 
-/// One fact from corosync.
+/// One event from corosync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The processes in the group changed. `members` is the state afterwards, in corosync's order.
     MembershipChanged { members: Vec<Member>, left: Vec<(Member, LeftReason)>, joined: Vec<(Member, JoinReason)> },
-    /// The nodes of the ring changed; also told once right after joining.
+    /// The nodes of the ring changed; also reported once right after joining.
     RingChanged { ring: RingId, members: Vec<NodeId> },
     /// A message of the group, our own included, in the one order that all members of a ring share.
     Delivered { from: Member, payload: Vec<u8> },
-    /// Quorum was gained, lost, or merely counted again in a new ring; also told once right after joining.
-    /// It comes over another connection than the three above, so that its place among them is chance.
+    /// Quorum was gained, lost, or recalculated in a new ring; also reported once right after joining. It uses a
+    /// different connection from the three events above, so its order relative to them is undefined.
     QuorumChanged { ring_seq: u64, quorate: bool, members: Vec<NodeId> },
-    /// Corosync ended, or no longer wants us. Always the last event; nothing told before it holds any longer.
+    /// Corosync exited or disconnected us. Always the last event; it invalidates all earlier state.
     Lost { reason: String },
 }

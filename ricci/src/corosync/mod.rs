@@ -20,7 +20,7 @@ pub use event::{Event, JoinReason, LeftReason, Member, RingId};
 pub use ffi::{CallError, Value};
 pub use token::{TokenSeen, TokenWatch};
 
-/// Pause before asking a busy corosync again. Flow control and ring changes last some milliseconds.
+/// Delay before a retry if corosync is busy. Flow control and ring changes last a few milliseconds.
 const RETRY: Duration = Duration::from_millis(3);
 
 /// Repeats a call while corosync is too busy for it, for at most `limit`.

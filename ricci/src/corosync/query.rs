@@ -15,13 +15,12 @@ use tokio::sync::oneshot;
 use super::ffi::{CallError, Cfg, Cmap, Map, Quorum, Value, VoteQuorum};
 use super::patiently;
 
-/// Questions that may hang at the same time before further ones are refused: a corosync that does not answer must
-/// not cost a thread per question for ever.
+/// Maximum pending queries; more are refused. Otherwise a hung corosync would leak one thread per query.
 const OPEN_QUESTIONS: usize = 16;
 
 static OPEN: AtomicUsize = AtomicUsize::new(0);
 
-/// Why there is no answer.
+/// Why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     /// Corosync is not running, or refused.
@@ -150,7 +149,7 @@ pub async fn votes(deadline: Duration) -> Result<Votes, QueryError> {
     .await
 }
 
-/// Whether our side is quorate, without joining anything.
+/// Whether our partition is quorate, without joining anything.
 pub async fn quorate(deadline: Duration) -> Result<bool, QueryError> {
     ask("quorum", deadline, || Quorum::open()?.is_quorate()).await
 }
@@ -181,12 +180,12 @@ pub async fn reload_conf(deadline: Duration) -> Result<(), QueryError> {
     ask("a reload of corosync.conf", deadline, || Cfg::open()?.reload_conf()).await
 }
 
-/// Ends corosync on this node, if no program on it objects.
+/// Stops corosync on this node, if no program on it objects.
 pub async fn shut_down(deadline: Duration) -> Result<(), QueryError> {
     ask("the end of corosync", deadline, || Cfg::open()?.shut_down()).await
 }
 
-/// Ends corosync on another member; `reason` goes into its log.
+/// Stops corosync on another member; `reason` goes into its log.
 pub async fn kill_node(node: NodeId, reason: &str, deadline: Duration) -> Result<(), QueryError> {
     let reason = reason.to_owned();
     ask("the end of corosync on another node", deadline, move || Cfg::open()?.kill_node(node, &reason)).await
@@ -197,7 +196,7 @@ async fn values_of(map: Map, prefix: String, deadline: Duration) -> Result<Vec<(
         let cmap = Cmap::open(map)?;
         let mut values = Vec::new();
         for key in cmap.keys(&prefix)? {
-            // A key may vanish between the listing and the question.
+            // A key may vanish between the listing and the read.
             if let Some(value) = cmap.value(&key)? {
                 values.push((key, value));
             }
@@ -225,7 +224,7 @@ fn nodes_listed(cmap: &Cmap) -> Result<Vec<(NodeId, Option<NodeName>)>, CallErro
     Ok(nodes)
 }
 
-/// Counts a question as open until its thread is done with it, however that ends.
+/// Counts a query as pending until its thread finishes, with any outcome.
 struct OpenQuestion;
 
 impl OpenQuestion {
@@ -256,7 +255,7 @@ async fn ask<T: Send + 'static>(
         .spawn(move || {
             let result = patiently(deadline, question);
             drop(open);
-            // Nobody listens any longer if the deadline has passed.
+            // The receiver is gone if the deadline has passed.
             let _ = answer.send(result);
         })
         .map_err(|source| QueryError::Thread { what, source })?;

@@ -8,12 +8,12 @@ pub struct TokenWatch {
     conf: Cmap,
 }
 
-/// One look.
+/// One sample.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TokenSeen {
-    /// Since the token was here, without the time that members keep it.
+    /// Time since the token was last here, excluding the time that members hold it.
     pub late_ms: u64,
-    /// How often members were gathered for another ring so far.
+    /// How many times corosync has gathered members for a new ring.
     pub gatherings: u64,
 }
 
@@ -25,7 +25,7 @@ impl TokenWatch {
     pub fn look(&self) -> Result<TokenSeen, CallError> {
         let away_ms = number(&self.statistics, "stats.srp.time_since_token_last_received")?;
         let gatherings = number(&self.statistics, "stats.srp.gather_entered")?;
-        // So long a member without work keeps the token. It changes with the token timeout while corosync runs.
+        // How long an idle member holds the token. It changes with the token timeout while corosync runs.
         let hold_ms = number(&self.conf, "runtime.config.totem.hold")?;
         Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), gatherings })
     }

@@ -1,4 +1,4 @@
-//! Corosync's control service: state of the links, reload of corosync.conf, ending this or another node's corosync.
+//! Corosync's control service: state of the links, reload of corosync.conf, stopping this or another node's corosync.
 
 use std::ffi::{CString, c_char};
 use std::marker::PhantomData;
@@ -87,14 +87,14 @@ impl Cfg {
         check("corosync_cfg_reload_config", unsafe { raw::corosync_cfg_reload_config(self.handle) })
     }
 
-    /// Ends corosync on this node unless a program that tracks shutdowns objects.
+    /// Stops corosync on this node unless a program that tracks shutdowns objects.
     pub(in crate::corosync) fn shut_down(&self) -> Result<(), CallError> {
         // SAFETY: the handle is open.
         let code = unsafe { raw::corosync_cfg_try_shutdown(self.handle, raw::COROSYNC_CFG_SHUTDOWN_FLAG_REQUEST) };
         check("corosync_cfg_try_shutdown", code)
     }
 
-    /// Ends corosync on another node; the reason goes into its log.
+    /// Stops corosync on another node; the reason goes into its log.
     pub(in crate::corosync) fn kill_node(&self, node: NodeId, reason: &str) -> Result<(), CallError> {
         let reason = CString::new(reason).map_err(|_| CallError::invalid("corosync_cfg_kill_node"))?;
         // SAFETY: the handle is open and the text valid for the call.

@@ -13,11 +13,11 @@ static CONNECTIONS: Connections = Connections::new();
 pub(in crate::corosync) enum Map {
     /// Configuration and runtime state.
     Conf,
-    /// Statistics, read-only, made when asked for.
+    /// Statistics, read-only, generated on demand.
     Stats,
 }
 
-/// A value with the type it has in the store; setting a key with another type than it has replaces it.
+/// A value with its type in the store. Setting a key with a different type replaces the key.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     I8(i8),
@@ -35,7 +35,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// The number, if this is one that is not negative and has no fraction by type.
+    /// The value, if it has an integer type and is not negative.
     pub fn as_u64(&self) -> Option<u64> {
         match self {
             Self::I8(number) => u64::try_from(*number).ok(),

@@ -1,4 +1,4 @@
-//! Closed process groups: join one group, send to it, be told its messages and membership in order.
+//! Closed process groups: join one group, send to it, receive its messages and membership changes in order.
 
 use std::ffi::c_void;
 use std::io::IoSlice;
@@ -21,7 +21,7 @@ pub(in crate::corosync) struct Cpg {
 }
 
 impl Cpg {
-    /// Connects; nothing is told before [`Cpg::join`].
+    /// Connects; no events arrive before [`Cpg::join`].
     pub(in crate::corosync) fn open() -> Result<Self, CallError> {
         let queue = Box::new(Queue::default());
         let mut model = raw::CpgModelV1 {
@@ -45,7 +45,7 @@ impl Cpg {
         Ok(cpg)
     }
 
-    /// Readable when [`Cpg::dispatch`] has something to take; hung up when corosync ended.
+    /// Readable when [`Cpg::dispatch`] has an event; hung up when corosync ended.
     pub(in crate::corosync) fn fd(&self) -> BorrowedFd<'_> {
         // SAFETY: the library closes the descriptor only in `drop`.
         unsafe { borrow_fd(self.fd) }
@@ -59,14 +59,14 @@ impl Cpg {
         Ok(NodeId(node))
     }
 
-    /// Asks to join. Done when a membership event names us.
+    /// Requests to join. A membership event confirms the join.
     pub(in crate::corosync) fn join(&self, group: &str) -> Result<(), CallError> {
         let name = group_name(group)?;
         // SAFETY: the handle is open and the name valid for the call.
         check("cpg_join", unsafe { raw::cpg_join(self.handle, &raw const name) })
     }
 
-    /// Asks to leave. Done when a membership event says that we left.
+    /// Requests to leave. A membership event confirms the leave.
     pub(in crate::corosync) fn leave(&self, group: &str) -> Result<(), CallError> {
         let name = group_name(group)?;
         // SAFETY: the handle is open and the name valid for the call.
@@ -83,7 +83,7 @@ impl Cpg {
         check("cpg_mcast_joined", code)
     }
 
-    /// Takes at most one event, without waiting. `Ok(None)`: nothing there now.
+    /// Reads at most one event without waiting. `Ok(None)` if none is pending.
     pub(in crate::corosync) fn dispatch(&mut self) -> Result<Option<Event>, CallError> {
         // SAFETY: the handle is open; the callbacks touch only the queue behind the context.
         let code = unsafe { raw::cpg_dispatch(self.handle, raw::CS_DISPATCH_ONE_NONBLOCKING) };

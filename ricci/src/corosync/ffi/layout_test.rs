@@ -1,4 +1,4 @@
-//! Compares our declarations with what the C compiler makes of the installed headers.
+//! Compares our declarations with the layout that the C compiler derives from the installed headers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Safe, thin wrappers over the five corosync libraries, one file per library, the C side of them all in `raw`.
+//! Safe, thin wrappers over the five corosync libraries, one file per library, with all C declarations in `raw`.
 //!
 //! Called by the actor's thread and by the short-lived threads of `query` only. Every connection type here is
 //! `!Send`: libqb connections are not thread-safe, and one shared by two threads corrupts messages.
@@ -42,7 +42,7 @@ impl CallError {
         self.code == raw::CS_ERR_TRY_AGAIN
     }
 
-    /// The thing asked for does not exist (a key, a node).
+    /// The requested key or node does not exist.
     pub fn is_absent(&self) -> bool {
         self.code == raw::CS_ERR_NOT_EXIST
     }
@@ -52,7 +52,7 @@ impl CallError {
     }
 }
 
-/// What the codes mean to a person, for those that corosync's client libraries really return.
+/// Messages for the codes that corosync's client libraries actually return.
 fn explain(code: c_int) -> &'static str {
     match code {
         raw::CS_ERR_LIBRARY => "no connection to corosync",
@@ -94,8 +94,8 @@ impl Connections {
     }
 }
 
-/// Where a callback leaves what it was told. Boxed by its connection, so that its address stays the same for
-/// as long as the C side knows it.
+/// The queue in which callbacks store events. Boxed by its connection, so that its address is stable while the C side
+/// holds it.
 type Queue = std::cell::RefCell<VecDeque<Event>>;
 
 /// Puts one event into the queue behind a context pointer.

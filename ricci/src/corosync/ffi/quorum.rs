@@ -1,4 +1,4 @@
-//! Quorum: whether this node's side of the cluster may act, told at every change of the ring.
+//! Quorum: whether this node's partition may act, reported at every change of the ring.
 
 use std::ffi::c_void;
 use std::marker::PhantomData;
@@ -20,7 +20,7 @@ pub(in crate::corosync) struct Quorum {
 }
 
 impl Quorum {
-    /// Connects; nothing is told before [`Quorum::track`].
+    /// Connects; no events arrive before [`Quorum::track`].
     pub(in crate::corosync) fn open() -> Result<Self, CallError> {
         let queue = Box::new(Queue::default());
         let mut callbacks = raw::QuorumCallbacks { notify: on_notify };
@@ -38,14 +38,14 @@ impl Quorum {
         Ok(quorum)
     }
 
-    /// Asks for the state now and every change from now on.
+    /// Subscribes to the current state and all later changes.
     pub(in crate::corosync) fn track(&self) -> Result<(), CallError> {
         // SAFETY: the handle is open.
         let code = unsafe { raw::quorum_trackstart(self.handle, raw::CS_TRACK_CURRENT | raw::CS_TRACK_CHANGES) };
         check("quorum_trackstart", code)
     }
 
-    /// Whether this side is quorate at this moment.
+    /// Whether this partition is currently quorate.
     pub(in crate::corosync) fn is_quorate(&self) -> Result<bool, CallError> {
         let mut quorate = 0;
         // SAFETY: the handle is open and the target valid.
@@ -53,13 +53,13 @@ impl Quorum {
         Ok(quorate != 0)
     }
 
-    /// Readable when [`Quorum::dispatch`] has something to take.
+    /// Readable when [`Quorum::dispatch`] has an event.
     pub(in crate::corosync) fn fd(&self) -> BorrowedFd<'_> {
         // SAFETY: the library closes the descriptor only in `drop`.
         unsafe { borrow_fd(self.fd) }
     }
 
-    /// Takes all events that are there, without waiting. Few at a time: one per change of the ring.
+    /// Reads all pending events without waiting. There are few: one per ring change.
     pub(in crate::corosync) fn dispatch(&mut self) -> Result<Vec<Event>, CallError> {
         // SAFETY: the handle is open; the callback touches only the queue behind the context.
         let code = unsafe { raw::quorum_dispatch(self.handle, raw::CS_DISPATCH_ALL) };

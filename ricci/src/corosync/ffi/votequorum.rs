@@ -1,4 +1,4 @@
-//! Votes: how many each node has, how many are expected, how many make a quorum. Asked, never tracked.
+//! Votes: how many each node has, how many are expected, how many make a quorum. Queried, never tracked.
 
 use std::marker::PhantomData;
 
@@ -14,7 +14,7 @@ pub(in crate::corosync) struct VoteQuorum {
     not_send: PhantomData<*const ()>,
 }
 
-/// What votequorum says about one node, and about the whole as our node sees it.
+/// The votequorum data for one node and for the cluster, as our node sees it.
 pub(in crate::corosync) struct VotesOfNode {
     pub(in crate::corosync) node: NodeId,
     pub(in crate::corosync) is_member: bool,
@@ -34,7 +34,7 @@ impl VoteQuorum {
         Ok(Self { handle, not_send: PhantomData })
     }
 
-    /// Asks about one node; node 0 means our own.
+    /// Queries one node; node 0 means our own.
     pub(in crate::corosync) fn info(&self, node: NodeId) -> Result<VotesOfNode, CallError> {
         let mut info = raw::VotequorumInfo {
             node_id: 0,
