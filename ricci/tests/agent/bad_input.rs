@@ -1,4 +1,4 @@
-//! What hangs, floods or lies costs one bounded answer and nothing else.
+//! A hung, flooding or malformed peer causes one bounded error and affects nothing else.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 fn garbage(length: usize) -> Vec<u8> {
-    // A linear congruence: bytes without a pattern that any parser knows.
+    // A linear congruential generator: bytes that no parser recognizes.
     let mut state = 1_u32;
     let next = || {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -23,7 +23,7 @@ fn garbage(length: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn ten_megabytes_of_garbage_are_refused_and_the_node_goes_on() {
+async fn oversized_body_is_rejected_and_ricci_keeps_serving() {
     let node = Node::start();
     let manager = node.paired().await;
     for (who, path) in [(&manager, "/v1/conf"), (&manager.over_http1(), "/v1/conf"), (&manager, "/v1/requests")] {
@@ -36,7 +36,7 @@ async fn ten_megabytes_of_garbage_are_refused_and_the_node_goes_on() {
 }
 
 #[tokio::test]
-async fn garbage_without_a_length_is_cut_off_too() {
+async fn oversized_body_without_length_is_rejected() {
     let node = Node::start();
     let manager = node.paired().await;
     let chunks =
@@ -58,7 +58,7 @@ async fn garbage_instead_of_tls_closes_that_connection_only() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_no_json_says_what_is_wrong_with_it() {
+async fn invalid_json_body_is_rejected_with_a_reason() {
     let node = Node::start();
     let manager = node.paired().await;
     for body in ["{", "[]", "{\"text\":1,\"origin\":\"x\"}", "<conf/>"] {
@@ -69,7 +69,7 @@ async fn a_body_that_is_no_json_says_what_is_wrong_with_it() {
 }
 
 #[tokio::test]
-async fn many_silent_strangers_do_not_keep_a_paired_manager_out() {
+async fn idle_unpaired_connections_do_not_lock_out_a_paired_manager() {
     let node = Node::start();
     let manager = node.paired().await;
     let mut silent = Vec::new();
@@ -80,9 +80,9 @@ async fn many_silent_strangers_do_not_keep_a_paired_manager_out() {
             silent.push(socket.connect(([127, 0, 0, 1], node.port).into()).await.unwrap());
         }
     }
-    // A connection that is open is not touched.
+    // Existing connections are unaffected.
     assert_eq!(manager.get(&node, "/v1/node").await.status(), StatusCode::OK);
-    // When the handshakes of the silent ones have timed out, a new one gets in.
+    // A new client can connect once the stalled handshakes have timed out.
     let late = manager.restarted();
     let begun = Instant::now();
     while late.client(&node).get(node.url("/v1/node")).send().await.is_err() {
@@ -93,7 +93,7 @@ async fn many_silent_strangers_do_not_keep_a_paired_manager_out() {
 }
 
 #[tokio::test]
-async fn a_hanging_rgmanager_is_told_as_such_and_blocks_nothing_else() {
+async fn hung_rgmanager_is_reported_and_blocks_nothing_else() {
     let node = Node::start();
     let manager = node.paired().await;
     let _silent = FakeRgmanager::listen(&node, |_| Vec::new());
@@ -117,7 +117,7 @@ async fn a_hanging_rgmanager_is_told_as_such_and_blocks_nothing_else() {
 }
 
 #[tokio::test]
-async fn without_rgmanager_the_cluster_is_said_not_to_run() {
+async fn cluster_is_reported_as_not_running_without_rgmanager() {
     let node = Node::start();
     let manager = node.paired().await;
     for path in ["/v1/status", "/v1/status/stream", "/v1/requests/x"] {
@@ -126,7 +126,7 @@ async fn without_rgmanager_the_cluster_is_said_not_to_run() {
 }
 
 #[tokio::test]
-async fn an_rgmanager_that_talks_nonsense_is_not_believed() {
+async fn invalid_rgmanager_reply_is_rejected() {
     let node = Node::start();
     let manager = node.paired().await;
     let _odd = FakeRgmanager::listen(&node, |_| vec![Reply::Done]);
@@ -135,7 +135,7 @@ async fn an_rgmanager_that_talks_nonsense_is_not_believed() {
 }
 
 #[tokio::test]
-async fn a_request_is_passed_on_and_its_answer_comes_back() {
+async fn request_is_forwarded_and_response_is_returned() {
     let node = Node::start();
     let manager = node.paired().await;
     let rgmanager = FakeRgmanager::listen(&node, |ask| match ask {

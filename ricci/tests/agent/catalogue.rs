@@ -43,7 +43,7 @@ async fn installed_agents_are_listed_with_their_metadata() {
 }
 
 #[tokio::test]
-async fn metadata_is_asked_once_per_version_of_the_agent() {
+async fn metadata_is_read_once_per_agent_version() {
     let node = Node::start();
     let manager = node.paired().await;
     fence_agent(&node, "fence_x");
@@ -57,7 +57,7 @@ async fn metadata_is_asked_once_per_version_of_the_agent() {
     assert_eq!(runs(), 2);
 }
 
-/// An agent with one parameter, which is asked by `validate-all` as well.
+/// An agent with one parameter, which `validate-all` also checks.
 fn resource_agent(node: &Node, name: &str) {
     let script = format!(
         r#"case $1 in
@@ -82,7 +82,7 @@ async fn an_agent_that_hangs_delays_neither_the_list_nor_the_others() {
     assert_eq!(names, [&json!("ocf:heartbeat:Hangs"), &json!("ocf:heartbeat:Thing")]);
     assert_eq!((&list[0]["short"], &list[0]["digest"]), (&json!(""), &Value::Null));
     assert_eq!((&list[1]["short"], &list[1]["version"]), (&json!("A thing"), &json!("1.2")));
-    // It is given up in the end, and the list says so.
+    // The agent eventually times out, and the list reports it.
     let refused = manager.get(&node, "/v1/agents/resource/ocf:heartbeat:Hangs/metadata").await;
     assert!(problem(refused, 404, ProblemCode::NotFound).await.text.contains("timed out after 10 seconds"));
     let list = manager.json(&node, "/v1/agents/resource").await;
@@ -90,7 +90,7 @@ async fn an_agent_that_hangs_delays_neither_the_list_nor_the_others() {
 }
 
 #[tokio::test]
-async fn a_restarted_ricci_knows_what_the_agents_said() {
+async fn metadata_cache_survives_restart() {
     let mut node = Node::start();
     let manager = node.paired().await;
     resource_agent(&node, "Thing");
@@ -103,7 +103,7 @@ async fn a_restarted_ricci_knows_what_the_agents_said() {
 }
 
 #[tokio::test]
-async fn parameters_are_judged_by_the_schema_and_by_the_agent() {
+async fn parameters_are_validated_by_schema_and_agent() {
     let node = Node::start();
     let manager = node.paired().await;
     resource_agent(&node, "Thing");
@@ -123,7 +123,7 @@ async fn parameters_are_judged_by_the_schema_and_by_the_agent() {
 }
 
 #[tokio::test]
-async fn no_path_leads_out_of_the_folders_of_agents() {
+async fn agent_path_cannot_escape_the_agent_folders() {
     let node = Node::start();
     let manager = node.paired().await;
     node.script("bin/fence_evil", "touch /nonexistent");
@@ -138,7 +138,7 @@ async fn no_path_leads_out_of_the_folders_of_agents() {
 }
 
 #[tokio::test]
-async fn an_agent_that_prints_no_metadata_is_said_to() {
+async fn agent_without_metadata_is_reported() {
     let node = Node::start();
     let manager = node.paired().await;
     node.script("fence/fence_mute", "echo 'python is missing' >&2; exit 1");

@@ -26,7 +26,7 @@ fn fingerprint(node: &Node) -> String {
     line.to_owned()
 }
 
-/// The page of `ricci status`; `cluster`, and what comes behind the daemons.
+/// The output of `ricci status`, with `cluster` and the text that follows the daemons.
 fn page(node: &Node, cluster: &str, managers: &str) -> String {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     format!(
@@ -42,7 +42,7 @@ fn page(node: &Node, cluster: &str, managers: &str) -> String {
 }
 
 #[test]
-fn status_tells_the_cluster_of_the_file_or_that_there_is_none() {
+fn status_shows_the_configured_cluster_or_none() {
     let node = Node::prepare();
     let status = || typed(&node, &mut node.command("status"));
     assert_eq!(status(), (0, page(&node, "none", "0 managers"), String::new()));
@@ -75,7 +75,7 @@ async fn status_names_each_manager_with_its_fingerprint() {
 }
 
 #[test]
-fn a_token_is_all_that_stands_on_stdout() {
+fn token_command_prints_only_the_token_on_stdout() {
     let node = Node::prepare();
     let (code, out, err) = typed(&node, &mut node.command("token"));
     assert_eq!(code, 0);
@@ -90,13 +90,13 @@ fn a_token_is_all_that_stands_on_stdout() {
 }
 
 #[test]
-fn what_cannot_be_done_is_said_in_one_line() {
+fn errors_are_printed_on_one_line() {
     let node = Node::prepare();
     std::fs::write(node.path("state"), "").unwrap();
     for command in ["token", "status", "fingerprint", "serve"] {
         let (code, out, err) = typed(&node, &mut node.command(command));
         assert_eq!((code, out.as_str()), (1, ""), "ricci {command}");
-        // `serve` writes the time and more of its own before.
+        // `serve` prints a timestamp and other text first.
         let last = err.lines().last().unwrap_or_default();
         assert_eq!(last, "ricci: cannot create the folder (node)/state: File exists (os error 17)", "ricci {command}");
     }

@@ -1,4 +1,4 @@
-//! cluster.conf through ricci: to the cluster when it runs, to disk when it does not, and nothing with an error in it.
+//! Writing cluster.conf through ricci: to the cluster if it is running, otherwise to disk. Invalid files are rejected.
 
 use crate::support::{FakeRgmanager, Manager, Node, problem};
 use reqwest::{Response, StatusCode};
@@ -41,7 +41,7 @@ async fn a_configuration_for_a_cluster_that_does_not_run_is_written_with_its_cor
     let report = manager.json(&node, "/v1/node").await;
     assert_eq!(report["conf"]["cluster"], "alpha");
     assert_eq!(report["conf"]["digest"], json!(read.digest));
-    // The same once more is no change.
+    // Repeating the request changes nothing.
     assert_eq!(put(&manager, &node, CONF, true).await.status(), StatusCode::ACCEPTED);
 }
 
@@ -70,7 +70,7 @@ async fn a_configuration_with_errors_is_refused_with_findings_and_nothing_is_tou
 }
 
 #[tokio::test]
-async fn a_lower_version_another_content_or_another_cluster_is_refused_with_the_way_on() {
+async fn lower_version_conflicting_content_or_other_cluster_is_rejected_with_a_hint() {
     let node = Node::start();
     let manager = node.paired().await;
     put(&manager, &node, CONF, true).await;
@@ -97,7 +97,7 @@ async fn a_configuration_that_cannot_be_written_leaves_the_old_one() {
     let node = Node::start();
     let manager = node.paired().await;
     put(&manager, &node, CONF, true).await;
-    // Not even root can make a file in a folder that is none.
+    // Even root cannot create a file below a path that is not a folder.
     let corosync = node.path("etc/corosync");
     std::fs::rename(&corosync, node.path("etc/aside")).unwrap();
     std::fs::write(&corosync, "in the way").unwrap();
@@ -149,7 +149,7 @@ async fn while_the_cluster_runs_it_gets_the_configuration_and_ricci_writes_nothi
 }
 
 #[tokio::test]
-async fn a_preview_tells_what_would_restart_and_stores_nothing() {
+async fn preview_lists_restarts_and_stores_nothing() {
     let node = Node::start();
     let manager = node.paired().await;
     let preview = |text: String| {
@@ -172,7 +172,7 @@ async fn a_preview_tells_what_would_restart_and_stores_nothing() {
 }
 
 #[tokio::test]
-async fn the_agents_of_the_node_are_asked_on_demand_and_only_warn_where_files_are_written_node_by_node() {
+async fn agents_validate_on_demand_and_only_warn_for_offline_writes() {
     let node = Node::start();
     let manager = node.paired().await;
     let metadata = "<resource-agent name=\"Strict\"><parameters/><actions><action name=\"validate-all\"/></actions></resource-agent>";
@@ -196,7 +196,7 @@ async fn the_agents_of_the_node_are_asked_on_demand_and_only_warn_where_files_ar
 }
 
 #[tokio::test]
-async fn an_error_that_lies_on_disk_already_keeps_nothing_else_from_being_changed() {
+async fn existing_error_does_not_block_other_changes() {
     let node = Node::start();
     let manager = node.paired().await;
     put(&manager, &node, CONF, true).await;

@@ -10,7 +10,7 @@ use shared::socket::Reply;
 use crate::support::{FakeRgmanager, Manager, Node, empty_status};
 
 #[tokio::test]
-async fn node_reports_its_disks_its_clock_and_the_end_of_its_certificate() {
+async fn node_reports_disks_clock_and_certificate_expiry() {
     let node = Node::start();
     let manager = node.paired().await;
     let health: NodeHealth = manager.get(&node, path::HEALTH).await.json().await.unwrap();
@@ -42,7 +42,7 @@ async fn monitoring_system_reads_metrics_and_nothing_else() {
     std::fs::write(node.path("etc/cluster.conf"), include_str!("three_nodes.conf")).unwrap();
     std::fs::write(node.path("etc/monitoring.pem"), prometheus.certificate_pem()).unwrap();
     let text = prometheus.get(&node, path::METRICS).await.text().await.unwrap();
-    // Nothing is known of the cluster, and nothing vanishes.
+    // The cluster state is unknown, but the metrics are still present.
     assert_eq!(value(&text, "ricci_quorate"), "NaN");
     assert_eq!(value(&text, r#"ricci_node_state{node="n1",state="unknown"}"#), "1");
     assert_eq!(value(&text, r#"ricci_links_connected{node="n2"}"#), "NaN");

@@ -1,5 +1,5 @@
-//! Start, stop, reboot and leaving for good, with daemons that ricci starts itself. The daemons are scripts; the rest is
-//! as on a node.
+//! Start, stop, reboot and removal from the cluster, with daemons that ricci starts itself. The daemons are scripts;
+//! the rest is as on a node.
 
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ async fn the_cluster_starts_stops_and_a_restarted_ricci_knows_its_daemons() {
     assert_eq!(manager.operation_ended(&node).await["failure"], json!(null));
     assert_eq!(daemon_pid(&node, "corosync"), before);
 
-    // While it runs, the node cannot leave for good and gets no configuration behind the cluster's back.
+    // While the cluster runs, the node cannot be removed and rejects offline configuration changes.
     problem(manager.delete(&node, "/v1/cluster").await, 409, ProblemCode::ClusterRunning).await;
     let put = json!({ "text": CONF, "origin": "test", "offline": true });
     problem(manager.put(&node, "/v1/conf", &put).await, 409, ProblemCode::ClusterRunning).await;
@@ -75,7 +75,7 @@ async fn the_cluster_starts_stops_and_a_restarted_ricci_knows_its_daemons() {
     drop(rgmanager);
     std::fs::remove_file(node.path("rgmanager.sk")).unwrap();
 
-    // What rgmanager remembers of this cluster must not meet the next one.
+    // rgmanager's state must not carry over to the next cluster.
     std::fs::create_dir_all(node.path("cluster/conf")).unwrap();
     std::fs::write(node.path("cluster/intents.json"), "{}").unwrap();
     assert_eq!(manager.delete(&node, "/v1/cluster").await.status(), StatusCode::NO_CONTENT);
@@ -87,7 +87,7 @@ async fn the_cluster_starts_stops_and_a_restarted_ricci_knows_its_daemons() {
 }
 
 #[tokio::test]
-async fn a_start_that_was_accepted_is_taken_up_again_after_kill() {
+async fn accepted_start_resumes_after_kill() {
     let mut node = Node::start();
     let manager = ready(&node).await;
     // corosync is not ready before the file is there.
@@ -107,7 +107,7 @@ async fn a_start_that_was_accepted_is_taken_up_again_after_kill() {
 }
 
 #[tokio::test]
-async fn a_daemon_that_dies_at_its_start_is_told_with_its_last_words() {
+async fn failed_daemon_start_is_reported_with_its_last_log_lines() {
     let node = Node::start();
     let manager = ready(&node).await;
     node.script("bin/corosync", "echo 'no such interface'; exit 8");
@@ -129,7 +129,7 @@ async fn a_start_without_a_key_says_what_is_missing() {
     assert_eq!(manager.json(&node, "/v1/node").await["corosync"]["running"], false);
 }
 
-/// As a cluster.conf of RHEL 6 that was copied here by hand: what is wrong with services keeps nobody from starting.
+/// Like a cluster.conf copied by hand from RHEL 6: errors in services do not prevent the start.
 #[tokio::test]
 async fn errors_of_services_and_fencing_do_not_keep_the_cluster_from_starting_and_others_do() {
     let node = Node::start();
@@ -176,7 +176,7 @@ async fn an_enabled_cluster_starts_after_a_boot_and_only_then() {
 }
 
 #[tokio::test]
-async fn a_reboot_is_accepted_carried_out_and_over_after_the_next_boot() {
+async fn reboot_operation_completes_after_the_next_boot() {
     let mut node = Node::start();
     let manager = node.paired().await;
     let marker = node.path("rebooted");
@@ -237,12 +237,12 @@ async fn the_log_has_the_last_lines_of_all_programs_in_the_order_of_time() {
 }
 
 #[tokio::test]
-async fn a_reboot_ends_a_start_that_does_not_come_to_its_end() {
+async fn reboot_cancels_a_hung_start() {
     let node = Node::start();
     let manager = ready(&node).await;
     let marker = node.path("rebooted");
     node.script("bin/reboot", &format!("touch {}", marker.display()));
-    // A start that never becomes ready stands for whatever hangs.
+    // A start that never becomes ready simulates a hang.
     node.script("bin/corosync-cfgtool", "exit 1");
     assert_eq!(manager.post(&node, "/v1/cluster/start", &json!({})).await.status(), StatusCode::ACCEPTED);
     assert_eq!(manager.post(&node, "/v1/reboot", &json!({})).await.status(), StatusCode::ACCEPTED);
@@ -250,6 +250,6 @@ async fn a_reboot_ends_a_start_that_does_not_come_to_its_end() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let report = manager.json(&node, "/v1/node").await;
-    // What ran was stopped first.
+    // The running daemons were stopped first.
     assert_eq!((&report["operation"]["kind"], &report["corosync"]["running"]), (&json!("reboot"), &json!(false)));
 }

@@ -1,5 +1,5 @@
 //! The original protocol of ricci, byte by byte as documented: XML over TLS without ALPN, sessions, batches, modules.
-//! Off unless switched on; strangers can do nothing with it but authenticate.
+//! Disabled by default; unpaired clients can only authenticate.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ impl Client {
         Self { stream, pending: String::new() }
     }
 
-    /// What comes until it ends like this.
+    /// Reads until the data ends with `end`.
     async fn read_until(&mut self, end: &str) -> String {
         let mut piece = [0; 4096];
         loop {
@@ -55,10 +55,10 @@ impl Client {
         }
     }
 
-    /// What comes until the server closes.
+    /// Reads until the server closes the connection.
     async fn read_to_end(&mut self) -> String {
         let mut bytes = Vec::new();
-        // A peer that closes without a goodbye of TLS has said all it had to say.
+        // The data is complete even if the peer closes without a TLS close notification.
         let _ = self.stream.read_to_end(&mut bytes).await;
         format!("{}{}", self.pending, String::from_utf8(bytes).unwrap())
     }
@@ -74,7 +74,7 @@ impl Client {
         self.read_until("/>").await
     }
 
-    /// One call in a batch that is waited for.
+    /// One call in a synchronous batch.
     async fn call(&mut self, module: &str, function: &str, vars: &str) -> String {
         self.send(&batch(module, function, vars)).await;
         self.read_until("</ricci>").await
@@ -89,7 +89,7 @@ fn batch(module: &str, function: &str, vars: &str) -> String {
     )
 }
 
-/// The answer to a batch of one call, with these variables behind `success`.
+/// The answer to a batch of one call, with these variables after `success`.
 fn answered(id: u32, module: &str, function: &str, vars: &str) -> String {
     format!(
         "<ricci version=\"1.0\" success=\"0\" authenticated=\"true\"><batch batch_id=\"{id}\" status=\"0\"><module name=\"{module}\" \
@@ -164,7 +164,7 @@ fn status(state: ServiceState) -> ClusterStatus {
     }
 }
 
-/// An rgmanager whose service is in this state, and that does everything with this result.
+/// An rgmanager whose service is in this state, and that completes every request with this result.
 fn rgmanager(node: &Node, state: ServiceState, code: ResultCode) -> FakeRgmanager {
     FakeRgmanager::listen(node, move |ask| {
         vec![match ask {
@@ -194,7 +194,7 @@ fn value(name: &str, value: &str) -> String {
 }
 
 #[tokio::test]
-async fn unless_switched_on_a_client_without_alpn_is_taken_for_http() {
+async fn client_without_alpn_gets_http_if_legacy_protocol_is_off() {
     let node = Node::start();
     let mut client = Client::connect(&node, &Manager::new()).await;
     client.send("<ricci version=\"1.0\" function=\"list_modules\"/>\r\n\r\n").await;
@@ -203,7 +203,7 @@ async fn unless_switched_on_a_client_without_alpn_is_taken_for_http() {
 }
 
 #[tokio::test]
-async fn switched_on_managers_of_today_are_served_as_before() {
+async fn http_managers_still_work_with_legacy_protocol_on() {
     let node = node();
     let manager = Manager::new();
     assert_eq!(manager.json(&node, "/v1/alive").await["program"], "ricci");
@@ -211,7 +211,7 @@ async fn switched_on_managers_of_today_are_served_as_before() {
 }
 
 #[tokio::test]
-async fn who_forgets_tls_or_the_certificate_is_told_so() {
+async fn client_without_tls_or_certificate_gets_an_error() {
     let node = node();
     let mut plain = TcpStream::connect(("127.0.0.1", node.port)).await.unwrap();
     plain.write_all(b"<ricci version=\"1.0\" function=\"list_modules\"/>").await.unwrap();
@@ -223,7 +223,7 @@ async fn who_forgets_tls_or_the_certificate_is_told_so() {
 }
 
 #[tokio::test]
-async fn a_stranger_can_do_nothing_but_authenticate_and_not_even_reboot() {
+async fn unpaired_client_can_only_authenticate_and_cannot_reboot() {
     let node = node();
     node.script("bin/reboot", "touch \"$(dirname \"$0\")/../rebooted\"");
     let mut client = Client::connect(&node, &Manager::new()).await;
@@ -241,7 +241,7 @@ async fn a_stranger_can_do_nothing_but_authenticate_and_not_even_reboot() {
 }
 
 #[tokio::test]
-async fn a_token_in_place_of_the_password_pairs_and_unauthenticate_ends_that() {
+async fn token_pairs_and_unauthenticate_unpairs() {
     let node = node();
     let mut client = Client::connect(&node, &Manager::new()).await;
     client.read_until("/>").await;
@@ -260,7 +260,7 @@ async fn a_token_in_place_of_the_password_pairs_and_unauthenticate_ends_that() {
 }
 
 #[tokio::test]
-async fn wrong_passwords_are_refused_and_the_fourth_ends_the_conversation() {
+async fn wrong_passwords_are_rejected_and_the_fourth_disconnects() {
     let node = node();
     let mut client = Client::connect(&node, &Manager::new()).await;
     client.read_until("/>").await;
@@ -276,7 +276,7 @@ async fn wrong_passwords_are_refused_and_the_fourth_ends_the_conversation() {
 }
 
 #[tokio::test]
-async fn what_is_no_request_has_its_number() {
+async fn invalid_requests_return_their_error_codes() {
     let node = node();
     let mut client = paired(&node).await;
     for (request, success) in [
@@ -287,7 +287,7 @@ async fn what_is_no_request_has_its_number() {
         ("<ricci version=\"1.0\" function=\"process_batch\"/>", 11),
         ("<ricci version=\"1.0\" function=\"batch_report\" batch_id=\"99\"/>", 12),
     ] {
-        // In pieces, as a slow network brings it.
+        // Send in chunks, as on a slow network.
         let (first, second) = request.split_at(request.len() / 2);
         client.send(first).await;
         client.send(second).await;
@@ -321,7 +321,7 @@ async fn services_are_started_by_their_state_as_the_original_did() {
 }
 
 #[tokio::test]
-async fn a_function_that_fails_says_why_and_the_steps_behind_it_never_run() {
+async fn failed_function_reports_its_reason_and_later_steps_are_skipped() {
     let node = node();
     let rgmanager = rgmanager(&node, ServiceState::Started, ResultCode::Frozen);
     let mut client = paired(&node).await;
@@ -348,7 +348,7 @@ async fn a_function_that_fails_says_why_and_the_steps_behind_it_never_run() {
 }
 
 #[tokio::test]
-async fn an_asynchronous_batch_is_reported_until_it_has_ended_and_then_forgotten() {
+async fn asynchronous_batch_is_reported_until_finished_and_then_deleted() {
     let node = node();
     let _rgmanager = rgmanager(&node, ServiceState::Started, ResultCode::Success);
     let mut client = paired(&node).await;
@@ -370,7 +370,7 @@ async fn an_asynchronous_batch_is_reported_until_it_has_ended_and_then_forgotten
 }
 
 #[tokio::test]
-async fn modules_functions_and_versions_that_do_not_exist_are_told_apart() {
+async fn unknown_module_function_and_version_have_distinct_errors() {
     let node = node();
     let mut client = paired(&node).await;
     let told = client.call("storage", "report", "").await;
@@ -383,7 +383,7 @@ async fn modules_functions_and_versions_that_do_not_exist_are_told_apart() {
 }
 
 #[tokio::test]
-async fn the_configuration_comes_and_goes_as_xml_within_xml() {
+async fn configuration_is_transferred_as_nested_xml() {
     let node = node();
     let rgmanager = rgmanager(&node, ServiceState::Started, ResultCode::Success);
     let mut client = paired(&node).await;
@@ -411,7 +411,7 @@ async fn the_configuration_comes_and_goes_as_xml_within_xml() {
 }
 
 #[tokio::test]
-async fn without_a_cluster_the_configuration_goes_to_the_disk_and_errors_are_told() {
+async fn offline_configuration_is_written_to_disk_and_errors_are_reported() {
     let node = node();
     let mut client = paired(&node).await;
     let vars = |text: &str| format!("<var mutable=\"false\" name=\"cluster.conf\" type=\"xml\">{text}</var>");
@@ -426,7 +426,7 @@ async fn without_a_cluster_the_configuration_goes_to_the_disk_and_errors_are_tol
 }
 
 #[tokio::test]
-async fn what_is_built_in_steps_is_kept_until_it_is_complete() {
+async fn incomplete_configuration_is_kept_as_a_draft() {
     let node = node();
     let mut client = paired(&node).await;
     let vars = |text: &str| format!("<var mutable=\"false\" name=\"cluster.conf\" type=\"xml\">{text}</var>");
@@ -489,7 +489,7 @@ async fn a_new_cluster_replaces_one_that_does_not_run() {
 }
 
 #[tokio::test]
-async fn a_node_that_leaves_its_cluster_forgets_unfinished_steps() {
+async fn leaving_the_cluster_discards_the_draft() {
     let node = node();
     let mut client = paired(&node).await;
     set_conf(&mut client, &conf("one", 2, ONE_NODE, "")).await;
@@ -523,7 +523,7 @@ async fn invalid_steps_of_a_new_cluster_are_kept_and_reported_at_the_start() {
     let fenced =
         ONE_NODE.replace("/>", "><fence><method name=\"m\"><device name=\"apc\"/></method></fence></clusternode>");
     set_conf(&mut client, &conf("one", 2, &fenced, device)).await;
-    // The device is removed before what uses it.
+    // The device is removed before its references.
     let step = conf("one", 3, &fenced, "<fencedevices/>");
     let told = set_conf(&mut client, &step).await;
     assert!(told.contains("status=\"4\"") && told.contains("fence device apc does not exist"), "{told}");
@@ -543,7 +543,7 @@ async fn invalid_steps_of_a_new_cluster_are_kept_and_reported_at_the_start() {
 }
 
 #[tokio::test]
-async fn errors_that_the_present_configuration_has_do_not_keep_anybody_from_editing_it() {
+async fn existing_errors_do_not_block_editing() {
     let node = node();
     let mut client = paired(&node).await;
     let service = "<rm><service name=\"web\"><nonsense/></service></rm>";
@@ -567,7 +567,7 @@ async fn a_node_on_which_its_cluster_is_stopped_leaves_it_for_a_new_one() {
     let told = clients[0].call("cluster", "get_cluster.conf", "").await;
     let sent = &told[told.find("<cluster ").unwrap()..told.find("</var>").unwrap()];
 
-    // The node that hands out the key knows no such invitation.
+    // The node that provides the key did not issue this invitation.
     let words: Vec<&str> = sent.split(' ').collect();
     let token = words[words.iter().position(|word| *word == "key").unwrap() + 3];
     set_conf(&mut clients[1], &sent.replace(token, "old")).await;
@@ -582,7 +582,7 @@ async fn a_node_on_which_its_cluster_is_stopped_leaves_it_for_a_new_one() {
 
 /// As the client of RHEL 6 works: it edits the configuration on one node, gives it to all and starts them one by one.
 #[tokio::test]
-async fn a_cluster_is_created_and_started_without_a_word_about_its_key() {
+async fn cluster_is_created_and_started_with_automatic_key_exchange() {
     let nodes = [node(), node()];
     let daemon = "case \"$1\" in -v|--version) echo version 3.1.4; exit;; esac; exec sleep 600";
     for node in &nodes {
@@ -629,7 +629,7 @@ async fn a_cluster_is_created_and_started_without_a_word_about_its_key() {
     }
     let keys = nodes.each_ref().map(|node| std::fs::read(node.path("etc/corosync/authkey")).unwrap());
     assert!(keys[0] == keys[1] && keys[0].len() == 256);
-    // Once it runs, nobody gets the key any more.
+    // Once the cluster runs, the key can no longer be fetched.
     let words: Vec<&str> = sent.split(' ').collect();
     let token = words[words.iter().position(|word| *word == "-->" || word.starts_with("-->")).unwrap() - 1];
     let mut stranger = Client::connect(&nodes[0], &Manager::new()).await;
@@ -706,7 +706,7 @@ async fn a_node_without_configuration_does_not_start_and_gets_no_key() {
 }
 
 #[tokio::test]
-async fn the_node_is_started_and_stopped_and_its_services_are_told() {
+async fn node_starts_stops_and_reports_its_services() {
     let node = node();
     let daemon = "case \"$1\" in -v|--version) echo version 3.1.4; exit;; esac; exec sleep 600";
     node.script("bin/corosync", daemon);
@@ -734,7 +734,7 @@ async fn the_node_is_started_and_stopped_and_its_services_are_told() {
 }
 
 #[tokio::test]
-async fn a_reboot_is_for_those_who_are_paired_and_the_log_can_be_read() {
+async fn paired_client_can_reboot_and_read_the_log() {
     let node = node();
     node.script("bin/reboot", "touch \"$(dirname \"$0\")/../rebooted\"");
     let mut client = paired(&node).await;
@@ -746,7 +746,7 @@ async fn a_reboot_is_for_those_who_are_paired_and_the_log_can_be_read() {
     }
 }
 
-/// Two calls in a batch that is not waited for.
+/// Two calls in an asynchronous batch.
 fn two_steps(first: (&str, &str, &str), second: (&str, &str, &str)) -> String {
     let module = |(module, function, vars): (&str, &str, &str)| {
         format!(
@@ -761,7 +761,7 @@ fn two_steps(first: (&str, &str, &str), second: (&str, &str, &str)) -> String {
     )
 }
 
-/// Asks for the report until it has this status.
+/// Polls the report until it has this status.
 async fn report(client: &mut Client, id: u32, status: &str) -> String {
     loop {
         client.send(&format!("<ricci version=\"1.0\" function=\"batch_report\" batch_id=\"{id}\"/>")).await;
@@ -784,9 +784,9 @@ async fn again(node: &mut Node, manager: &Manager) -> Client {
 }
 
 #[tokio::test]
-async fn a_step_that_a_killed_ricci_was_at_has_failed_and_says_so() {
+async fn step_interrupted_by_kill_is_reported_as_failed() {
     let mut node = node();
-    // Silent: the first step does not end.
+    // rgmanager does not respond, so the first step never finishes.
     let rgmanager = FakeRgmanager::listen(&node, |_| Vec::new());
     let manager = Manager::new();
     assert_eq!(manager.pair_with_token(&node, &node.token()).await.status(), 200);
@@ -815,7 +815,7 @@ async fn a_step_that_a_killed_ricci_was_at_has_failed_and_says_so() {
 }
 
 #[tokio::test]
-async fn what_follows_a_reboot_is_done_after_it() {
+async fn batch_resumes_after_reboot() {
     let mut node = node();
     node.script("bin/reboot", "exit 0");
     let manager = Manager::new();

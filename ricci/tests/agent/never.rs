@@ -1,11 +1,11 @@
-//! A pipe that nobody writes: what reads it hangs until the test is over.
+//! A pipe without a writer: readers hang until the test ends.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The pipe. Whoever still waits for it when this is dropped reads its end.
+/// The pipe. On drop, blocked readers get end of file.
 pub(crate) struct Never(PathBuf);
 
 impl Never {
@@ -18,7 +18,7 @@ impl Never {
 impl Drop for Never {
     fn drop(&mut self) {
         let nonblock = i32::try_from(rustix::fs::OFlags::NONBLOCK.bits()).unwrap();
-        // Refused where nobody reads.
+        // Fails if there is no reader.
         drop(OpenOptions::new().write(true).custom_flags(nonblock).open(&self.0));
     }
 }

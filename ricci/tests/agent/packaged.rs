@@ -1,5 +1,5 @@
-//! Every agent that this machine's packages install, through ricci: it is listed, its schema is read, and what cannot be
-//! used is named with the agent's own reason. The table in the output is the record of it.
+//! Checks every packaged agent on this machine through ricci: it is listed and its schema is read. Unusable agents are
+//! reported with their own error message. The output has a table of the results.
 
 #![expect(clippy::print_stdout, reason = "the table is what this test is read for")]
 
@@ -22,7 +22,7 @@ struct Counts {
     by_type: BTreeMap<&'static str, usize>,
     remarks: Vec<String>,
     impossible: Vec<String>,
-    /// What `validate-all` with the defaults came to, and how often.
+    /// The number of times that `validate-all` gave each result with the defaults.
     validated: BTreeMap<String, usize>,
     unvalidated: Vec<String>,
 }
@@ -55,7 +55,8 @@ impl Counts {
     }
 }
 
-/// Has a fence agent judge arguments as for a device on this machine; it touches none. `None`: its metadata offers no such action.
+/// Has a fence agent validate arguments for a device on this machine, without accessing it. `None`: its metadata offers
+/// no such action.
 async fn try_fence(node: &Node, manager: &Manager, name: &str, schema: &AgentSchema) -> Option<FenceTested> {
     schema.actions.iter().find(|action| action.name == "validate-all")?;
     let usual = ["ip", "username", "password", "plug"];
@@ -72,7 +73,7 @@ async fn try_fence(node: &Node, manager: &Manager, name: &str, schema: &AgentSch
     Some(response.json().await.unwrap())
 }
 
-/// Has an agent judge its own defaults, with a word for each required parameter that has none.
+/// Has an agent validate its own defaults, with a placeholder for each required parameter that has none.
 async fn validate(node: &Node, manager: &Manager, name: &str, schema: &AgentSchema) -> Validated {
     let required = schema.parameters.iter().filter(|known| known.required);
     let given: Vec<(&str, &str)> = required.map(|known| (known.name.as_str(), "1")).collect();
@@ -113,7 +114,7 @@ async fn count(node: &Node, manager: &Manager, class: &str) -> Counts {
                 format!("{} {}: {}", agent.name, remark.parameter.as_deref().unwrap_or("-"), remark.text)
             }),
         );
-        // With nothing given, exactly what is required is complained about.
+        // Without parameters, exactly the required ones are reported.
         let required: Vec<&str> =
             schema.parameters.iter().filter(|known| known.required).map(|known| known.name.as_str()).collect();
         let missing = check(&schema, &[]);
@@ -158,7 +159,7 @@ async fn every_packaged_agent_has_a_schema() {
         );
         println!("  validate-all run: {:?}", counts.validated);
         counts.unvalidated.iter().for_each(|line| println!("    {line}"));
-        // Every one that offers it was run to its end: none hangs, none could not be run.
+        // Every agent that supports the action ran to completion: none hung or failed to start.
         assert!(!counts.validated.contains_key("no answer"), "{:?}", counts.unvalidated);
         println!("  impossible by their own metadata: {}", counts.impossible.len());
         counts.impossible.iter().for_each(|line| println!("    {line}"));
@@ -169,12 +170,12 @@ async fn every_packaged_agent_has_a_schema() {
     let [resource, fence] = totals.try_into().ok().unwrap();
     assert!(resource.agents >= 100, "install resource-agents: only {} are there", resource.agents);
     assert!(fence.agents >= 50, "install fence-agents: only {} are there", fence.agents);
-    // All of Debian's can be read; one that cannot is a gap of ours or a broken package, and is worth a look.
+    // All Debian agents can be parsed. A failure means a gap in our parser or a broken package.
     assert_eq!((resource.read, fence.read), (resource.agents, fence.agents));
 }
 
 #[test]
-fn what_is_printed_beside_the_metadata_does_no_harm() {
+fn extra_output_around_metadata_is_ignored() {
     let noisy = "WARNING: no module\n<?xml version=\"1.0\" ?>\n<resource-agent name=\"x\"/>\n";
     assert_eq!(parse(AgentClass::Fence, noisy).unwrap().name, "x");
 }

@@ -1,4 +1,4 @@
-//! Who may talk to a node: nobody without a pinned certificate, and how certificates get pinned.
+//! Access control: a node accepts only pinned certificates, and pairing pins them.
 
 use std::process::Command;
 use std::time::Duration;
@@ -34,7 +34,7 @@ const PINNED: [(&str, &str); 21] = [
 ];
 
 #[tokio::test]
-async fn only_the_liveness_answer_is_given_to_everyone() {
+async fn only_the_liveness_check_is_public() {
     let node = Node::start();
     for stranger in [Manager::without_certificate(), Manager::new()] {
         let alive = stranger.json(&node, "/v1/alive").await;
@@ -48,7 +48,7 @@ async fn only_the_liveness_answer_is_given_to_everyone() {
 }
 
 #[tokio::test]
-async fn a_token_pairs_one_manager_and_no_second() {
+async fn token_pairs_only_one_manager() {
     let node = Node::start();
     let (first, second) = (Manager::new(), Manager::new());
     let token = node.token();
@@ -74,7 +74,7 @@ async fn pairing_needs_a_client_certificate() {
 }
 
 #[tokio::test]
-async fn guessing_is_slowed_down_even_for_the_right_token() {
+async fn rate_limit_applies_even_to_a_valid_token() {
     let node = Node::start();
     let manager = Manager::new();
     problem(manager.pair_with_token(&node, "0000-0000-0000-0000").await, 403, ProblemCode::PairingRefused).await;
@@ -127,7 +127,7 @@ async fn a_label_that_could_deface_a_log_is_refused() {
 }
 
 #[tokio::test]
-async fn the_commands_print_what_an_administrator_compares() {
+async fn fingerprint_and_status_commands_print_the_pairing_details() {
     let node = Node::start();
     let manager = node.paired().await;
     let fingerprint = node.command("fingerprint").output().unwrap();
@@ -156,7 +156,7 @@ async fn the_password_of_the_user_ricci_pairs_and_a_wrong_one_does_not() {
     command.current_dir(node.folder.path()).args(["--mount", "sh", "-c", set_up, service]);
     command.arg(env!("CARGO_BIN_EXE_ricci")).args(node.arguments("serve"));
     if !rustix::process::geteuid().is_root() {
-        // A user of its own cannot be made here; only the refusal is shown.
+        // A test user cannot be created here, so only the rejection is tested.
         command = node.command("serve");
     }
     node.run_command(command);
@@ -170,7 +170,7 @@ async fn the_password_of_the_user_ricci_pairs_and_a_wrong_one_does_not() {
         return;
     }
     assert!(refused.text.contains("not the password"), "{}", refused.text);
-    // The failed attempt has to be waited out.
+    // Wait for the delay after the failed attempt.
     let accepted = loop {
         let response = manager.post(&node, "/v1/pair", &body("westos")).await;
         if response.status() != StatusCode::TOO_MANY_REQUESTS {

@@ -1,5 +1,5 @@
-//! Secrets through ricci: kept for root alone, one value for ever, resolved for a test, told when they are missing, never told
-//! otherwise.
+//! Secrets through ricci: readable only by root, immutable, resolved for a fence test, reported if missing, and
+//! otherwise never disclosed.
 
 use crate::support::{Manager, Node, mode, problem};
 use reqwest::StatusCode;
@@ -20,7 +20,7 @@ fn referring(name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_secret_is_kept_for_root_alone_and_never_gets_another_value() {
+async fn stored_secret_is_root_only_and_immutable() {
     let node = Node::start();
     let manager = node.paired().await;
     assert_eq!(put(&manager, &node, "bmc1.passwd.1", "canary-1").await.status(), StatusCode::NO_CONTENT);
@@ -33,7 +33,7 @@ async fn a_secret_is_kept_for_root_alone_and_never_gets_another_value() {
     problem(put(&manager, &node, "two-lines", "a\nb").await, 400, ProblemCode::BadRequest).await;
     assert_eq!(manager.json(&node, "/v1/secrets").await, json!({ "present": ["bmc1.passwd.1"], "missing": [] }));
     assert_eq!(manager.json(&node, "/v1/secrets/bmc1.passwd.1").await, json!({ "value": "canary-1" }));
-    // Whoever is not paired learns nothing, not even names.
+    // Unpaired clients cannot even read the names.
     let stranger = Manager::new();
     for path in ["/v1/secrets", "/v1/secrets/bmc1.passwd.1"] {
         problem(stranger.get(&node, path).await, 401, ProblemCode::NotPaired).await;
@@ -43,7 +43,7 @@ async fn a_secret_is_kept_for_root_alone_and_never_gets_another_value() {
 }
 
 #[tokio::test]
-async fn what_the_configuration_refers_to_and_the_node_lacks_is_told() {
+async fn missing_secrets_are_reported() {
     let node = Node::start();
     let manager = node.paired().await;
     let text = referring("bmc.passwd.7");
@@ -55,7 +55,7 @@ async fn what_the_configuration_refers_to_and_the_node_lacks_is_told() {
     assert!(finding.is_some_and(|one| one["severity"] == "warning"), "{checked}");
     put(&manager, &node, "bmc.passwd.7", "canary-1").await;
     assert_eq!(manager.json(&node, "/v1/node").await["secrets_missing"], json!([]));
-    // It is needed, and stays.
+    // A secret in use cannot be deleted.
     problem(manager.delete(&node, "/v1/secrets/bmc.passwd.7").await, 409, ProblemCode::Refused).await;
     put(&manager, &node, "unused", "canary-2").await;
     assert_eq!(manager.delete(&node, "/v1/secrets/unused").await.status(), StatusCode::NO_CONTENT);
@@ -63,7 +63,7 @@ async fn what_the_configuration_refers_to_and_the_node_lacks_is_told() {
 }
 
 #[tokio::test]
-async fn a_fence_test_gets_the_secret_on_its_input_and_gives_none_back() {
+async fn fence_test_gets_the_secret_on_stdin_and_does_not_return_it() {
     let node = Node::start();
     let manager = node.paired().await;
     put(&manager, &node, "bmc.token.1", "canary-1").await;
@@ -83,7 +83,7 @@ async fn a_fence_test_gets_the_secret_on_its_input_and_gives_none_back() {
 const FENCE_KEY: &str = "/v1/fence/key";
 
 #[tokio::test]
-async fn the_key_of_fence_xvm_is_made_once_kept_for_root_alone_and_told_by_its_fingerprint() {
+async fn fence_xvm_key_is_generated_once_root_only_and_reported_by_fingerprint() {
     let (first, second) = (Node::start(), Node::start());
     let (manager, other) = (first.paired().await, second.paired().await);
     assert_eq!(manager.json(&first, "/v1/node").await["fence_key"], Value::Null);
@@ -91,13 +91,13 @@ async fn the_key_of_fence_xvm_is_made_once_kept_for_root_alone_and_told_by_its_f
     let made: Value = manager.post(&first, FENCE_KEY, &json!({})).await.json().await.unwrap();
     let file = first.conf_path().with_file_name("fence_xvm.key");
     assert_eq!((mode(&file), std::fs::read(&file).unwrap().len()), (0o600, 4096));
-    // Asked again it is the same, and another one only when that is wanted.
+    // The key stays the same unless a new one is requested.
     assert_eq!(manager.json(&first, FENCE_KEY).await, made);
     let again: Value = manager.post(&first, FENCE_KEY, &json!({})).await.json().await.unwrap();
     assert_eq!(again, made);
     let replaced: Value = manager.post(&first, FENCE_KEY, &json!({ "replace": true })).await.json().await.unwrap();
     assert_ne!(replaced, made);
-    // Handed on, the other node tells the same fingerprint: the one that sha256sum prints of the file.
+    // After the copy, the other node reports the same fingerprint, which matches sha256sum of the file.
     assert_eq!(other.put(&second, FENCE_KEY, &replaced).await.status(), StatusCode::NO_CONTENT);
     let fingerprint = manager.json(&first, "/v1/node").await["fence_key"].clone();
     assert_eq!(other.json(&second, "/v1/node").await["fence_key"], fingerprint);
@@ -109,11 +109,11 @@ async fn the_key_of_fence_xvm_is_made_once_kept_for_root_alone_and_told_by_its_f
 }
 
 #[tokio::test]
-async fn what_cannot_be_a_key_of_fence_xvm_is_refused_and_strangers_get_none() {
+async fn invalid_fence_xvm_key_and_unpaired_clients_are_rejected() {
     let node = Node::start();
     let manager = node.paired().await;
     let kept: Value = manager.post(&node, FENCE_KEY, &json!({})).await.json().await.unwrap();
-    // 31 and 4097 bytes, no base64, nothing.
+    // 31 and 4097 bytes, invalid base64, empty.
     let (short, long) = (format!("{}A==", "A".repeat(41)), "A".repeat(5464));
     for bad in [short.as_str(), long.as_str(), "not base64!", ""] {
         problem(manager.put(&node, FENCE_KEY, &json!({ "key_base64": bad })).await, 400, ProblemCode::BadRequest).await;

@@ -1,4 +1,4 @@
-//! The status stream: passed through as it comes, resumed by position, ended when it goes dead.
+//! The status stream: forwarded immediately, resumed by position, and closed when it stalls.
 
 use crate::support::{FakeRgmanager, Node, empty_status, problem};
 use axum::body::Bytes;
@@ -65,7 +65,7 @@ async fn changes_come_through_line_by_line_and_resume_after_a_position() {
 }
 
 #[tokio::test]
-async fn half_a_position_is_refused() {
+async fn incomplete_stream_position_is_rejected() {
     let node = Node::start();
     let manager = node.paired().await;
     for query in ["stream=s1", "sequence=3", "stream=s1&sequence=x"] {
@@ -74,7 +74,7 @@ async fn half_a_position_is_refused() {
     }
 }
 
-/// Nothing more comes; HTTP/2 may say so with an empty piece.
+/// Whether the stream has ended. HTTP/2 may signal this with an empty chunk.
 async fn has_ended(chunks: &mut (impl futures_util::Stream<Item = reqwest::Result<Bytes>> + Unpin)) -> bool {
     while let Some(Ok(chunk)) = chunks.next().await {
         if !chunk.is_empty() {
@@ -85,7 +85,7 @@ async fn has_ended(chunks: &mut (impl futures_util::Stream<Item = reqwest::Resul
 }
 
 #[tokio::test]
-async fn a_stream_ends_when_rgmanager_goes_silent_or_away() {
+async fn stream_ends_when_rgmanager_hangs_or_exits() {
     let node = Node::start();
     let manager = node.paired().await;
     let rgmanager = FakeRgmanager::listen(&node, |_| vec![whole(1)]);

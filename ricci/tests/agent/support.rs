@@ -112,7 +112,7 @@ impl Node {
             }
             said.push(line);
         }
-        // Read on, so that ricci never waits for us; what it says shows when a test fails.
+        // Keep reading, so that ricci never blocks. Its output is shown if a test fails.
         std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| eprintln!("ricci: {line}")));
         self.process = Some(child);
     }
@@ -141,8 +141,8 @@ impl Node {
     /// Installs a program of this node.
     pub fn script(&self, name: &str, text: &str) {
         let path = self.path(name);
-        // Written by another process: what a test beside this one forks meanwhile would hold the file open for writing, and
-        // then it cannot be executed.
+        // Written by another process: a child forked by a parallel test would hold the file open for writing, and then
+        // it cannot be executed.
         let mut writer = Command::new("sh")
             .args(["-c", "cat > \"$0\" && chmod 755 \"$0\""])
             .arg(&path)
@@ -199,7 +199,7 @@ impl Manager {
         Self { certificate, http1: false, client: std::sync::OnceLock::new() }
     }
 
-    /// A manager of an earlier time, by the PEM files that it kept.
+    /// An earlier manager, restored from its PEM files.
     pub fn from_files(certificate: &Path, key: &Path) -> Self {
         use rustls::pki_types::pem::PemObject as _;
         let certificate = CertificateDer::from_pem_file(certificate).unwrap();
@@ -234,7 +234,7 @@ impl Manager {
         pairs(&self.certificate.as_ref().unwrap().0)
     }
 
-    /// What an administrator copies to a node.
+    /// The certificate that an administrator copies to a node.
     pub fn certificate_pem(&self) -> String {
         let text = base64::engine::general_purpose::STANDARD.encode(&self.certificate.as_ref().unwrap().0);
         format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n")
@@ -247,7 +247,7 @@ impl Manager {
         client.clone()
     }
 
-    /// How this manager shakes hands with the node, and with no other.
+    /// The manager's TLS configuration, which trusts only this node.
     pub fn tls_config(&self, node: &Node) -> rustls::ClientConfig {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let verifier = Pinned { fingerprint: node.fingerprint.clone(), provider: Arc::clone(&provider) };
@@ -261,7 +261,7 @@ impl Manager {
             Some((certificate, key)) => {
                 let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.clone()));
                 let key = aws_lc_rs::default_provider().key_provider.load_private_key(key).unwrap();
-                // Without the check that both belong together: a thief does not check.
+                // Skip the check that certificate and key match, as an attacker would.
                 let shown = CertifiedKey::new(vec![certificate.clone()], key);
                 config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(shown)))
             }
@@ -376,7 +376,7 @@ impl ServerCertVerifier for Pinned {
     }
 }
 
-/// An rgmanager that gives to each question the replies that the test names; with none it stays silent.
+/// A fake rgmanager that sends the replies supplied by the test. With an empty list, it does not respond.
 pub struct FakeRgmanager {
     asked: Arc<Mutex<Vec<Ask>>>,
     task: tokio::task::JoinHandle<()>,

@@ -1,4 +1,4 @@
-//! Why and what-if through ricci: the engine's own words, from the member that is asked; silence and refusals told apart.
+//! Why and what-if through ricci: the queried member returns the engine's texts. Timeouts and refusals are distinct.
 
 use crate::support::{FakeRgmanager, Node, problem};
 use reqwest::StatusCode;
@@ -33,7 +33,7 @@ fn prediction() -> Prediction {
 }
 
 #[tokio::test]
-async fn a_service_is_explained_in_the_words_of_the_engine() {
+async fn service_explanation_comes_from_the_engine() {
     let node = Node::start();
     let manager = node.paired().await;
     problem(manager.get(&node, "/v1/services/service:web/why").await, 503, ProblemCode::ClusterNotRunning).await;
@@ -44,7 +44,7 @@ async fn a_service_is_explained_in_the_words_of_the_engine() {
         Ask::Explain { service } => vec![Reply::Error { text: format!("there is no {service} here") }],
         _ => Vec::new(),
     });
-    // A bare name is a service's, as on the command line.
+    // A bare name means a service, as on the command line.
     for name in ["service:web", "web", "service%3Aweb"] {
         let answer = manager.get(&node, &format!("/v1/services/{name}/why")).await;
         assert_eq!(answer.status(), StatusCode::OK, "{name}");
@@ -69,13 +69,13 @@ async fn all_services_are_explained_for_one_node() {
     });
     let told: Vec<Explanation> = manager.get(&node, "/v1/nodes/n1/why").await.json().await.unwrap();
     assert_eq!(told, [explanation()]);
-    // An rgmanager of before, which has not been restarted: luci asks it in the old way.
+    // An older rgmanager that has not been restarted: luci falls back to the old query.
     problem(manager.get(&node, "/v1/nodes/n2/why").await, 404, ProblemCode::NotFound).await;
     assert_eq!(rgmanager.asked().len(), 2);
 }
 
 #[tokio::test]
-async fn an_assumption_is_predicted_and_a_silent_rgmanager_is_told() {
+async fn what_if_is_predicted_and_rgmanager_timeout_is_reported() {
     let node = Node::start();
     let manager = node.paired().await;
     let rgmanager = FakeRgmanager::listen(&node, |ask| match ask {

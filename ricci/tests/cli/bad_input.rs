@@ -1,5 +1,5 @@
-//! Bad input to every command: options that do not exist, files that cannot be read, sockets that may not be used, daemons
-//! that are silent. One sentence says what, the exit code is the documented one, stdout stays empty.
+//! Bad input to every command: unknown options, unreadable files, inaccessible sockets, unresponsive daemons. Each
+//! gives a one-sentence error, the documented exit code and an empty stdout.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -19,7 +19,8 @@ fn an_option_that_does_not_exist_is_named_and_nothing_is_done() {
     for definition in ALL {
         let program = definition.program;
         let ran = nowhere(program, &["-~"]);
-        // clustat forgives, as it did; ccs and fence_check have a code of their own; rg_test reads words.
+        // clustat tolerates this, as in RHEL 6; ccs and fence_check have their own exit code; rg_test takes
+        // subcommands.
         let code = match program {
             "clustat" => 0,
             "ccs" | "fence_check" => 2,
@@ -75,8 +76,8 @@ fn as_nobody(fake: &FakeRgmanager, path: &str, arguments: &[&str]) -> Option<Ran
 }
 
 #[test]
-fn who_may_not_use_the_socket_is_told_so_and_nothing_is_asked() {
-    // The folder of the fake belongs to whoever runs the tests, and to nobody else.
+fn socket_permission_error_is_reported_and_no_request_is_sent() {
+    // Only the user who runs the tests can access the fake's folder.
     let fake = FakeRgmanager::with_status(three_nodes());
     let cases: [(&str, &[&str], i32, &str, &str); 4] = [
         (
@@ -103,7 +104,7 @@ fn who_may_not_use_the_socket_is_told_so_and_nothing_is_asked() {
 }
 
 #[test]
-fn a_daemon_that_is_silent_is_named_by_every_command_that_asks_it() {
+fn every_command_reports_an_unresponsive_daemon() {
     let fake = FakeRgmanager::start(|_: &Ask| Say::Nothing);
     for (program, arguments) in [
         ("clusvcadm", &["-e", "web"][..]),

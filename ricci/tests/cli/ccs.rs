@@ -45,7 +45,7 @@ impl Desk {
         assert_eq!((ran.code, ran.out.as_str(), ran.err.as_str()), (0, "", ""), "{words}");
     }
 
-    /// Refused with this code and sentence; the file stays as it is.
+    /// Expects this exit code and message, and an unchanged file.
     fn refused(&self, words: &str, code: i32, sentence: &str) {
         let before = std::fs::read(self.file()).ok();
         let ran = self.ccs(words);
@@ -129,7 +129,7 @@ fn versions_are_read_set_and_raised_by_one() {
 }
 
 #[test]
-fn ids_are_the_lowest_free_and_two_nodes_are_told_to_the_quorum() {
+fn lowest_free_node_id_is_used_and_two_node_mode_is_set() {
     let desk = Desk::new();
     desk.silent("--createcluster mycluster");
     desk.ccs("--addnode node1");
@@ -151,7 +151,7 @@ fn ids_are_the_lowest_free_and_two_nodes_are_told_to_the_quorum() {
 }
 
 #[test]
-fn fencing_is_refused_in_the_words_of_the_original() {
+fn fencing_errors_use_rhel6_messages() {
     let desk = three_nodes();
     for (words, sentence) in [
         ("--addmethod m host9", "Node 'host9' does not currently exist in cluster.conf."),
@@ -185,7 +185,7 @@ fn fencing_is_refused_in_the_words_of_the_original() {
 }
 
 #[test]
-fn an_agent_that_takes_access_away_gives_it_back_by_a_mirrored_unfence_device() {
+fn storage_fence_agent_gets_a_mirrored_unfence_device() {
     let desk = three_nodes();
     desk.silent("--addfencedev scsi agent=fence_scsi");
     desk.ccs("--addmethod disk host1");
@@ -281,7 +281,7 @@ resources: \n  ip: address=10.0.0.10\n";
 }
 
 #[test]
-fn a_section_says_what_the_last_words_said_and_nothing_of_before() {
+fn setting_a_section_replaces_its_previous_settings() {
     let desk = three_nodes();
     desk.silent("--settotem token=20000 join=60");
     desk.silent("--settotem token=30000");
@@ -325,7 +325,7 @@ const WITH_COMMENTS: &str = "<!-- ours -->\n<cluster config_version=\"7\" name='
     <rm><service name='web'/></rm>\n</cluster>\n";
 
 #[test]
-fn comments_and_what_nobody_knows_survive_every_change() {
+fn comments_and_unknown_content_survive_every_change() {
     let desk = Desk::with(WITH_COMMENTS);
     desk.silent("--setlogging debug=on");
     desk.silent("--addaction web status interval=30");
@@ -349,7 +349,7 @@ fn comments_and_what_nobody_knows_survive_every_change() {
 }
 
 #[test]
-fn a_value_cannot_break_out_of_its_place() {
+fn values_cannot_inject_xml() {
     let desk = three_nodes();
     desk.silent("--setlogging logfile=/a\"/><evil/>&");
     desk.ccs("--lsmisc").expect(0, "Totem: token=3000\nResource Manager: \nLogging: logfile=/a\"/><evil/>&\n");
@@ -419,7 +419,7 @@ const IN_FORCE: &str = "<cluster name=\"prod\" config_version=\"7\">\n  <cluster
     <clusternode name=\"c\" nodeid=\"3\"/>\n  </clusternodes>\n  \
     <fencedevices><fencedevice name=\"d\" agent=\"fence_apc\" ipaddr=\"pdu\"/></fencedevices>\n</cluster>\n";
 
-/// An rgmanager that has this in force and takes what it is given.
+/// An rgmanager with this active configuration that accepts every new one.
 fn running(in_force: &Arc<Mutex<String>>) -> FakeRgmanager {
     let in_force = Arc::clone(in_force);
     FakeRgmanager::start(move |ask| {
@@ -477,7 +477,7 @@ fn checkconf_of_this_node_names_the_member_that_has_another_version() {
 }
 
 #[test]
-fn a_slip_in_a_value_is_reported_by_the_command_that_writes_it() {
+fn mistyped_value_is_reported_when_written() {
     for (words, text) in [
         ("--addservice web autostrat=0", "unknown attribute autostrat of <service>"),
         ("--addservice web autostart=off", "autostart=\"off\" is treated as on"),
@@ -497,7 +497,7 @@ fn a_slip_in_a_value_is_reported_by_the_command_that_writes_it() {
 }
 
 #[test]
-fn what_is_not_complete_waits_as_a_draft_until_it_is() {
+fn incomplete_configuration_stays_a_draft_until_complete() {
     let in_force = Arc::new(Mutex::new(IN_FORCE.to_owned()));
     let fake = running(&in_force);
     let ran = fake.run("ccs", &["--addmethod", "power", "a"]);

@@ -1,4 +1,4 @@
-//! `ccs -h` against a real ricci on loopback: meeting, pairing, pinning, reading and writing.
+//! `ccs -h` against a real ricci on loopback: first contact, pairing, pinning, reading and writing.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -48,12 +48,12 @@ impl User {
         self.ccs(&arguments, "")
     }
 
-    /// Done without a word on stderr.
+    /// Expects success and an empty stderr.
     fn done(&self, node: &Node, words: &str, out: &str) {
         assert_eq!(self.at(node, words), (0, out.to_owned(), String::new()), "{words}");
     }
 
-    /// A user whom the node knows.
+    /// A user who is paired with the node.
     fn paired(node: &Node) -> Self {
         let user = Self::new();
         let token = node.token();
@@ -119,7 +119,7 @@ fn a_change_reaches_the_disk_of_the_host_with_the_next_version() {
 }
 
 #[test]
-fn setconf_gives_a_file_as_it_is_and_never_an_older_one() {
+fn setconf_sends_the_file_unchanged_and_rejects_older_versions() {
     let node = Node::start();
     let user = User::paired(&node);
     let file = user.home.path().join("mine.conf");
@@ -140,7 +140,7 @@ fn setconf_gives_a_file_as_it_is_and_never_an_older_one() {
 }
 
 #[test]
-fn a_stranger_is_refused_and_pins_nothing() {
+fn unpaired_user_is_rejected_and_pins_nothing() {
     let node = Node::start();
     let user = User::new();
     for words in ["-p wrong --lsnodes", "--token wrong --lsnodes"] {
@@ -155,7 +155,7 @@ fn a_stranger_is_refused_and_pins_nothing() {
 }
 
 #[test]
-fn another_certificate_than_the_pinned_one_ends_the_conversation() {
+fn certificate_mismatch_aborts_the_connection() {
     let node = Node::start();
     let user = User::paired(&node);
     let known = user.home.path().join(".ccs/known_nodes");
@@ -166,7 +166,7 @@ fn another_certificate_than_the_pinned_one_ends_the_conversation() {
 }
 
 #[test]
-fn a_host_without_ricci_costs_a_sentence() {
+fn host_without_ricci_gives_a_short_error() {
     let user = User::new();
     // Nothing listens on a port that was free a moment ago.
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
@@ -213,7 +213,7 @@ fn the_fence_agents_of_the_host_are_listed_with_their_options() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_cluster_takes_a_change_into_force_and_nothing_is_left_to_activate() {
+async fn running_cluster_activates_a_change_immediately() {
     let node = Node::start();
     let user = User::paired(&node);
     let text = "<cluster name=\"alpha\" config_version=\"5\"><clusternodes><clusternode name=\"127.0.0.1\" nodeid=\"1\"/></clusternodes></cluster>\n";
@@ -261,13 +261,13 @@ fn movesecrets_leaves_only_references_in_the_configuration_and_prints_none_of_th
     assert!(!text.contains("canary-1") && text.contains("config_version=\"4\""), "{text}");
     let file = node.conf_path().with_file_name("secrets").join(name);
     assert_eq!((mode(&file), std::fs::read_to_string(&file).unwrap().as_str()), (0o600, "canary-1\n"));
-    // What the user sees of it and keeps at home holds nothing either.
+    // Neither the output nor the user's home folder contains a secret.
     for words in ["--getconf", "--lsfencedev"] {
         let (code, out, _) = user.at(&node, words);
         assert_eq!(code, 0);
         assert!(!out.contains("canary-1"), "{words}: {out}");
     }
-    // Again there is nothing to move, and no version is made of it.
+    // A second run has nothing to move and creates no version.
     let (code, _, err) = user.at(&node, "--movesecrets");
     assert_eq!((code, err.as_str()), (0, ""));
     assert_eq!(std::fs::read_to_string(node.conf_path()).unwrap(), text);

@@ -58,7 +58,7 @@ fn one_member_one_service_and_their_exit_codes() {
 }
 
 #[test]
-fn an_unknown_name_is_said_with_the_closest_one() {
+fn unknown_name_is_reported_with_the_closest_match() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let member = rgmanager.run("clustat", &["-m", "noed2"]);
     assert_eq!((member.code, member.err.as_str()), (255, "clustat: unknown member 'noed2'; did you mean 'node2'?\n"));
@@ -105,7 +105,7 @@ fn json_is_the_status_itself() {
     assert_eq!((ran.code, ran.err.as_str()), (1, "clustat: unknown output format 'yaml'; use text, xml or json\n"));
 }
 
-/// `nodes[].fencing` and what is in it, of every object of the JSON.
+/// Collects the field paths of all JSON objects, such as `nodes[].fencing` and its children.
 fn fields(value: &serde_json::Value, path: &str, found: &mut BTreeSet<String>) {
     match value {
         serde_json::Value::Object(object) => {
@@ -124,7 +124,8 @@ fn fields(value: &serde_json::Value, path: &str, found: &mut BTreeSet<String>) {
     }
 }
 
-/// The fields that the manual page promises: `.It Li nodes[].id , nodes[].name`, and below an object those of it.
+/// The fields that the manual page documents: `.It Li nodes[].id , nodes[].name`, and the fields listed under each
+/// object.
 fn promised() -> BTreeSet<String> {
     let page = include_str!("../../../docs/man/clustat.8");
     let section = page.split(".Ss JSON format").nth(1).unwrap().split(".El").next().unwrap();
@@ -149,11 +150,11 @@ fn promised() -> BTreeSet<String> {
 }
 
 #[test]
-fn the_manual_page_promises_every_field_of_the_json_and_no_other() {
+fn manual_page_documents_exactly_the_json_fields() {
     let mut found = BTreeSet::new();
     fields(&serde_json::to_value(full_status()).unwrap(), "", &mut found);
     let promised = promised();
-    // What is in a reason or an order depends on its code; an attempt is the same wherever it stands.
+    // The fields of a reason or an order depend on its code. An attempt has the same fields everywhere.
     let open =
         ["services[].reason.", "services[].request.command.", "nodes[].fencing.last.", "nodes[].last_fenced.how."];
     // Objects whose fields have names of their own, and the two that are the claims of an agent.
@@ -167,7 +168,7 @@ fn the_manual_page_promises_every_field_of_the_json_and_no_other() {
     assert_eq!(promised, found, "left: the manual page, right: clustat -o json");
 }
 
-/// A status in which everything that can be told is told.
+/// A status with every optional field set.
 fn full_status() -> ClusterStatus {
     let mut status = three_nodes();
     let at = Time(1_793_872_800_000);
@@ -210,7 +211,7 @@ fn full_status() -> ClusterStatus {
     status
 }
 
-/// What a terminal gets.
+/// The output on a terminal.
 fn on_terminal(rgmanager: &FakeRgmanager, arguments: &str, environment: &[(&str, &str)]) -> String {
     let output = Process::new("script")
         .args(["-qec", &format!("stty cols 80 -onlcr; {} {arguments}", env!("CARGO_BIN_EXE_clustat")), "/dev/null"])
@@ -226,7 +227,7 @@ fn on_terminal(rgmanager: &FakeRgmanager, arguments: &str, environment: &[(&str,
 }
 
 #[test]
-fn only_a_terminal_is_coloured_and_only_if_nobody_minds() {
+fn color_is_used_only_on_a_terminal_and_can_be_disabled() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let offline = "    3 \x1b[31mOffline\x1b[m\n";
     assert!(on_terminal(&rgmanager, "", &[]).contains(offline));
@@ -238,7 +239,7 @@ fn only_a_terminal_is_coloured_and_only_if_nobody_minds() {
 }
 
 #[test]
-fn on_a_terminal_too_data_goes_to_stdout_and_what_is_said_of_it_to_stderr() {
+fn data_goes_to_stdout_and_messages_to_stderr_on_a_terminal() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let said = rgmanager.socket().with_file_name("said");
     let drawn = on_terminal(&rgmanager, &format!("-s wbe 2>{}", said.display()), &[]);
@@ -248,7 +249,7 @@ fn on_a_terminal_too_data_goes_to_stdout_and_what_is_said_of_it_to_stderr() {
 }
 
 #[test]
-fn xml_tells_the_number_of_the_ring_that_corosync_has_stored() {
+fn xml_shows_the_ring_number_stored_by_corosync() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let folder = rgmanager.socket().parent().unwrap().to_owned();
     let told = || rgmanager.run("clustat", &["-x"]).out;
@@ -288,22 +289,22 @@ fn without_a_cluster_every_form_says_so_and_fails() {
 }
 
 #[test]
-fn a_hung_daemon_costs_two_seconds_and_is_named() {
+fn hung_daemon_is_reported_after_two_seconds() {
     let hung = FakeRgmanager::start(|_| Say::Nothing);
     let begun = Instant::now();
     let ran = hung.run("clustat", &["-s", "web"]);
-    // Two seconds are the deadline; the rest is a busy machine's. Nobody would answer without it.
+    // The deadline is two seconds, plus a margin for a busy machine. Without it, the command would hang.
     assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
     assert_ne!(ran.code, 0);
     assert!(ran.err.contains("Timed out waiting for a response from Resource Group Manager\n"), "{}", ran.err);
 }
 
 #[test]
-fn a_daemon_that_does_not_even_accept_costs_no_more() {
+fn blocked_connect_has_the_same_timeout() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("rgmanager.sk");
     let _listener = UnixListener::bind(&path).unwrap();
-    // Fill its queue, as a stopped daemon's fills: from then on connecting itself waits.
+    // Fill the listen queue, as happens with a stopped daemon. Further connects block.
     let waiting: Vec<_> = (0..5000)
         .map_while(|_| {
             let socket = rustix::net::socket_with(
@@ -319,13 +320,13 @@ fn a_daemon_that_does_not_even_accept_costs_no_more() {
     assert!(waiting.len() < 5000, "the queue never filled");
     let begun = Instant::now();
     let ran = run("clustat", &[], &path, "");
-    // Two seconds are the deadline; the rest is a busy machine's. Nobody would answer without it.
+    // The deadline is two seconds, plus a margin for a busy machine. Without it, the command would hang.
     assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
     assert!(ran.err.contains("Timed out waiting for a response from Resource Group Manager\n"), "{}", ran.err);
 }
 
 #[test]
-fn answers_that_are_no_status_are_told_apart() {
+fn unexpected_replies_have_distinct_errors() {
     for (say, expected) in [
         (Say::Reply(Reply::PermissionDenied), "Permission denied: showing service states requires root\n"),
         (
@@ -344,7 +345,7 @@ fn answers_that_are_no_status_are_told_apart() {
 }
 
 #[test]
-fn a_daemon_that_has_not_joined_yet_is_not_believed_about_services() {
+fn services_of_a_daemon_that_has_not_joined_are_ignored() {
     let mut joining = three_nodes();
     joining.phase = Phase::Joining;
     joining.services.clear();
@@ -359,7 +360,7 @@ fn a_daemon_that_has_not_joined_yet_is_not_believed_about_services() {
 }
 
 #[test]
-fn the_repeated_form_shows_again_and_ends_well_when_interrupted() {
+fn interval_mode_refreshes_and_exits_cleanly_on_interrupt() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     for signal in [rustix::process::Signal::INT, rustix::process::Signal::TERM] {
         let mut child = Process::new(env!("CARGO_BIN_EXE_clustat"))
@@ -383,7 +384,7 @@ fn the_repeated_form_shows_again_and_ends_well_when_interrupted() {
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_failure() {
+fn closed_pipe_is_not_an_error() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let mut child = Process::new(env!("CARGO_BIN_EXE_clustat"))
         .env("RGMANAGER_SOCKET", rgmanager.socket())
@@ -397,7 +398,7 @@ fn a_reader_that_goes_away_is_no_failure() {
 }
 
 #[test]
-fn a_full_disk_is_not_silent() {
+fn full_disk_is_reported() {
     let rgmanager = FakeRgmanager::with_status(three_nodes());
     let output = Process::new(env!("CARGO_BIN_EXE_clustat"))
         .env("RGMANAGER_SOCKET", rgmanager.socket())

@@ -1,5 +1,5 @@
-//! The layouts of `clustat`, drawn from a status without any daemon: columns, cut names, flags, XML, what waits for
-//! fencing. Scripts of the field cut these columns.
+//! The layouts of `clustat`, rendered from a status without a daemon: columns, truncated names, flags, XML, pending
+//! fencing. Existing scripts parse these columns.
 
 use crate::fake::{cluster, node, offline, service, three_nodes, with_victim};
 use ricci::cli::clock::Zone;
@@ -20,7 +20,7 @@ fn text(status: &ClusterStatus) -> String {
 }
 
 #[test]
-fn the_plain_page_has_the_columns_of_the_field() {
+fn plain_output_has_rhel6_columns() {
     let expected = "\
 Cluster Status for prod @ Thu Nov  5 10:00:00 2026
 Member Status: Quorate
@@ -41,13 +41,13 @@ Member Status: Quorate
 }
 
 #[test]
-fn columns_stand_where_scripts_cut_them() {
+fn column_positions_match_what_scripts_parse() {
     for (width, id_end, status, owner, state) in [(80, 46, 47, 32, 63), (200, 70, 71, 66, 131), (100, 56, 57, 42, 83)] {
         let status_of = three_nodes();
         let drawn = render_text(&Page { width, ..page(&status_of) });
         let lines: Vec<&str> = drawn.lines().collect();
         let (head, row) = (lines[3], lines[5]);
-        // The id's head stands one column to the left of the ids' first column.
+        // The ID heading starts one column to the left of the IDs.
         assert_eq!(head.find("ID"), Some(id_end - 5), "{width}");
         assert_eq!(head.find("Status"), Some(status - 1), "{width}");
         assert_eq!(&row[id_end - 4..id_end], "   1", "{width}");
@@ -100,7 +100,7 @@ fn a_large_cluster_is_listed_whole_by_id_and_by_name() {
 }
 
 #[test]
-fn a_stranger_is_shown_while_it_is_online_only() {
+fn unconfigured_node_is_shown_only_while_online() {
     let stranger = NodeStatus { configured: false, ..node(9, "stranger") };
     let gone = NodeStatus { configured: false, ..offline(10, "gone") };
     let drawn = text(&cluster(vec![node(1, "node1"), stranger, gone], Vec::new()));
@@ -117,7 +117,7 @@ fn rgmanager_is_shown_only_for_nodes_that_may_be_given_services() {
 }
 
 #[test]
-fn states_that_nobody_holds_show_the_last_owner_in_parentheses() {
+fn ownerless_states_show_the_last_owner_in_parentheses() {
     use ServiceState::*;
     for (state, expected) in [
         (Stopped, "(node2)"),
@@ -173,7 +173,7 @@ fn without_quorum_and_without_members_the_page_says_so() {
 }
 
 #[test]
-fn the_long_form_tells_numbers_and_times() {
+fn long_form_shows_numbers_and_times() {
     let status = three_nodes();
     let drawn = render_text(&Page { long: true, only_service: Some(ServiceName::from("vm:guest1")), ..page(&status) });
     assert_eq!(
@@ -216,7 +216,7 @@ fn one_member_or_one_service_is_a_table_of_one_row() {
 }
 
 #[test]
-fn xml_is_what_readers_of_the_field_parse() {
+fn xml_has_the_rhel6_format() {
     let expected = "\
 <?xml version=\"1.0\"?>
 <clustat version=\"4.1.1\">
@@ -238,14 +238,14 @@ fn xml_is_what_readers_of_the_field_parse() {
 }
 
 #[test]
-fn xml_tells_the_ring_as_the_generation() {
+fn xml_shows_the_ring_as_the_generation() {
     let status = three_nodes();
     let drawn = render_xml(&Page { generation: Some(1234), ..page(&status) });
     assert!(drawn.contains("  <cluster name=\"prod\" id=\"1674\" generation=\"1234\"/>\n"), "{drawn}");
 }
 
 #[test]
-fn colours_mark_what_is_amiss_and_move_no_column() {
+fn colors_mark_problems_without_shifting_columns() {
     let mut status = three_nodes();
     status.quorum.quorate = false;
     status.services[0].state = ServiceState::Failed;
@@ -290,7 +290,7 @@ fn xml_escapes_names() {
 }
 
 #[test]
-fn below_the_tables_stands_why_everything_waits_and_what_to_do() {
+fn wait_reason_and_advice_are_shown_below_the_tables() {
     let advice = "Correct the password of fence device 'bmc3'.";
     let mut status = with_victim("Failed: wrong\n password\x1b[2J", advice);
     status.services[0].waits_for = Some(Reason::FencingPending { nodes: vec![NodeName::from("node3")] });
@@ -312,7 +312,7 @@ Fencing of node3: attempt 3, method 'power' is running on node1, since Thu Nov  
 }
 
 #[test]
-fn exit_codes_are_those_of_the_field() {
+fn exit_codes_match_rhel6() {
     use ServiceState::*;
     for state in [
         Stopped,

@@ -1,4 +1,4 @@
-//! `clusvcadm` and `fence_ack_manual` as programs: each letter, the request it makes, the words and the exit code.
+//! `clusvcadm` and `fence_ack_manual` as programs: each option, the request it makes, the output and the exit code.
 
 use std::io::Read;
 use std::path::Path;
@@ -27,7 +27,7 @@ fn status_reply(status: &ClusterStatus) -> Say {
     Say::Reply(Reply::Status { status: Box::new(status.clone()) })
 }
 
-/// Accepts every request and ends it like this.
+/// Accepts every request and completes it with this result.
 fn accepting(code: ResultCode, owner: Option<&'static str>) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
         Ask::Status => status_reply(&three_nodes()),
@@ -53,7 +53,7 @@ fn requests(rgmanager: &FakeRgmanager) -> Vec<Request> {
 }
 
 #[test]
-fn each_letter_makes_its_request_and_says_its_words() {
+fn each_option_sends_its_request_and_prints_its_message() {
     let enable = |on: Option<&str>, by_domain| Command::Enable { service: web(), on: on.map(node), by_domain };
     let relocate = |to: Option<&str>| Command::Relocate { service: web(), to: to.map(node) };
     let running = "service:web is now running on node2\n";
@@ -159,7 +159,7 @@ fn failed_start_is_explained_with_the_last_failure_of_the_service() {
 }
 
 #[test]
-fn a_service_that_ends_elsewhere_than_asked_is_a_warning() {
+fn service_on_another_node_than_requested_gives_a_warning() {
     let rgmanager = accepting(ResultCode::Success, Some("node1"));
     rgmanager
         .run("clusvcadm", &["-r", "web", "-m", "node2"])
@@ -197,7 +197,7 @@ fn an_unknown_service_is_named_with_its_closest_match() {
 }
 
 #[test]
-fn a_migration_to_a_node_that_is_down_is_not_even_asked_for() {
+fn migration_to_an_offline_node_sends_no_request() {
     let rgmanager = accepting(ResultCode::Success, None);
     let ran = rgmanager.run("clusvcadm", &["-M", "vm:guest1", "-m", "node3"]);
     assert_eq!((ran.code, ran.err.as_str()), (1, "'node3' is offline\n"));
@@ -205,7 +205,7 @@ fn a_migration_to_a_node_that_is_down_is_not_even_asked_for() {
 }
 
 #[test]
-fn locks_are_set_taken_off_and_asked_for() {
+fn locks_are_set_released_and_queried() {
     let rgmanager = accepting(ResultCode::Success, None);
     rgmanager.run("clusvcadm", &["-l"]).expect(0, "Resource groups locked\n");
     rgmanager.run("clusvcadm", &["-u"]).expect(0, "Resource groups unlocked\n");
@@ -241,7 +241,7 @@ fn a_node_is_put_in_standby_and_taken_out_of_it() {
 }
 
 #[test]
-fn without_waiting_the_answer_is_accepted_and_nobody_asks_for_the_outcome() {
+fn no_wait_reports_accepted_without_querying_the_outcome() {
     let rgmanager = accepting(ResultCode::Failure, None);
     let ran = rgmanager.run("clusvcadm", &["-r", "web", "node2", "--no-wait"]);
     ran.expect(0, "Trying to relocate service:web to node2...Accepted\n");
@@ -256,7 +256,7 @@ fn without_waiting_the_answer_is_accepted_and_nobody_asks_for_the_outcome() {
 }
 
 #[test]
-fn json_is_one_object_with_what_came_of_it() {
+fn json_output_is_one_object_with_the_result() {
     let told = |ran: Ran| -> (i32, serde_json::Value) { (ran.code, serde_json::from_str(&ran.out).unwrap()) };
     let rgmanager = accepting(ResultCode::OriginalOwner, Some("node1"));
     let (code, object) = told(rgmanager.run("clusvcadm", &["-r", "web", "-o", "json"]));
@@ -338,7 +338,7 @@ fn without_daemon(arguments: &[&str]) -> Ran {
 }
 
 #[test]
-fn arguments_that_make_no_sense_exit_with_one() {
+fn invalid_arguments_exit_with_1() {
     for arguments in [&["-h"][..], &["-?"], &[], &["-m", "node1"]] {
         let ran = without_daemon(arguments);
         assert_eq!((ran.code, ran.err.as_str()), (1, ""), "{arguments:?}");
@@ -354,7 +354,7 @@ fn arguments_that_make_no_sense_exit_with_one() {
 }
 
 #[test]
-fn without_a_cluster_it_says_so() {
+fn missing_cluster_is_reported() {
     let ran = without_daemon(&["-e", "web"]);
     assert_eq!((ran.code, ran.out.as_str()), (1, ""));
     assert_eq!(
@@ -365,7 +365,7 @@ fn without_a_cluster_it_says_so() {
 }
 
 #[test]
-fn whoever_is_not_root_is_denied() {
+fn non_root_user_is_denied() {
     let rgmanager = FakeRgmanager::start(|ask| match ask {
         Ask::Status => status_reply(&three_nodes()),
         _ => Say::Reply(Reply::PermissionDenied),
@@ -376,7 +376,7 @@ fn whoever_is_not_root_is_denied() {
 }
 
 #[test]
-fn an_answer_that_is_none_is_an_error_receiving_the_reply() {
+fn invalid_reply_is_reported_as_a_receive_error() {
     for say in [Say::HangUp, Say::Raw("{}"), Say::Reply(Reply::Done)] {
         let say = Mutex::new(Some(say));
         let rgmanager = FakeRgmanager::start(move |ask| match ask {
@@ -393,7 +393,7 @@ fn an_answer_that_is_none_is_an_error_receiving_the_reply() {
 fn a_daemon_restarted_meanwhile_is_asked_again_for_the_same_request() {
     let ends: [fn() -> Say; 2] = [|| Say::HangUp, || Say::Reply(Reply::Error { text: "rgmanager is ending".into() })];
     for end in ends {
-        // It ends, is back but still silent about the request, and has learnt its outcome the next time.
+        // The daemon exits, restarts without the outcome, and returns it on the next query.
         let awaited = AtomicUsize::new(0);
         let rgmanager = FakeRgmanager::start(move |ask| match ask {
             Ask::Status => status_reply(&three_nodes()),
@@ -439,7 +439,7 @@ fn an_acknowledgement_needs_the_exact_word() {
 }
 
 #[test]
-fn nobody_is_asked_to_vouch_for_a_node_that_nothing_waits_for() {
+fn acknowledgement_is_refused_for_a_node_without_pending_fencing() {
     let ran = acknowledging().run_typing("fence_ack_manual", &["node2"], "absolutely\n");
     assert_eq!((ran.code, ran.out.as_str()), (1, ""));
     assert_eq!(ran.err, "fence_ack_manual: node2 is not waiting to be fenced; nothing was changed.\n");

@@ -65,7 +65,7 @@ Node addresses: 10.0.0.1 10.1.0.1 \n";
 }
 
 #[test]
-fn what_nobody_told_is_unknown_and_lost_quorum_blocks() {
+fn missing_values_are_unknown_and_lost_quorum_shows_blocked() {
     let facts = Facts {
         cluster: None,
         conf_version: None,
@@ -89,7 +89,7 @@ fn what_nobody_told_is_unknown_and_lost_quorum_blocks() {
 }
 
 #[test]
-fn the_cluster_id_is_made_of_the_name_as_it_was_unless_cluster_conf_gives_one() {
+fn cluster_id_is_derived_from_the_name_unless_configured() {
     assert_eq!(cluster_id_of("a"), 97);
     assert_eq!(cluster_id_of("ab"), 2 * 97 + 98);
     assert!(cluster_id_of(&"x".repeat(255)) <= 0xffff);
@@ -98,7 +98,7 @@ fn the_cluster_id_is_made_of_the_name_as_it_was_unless_cluster_conf_gives_one() 
 }
 
 #[test]
-fn nodes_stand_in_the_columns_of_the_original() {
+fn nodes_output_has_rhel6_columns() {
     let mut facts = facts();
     facts.nodes.push(node(1000, "node1000.example.com", true));
     let text = render_nodes(&facts, &NodesView::default()).unwrap();
@@ -142,7 +142,7 @@ fn version_and_services_come_from_rgmanager() {
 }
 
 #[test]
-fn without_corosync_the_sentence_of_the_original_and_1() {
+fn missing_corosync_prints_the_rhel6_message_and_exits_with_1() {
     // Where a corosync runs, its answer is not the subject of this test.
     if std::path::Path::new("/run/corosync.pid").exists() {
         return;
@@ -164,14 +164,14 @@ const NEXT: &str = r#"<cluster name="prod" config_version="43">
 </cluster>
 "#;
 
-/// An rgmanager with version 42 in force that takes what it is given, in force at the second look.
+/// An rgmanager at version 42 that accepts any configuration and reports it as active on the second query.
 fn taking() -> FakeRgmanager {
     let in_force = AtomicU64::new(42);
     FakeRgmanager::start(move |ask| match ask {
         Ask::Conf => Say::Reply(Reply::Conf {
             version: ConfVersion(in_force.load(Ordering::SeqCst)),
             digest: ConfDigest::from("00"),
-            // The same but for its version and the end: nothing new is to be told of its successor.
+            // Differs only in version and ending, so the next version has no new findings.
             text: NEXT.replace("43", "42") + "\n",
         }),
         Ask::PutConf { .. } => {
@@ -203,7 +203,7 @@ fn version_r_gives_the_file_to_the_cluster_and_prints_nothing() {
 }
 
 #[test]
-fn version_r_gives_nothing_that_is_older_or_has_errors() {
+fn version_r_rejects_older_or_invalid_files() {
     let cases = [
         (NEXT.replace("43", "42"), "version 42 in ", "set config_version to 43 or higher"),
         (NEXT.replace("node2", "node1"), "has errors; nothing was changed", "node1"),
@@ -220,7 +220,7 @@ fn version_r_gives_nothing_that_is_older_or_has_errors() {
 }
 
 #[test]
-fn version_r_of_what_is_in_force_already_is_done() {
+fn version_r_succeeds_if_the_file_is_already_active() {
     let fake = FakeRgmanager::start(|ask| match ask {
         Ask::Conf => Say::Reply(Reply::Conf {
             version: ConfVersion(43),
@@ -238,7 +238,7 @@ fn version_r_of_what_is_in_force_already_is_done() {
 }
 
 #[test]
-fn version_r_tells_what_the_cluster_refuses() {
+fn version_r_reports_rejection_by_the_cluster() {
     let fake = FakeRgmanager::start(|ask| match ask {
         Ask::Conf => {
             Say::Reply(Reply::Conf { version: ConfVersion(42), digest: ConfDigest::from("00"), text: String::new() })
@@ -279,7 +279,7 @@ fn leaving_is_refused_while_rgmanager_runs() {
 }
 
 #[test]
-fn what_has_no_meaning_any_more_says_so_in_one_sentence() {
+fn obsolete_subcommands_print_an_explanation() {
     let fake = FakeRgmanager::with_status(three_nodes());
     for arguments in
         [&["join"][..], &["join", "-w"], &["leave", "remove"], &["leave", "force"], &["debug"], &["join", "-c", "x"]]

@@ -1,4 +1,4 @@
-//! `ccs_config_validate` and `rg_test`: a cluster.conf looked at without any daemon.
+//! `ccs_config_validate` and `rg_test`: checking a cluster.conf without a daemon.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -67,7 +67,7 @@ fn a_good_file_validates_with_one_line() {
 }
 
 #[test]
-fn every_error_is_told_with_its_place_and_what_to_do() {
+fn every_error_has_a_location_and_a_hint() {
     let desk = Desk::with(&GOOD.replace("<ip ref=\"10.0.0.10/24\"/>", "<ip ref=\"10.0.0.11\"/>"));
     let ran = desk.run("ccs_config_validate", &[]);
     assert_eq!((ran.code, ran.out.as_str()), (1, "Configuration fails to validate\n"));
@@ -78,7 +78,7 @@ fn every_error_is_told_with_its_place_and_what_to_do() {
 }
 
 #[test]
-fn what_is_no_cluster_conf_fails_with_a_sentence() {
+fn file_that_is_not_a_cluster_conf_fails_with_a_message() {
     for text in ["", "garbage", "<cluster", "<html/>"] {
         let ran = Desk::with(text).run("ccs_config_validate", &[]);
         assert_eq!((ran.code, ran.out.as_str()), (1, "Configuration fails to validate\n"), "{text:?}");
@@ -129,9 +129,9 @@ fn noop_shows_the_order_of_start_and_stop_and_runs_nothing() {
     ));
 }
 
-/// A script that tells what it is asked, and fails where a file says so.
+/// Uses a script that prints its action and fails if a marker file exists.
 #[test]
-fn test_with_a_verb_runs_the_agents_in_order_and_tells_which_failed() {
+fn test_with_an_action_runs_agents_in_order_and_reports_failures() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();
     for name in ["one", "two"] {
@@ -156,7 +156,7 @@ fn test_with_a_verb_runs_the_agents_in_order_and_tells_which_failed() {
     let ran = run("status", "script", "two");
     let text = "Running in test mode.\nChecking status of two...\n[status] script:two\nStatus of two is good\n";
     assert_eq!((ran.code, ran.out.as_str()), (0, text), "{}", ran.err);
-    // A stop goes on after a failure, a start does not.
+    // A stop continues after a failure, a start does not.
     std::fs::write(path("two.stop"), "").unwrap();
     std::fs::write(path("one.start"), "").unwrap();
     let ran = run("stop", "service", "web");
@@ -179,7 +179,7 @@ fn noop_shows_the_order_and_the_error_of_another_service() {
 }
 
 #[test]
-fn test_shows_what_a_file_means() {
+fn test_shows_the_resolved_configuration() {
     let desk = Desk::with(GOOD);
     let ran = desk.run("rg_test", &["test", desk.file().to_str().unwrap()]);
     assert_eq!(ran.code, 0);
@@ -251,7 +251,7 @@ fn delta_shows_what_stops_and_starts_when_one_file_follows_another() {
 }
 
 #[test]
-fn delta_tells_what_changes_without_a_restart_and_speaks_json() {
+fn delta_shows_changes_without_restart_and_supports_json() {
     let (desk, old, new) = successor("domain=\"east\" recovery=\"relocate\"", "recovery=\"disable\" autostart=\"0\"");
     let ran = desk.run("rg_test", &["delta", &old, &new]);
     let quiet = "=== Operations (down-phase) ===\n=== Operations (up-phase) ===\n=== Changes without restart ===\n\
@@ -266,7 +266,7 @@ fn delta_tells_what_changes_without_a_restart_and_speaks_json() {
 }
 
 #[test]
-fn rank_tells_where_a_service_would_go_and_why() {
+fn rank_shows_placement_with_reasons() {
     let desk = Desk::with(GOOD);
     let file = desk.file();
     let rank = |options: &[&str]| desk.run("rg_test", &[&["rank", file.to_str().unwrap(), "web"], options].concat());

@@ -1,5 +1,4 @@
-//! One list of options per command: what the parser reads is what the manual page and the usage name and what shells
-//! complete, and nothing else.
+//! Each command has one list of options. The parser, manual page, usage and shell completion match it exactly.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -109,7 +108,7 @@ fn the_manual_pages_of_the_daemons_name_what_their_help_prints() {
 }
 
 #[test]
-fn the_usage_of_each_command_names_all_options_that_are_offered_and_none_that_is_not_read() {
+fn usage_lists_all_visible_options_and_no_unknown_ones() {
     for definition in ALL {
         let help = if definition.program == "ccs" { "--help" } else { "-h" };
         let usage = crate::fake::run(definition.program, &[help], Path::new("/nonexistent/rgmanager.sk"), "").out;
@@ -142,7 +141,7 @@ fn the_lists_of_options_in_manual_pages_are_made_from_the_options() {
 
 /// A page and a definition that differ in every way there is.
 #[test]
-fn a_list_keeps_its_prose_and_follows_the_options_in_everything_else() {
+fn regenerated_option_list_keeps_its_descriptions() {
     let option = |spellings: &[&str], value: Option<&str>, then: &str, help: &str| Shown {
         spellings: spellings.iter().map(|text| (*text).to_owned()).collect(),
         value: value.map(str::to_owned),
@@ -205,7 +204,7 @@ fn what_packages_ship_for_shells_is_made_from_the_options() {
 
 fn status() -> ClusterStatus {
     let mut status = three_nodes();
-    // A name that must not be run by whoever completes it.
+    // Completion must not execute this name.
     status.services.push(service("service:$(touch pwned)", ServiceState::Started, None, None));
     status.waits_for_fencing_of = vec![NodeName::from("node3")];
     status
@@ -223,7 +222,7 @@ fn with_conf() -> FakeRgmanager {
 }
 
 #[test]
-fn names_for_shells_come_from_the_cluster_one_a_line() {
+fn completion_names_come_from_the_cluster_one_per_line() {
     let fake = with_conf();
     fake.run("clustat", &["--complete", "nodes"]).expect(0, "node1\nnode2\nnode3\n");
     fake.run("clustat", &["--complete", "services"]).expect(0, "db\nweb\nvm:guest1\n$(touch pwned)\n");
@@ -241,7 +240,7 @@ fn names_for_shells_come_from_the_cluster_one_a_line() {
 }
 
 #[test]
-fn without_a_cluster_names_come_from_the_file_or_not_at_all_and_silently() {
+fn completion_names_fall_back_to_the_file_without_error_messages() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("rgmanager.sk");
     let run = |kind: &str| crate::fake::run("clustat", &["--complete", kind], &socket, "");
@@ -284,8 +283,8 @@ const LINES: &[(&str, &str)] = &[
     ("clustat -i ", ""),
 ];
 
-/// Programs whose completion is made by clap's own generator. For fish it knows the words of an option only behind a
-/// command, or behind `=`.
+/// Programs whose completion is made by clap's own generator. In fish, it completes option values only after a command
+/// or after `=`.
 const LINES_OF_DAEMONS: &[(&str, &str)] = &[
     ("ricci to", "token"),
     ("ricci --legacy-p", "--legacy-protocol"),
@@ -313,12 +312,12 @@ fn bash_completes_members_services_and_words() {
 }
 
 #[test]
-fn fish_completes_the_same() {
+fn fish_completes_members_services_and_words() {
     let fake = with_conf();
     for (line, expected) in LINES {
         let program = line.split(' ').next().unwrap();
         let Some(told) = shell(&fake, "fish", &format!("source fish/{program}.fish; complete -C '{line}'")) else {
-            // A desk without this shell tests the others.
+            // Skip this shell if it is not installed.
             return;
         };
         let words: Vec<&str> = told.lines().filter_map(|line| line.split('\t').next()).collect();
@@ -326,8 +325,8 @@ fn fish_completes_the_same() {
     }
 }
 
-/// In a zsh on a terminal of its own: a line is typed, the tab key is pressed, and what would be offered is told instead
-/// of shown. `ready`, `hit` and `end` are told between bytes that no line and no name has.
+/// Runs in zsh on its own terminal: types a line, presses Tab, and prints the candidates instead of displaying them.
+/// `ready`, `hit` and `end` are delimited by bytes that occur in no line or name.
 const ZSH_INSIDE: &str = r#"
 PROMPT= ; RPROMPT=
 fpath=($PWD/zsh $fpath)
@@ -372,10 +371,10 @@ fn between<'t>(text: &'t str, begin: &str) -> Vec<&'t str> {
 }
 
 #[test]
-fn zsh_completes_the_same() {
+fn zsh_completes_members_services_and_words() {
     let fake = with_conf();
     if shell(&fake, "zsh", "").is_none() {
-        // A desk without this shell tests the others.
+        // Skip this shell if it is not installed.
         return;
     }
     let lines = LINES.iter().chain(LINES_OF_DAEMONS);
@@ -385,7 +384,7 @@ fn zsh_completes_the_same() {
     for (name, text) in files {
         std::fs::write(folder.join(name), text).unwrap();
     }
-    // A completion that never ends is told as one that offered nothing.
+    // A hung completion is reported as having no candidates.
     let script =
         "INSIDE=$0/inside.zsh timeout 120 zsh $0/outside.zsh < $0/typed".replace("$0", folder.to_str().unwrap());
     let told = shell(&fake, "bash", &script).unwrap();
@@ -416,19 +415,19 @@ fn bash_and_fish_complete_the_daemons_commands() {
     }
 }
 
-/// What formatters of manual pages say of this page: nothing.
+/// The formatter's warnings for this page. There must be none.
 fn complaints(program: &str, arguments: &[&str], page: &Path) -> Option<String> {
     let ran = Command::new(program).args(arguments).arg(page).stdin(Stdio::null()).output().ok()?;
     Some(String::from_utf8(ran.stderr).unwrap() + &String::from_utf8(ran.stdout).unwrap())
 }
 
 #[test]
-fn formatters_have_nothing_to_say_of_the_manual_pages() {
+fn manual_pages_have_no_formatter_warnings() {
     for entry in std::fs::read_dir(root().join("docs/man")).unwrap() {
         let page = entry.unwrap().path();
         let groff = complaints("groff", &["-mdoc", "-ww", "-z", "-Tutf8"], &page);
         assert_eq!(groff.unwrap_or_default(), "", "groff -ww {}", page.display());
-        // A desk without one of them tests with the other.
+        // If one formatter is not installed, only the other is used.
         let mandoc = complaints("mandoc", &["-Tlint", "-Wwarning"], &page);
         assert_eq!(mandoc.unwrap_or_default(), "", "mandoc -Tlint {}", page.display());
     }

@@ -1,5 +1,5 @@
-//! A stand-in for rgmanager at the narrow door: a control socket in a temporary directory that answers from a table.
-//! Also runs the commands against it. Shared by these tests; nothing in the product uses it.
+//! A fake rgmanager: a control socket in a temporary directory that answers from a table. Also runs the commands
+//! against it. Shared by these tests; nothing in the product uses it.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -17,11 +17,11 @@ use shared::status::{
 };
 use shared::text::ServiceState;
 
-/// What the fake does with a question.
+/// How the fake handles a request.
 pub(crate) enum Say {
     Reply(Reply),
     Raw(&'static str),
-    /// Reads on, answers never.
+    /// Keeps reading but never responds.
     Nothing,
     HangUp,
 }
@@ -52,7 +52,7 @@ impl FakeRgmanager {
         Self { directory, asked, ended, listening: Some(listening) }
     }
 
-    /// Answers every question for the status with this one.
+    /// Answers every status request with this status.
     pub(crate) fn with_status(status: ClusterStatus) -> Self {
         Self::start(move |ask| match ask {
             Ask::Status => Say::Reply(Reply::Status { status: Box::new(status.clone()) }),
@@ -64,7 +64,7 @@ impl FakeRgmanager {
         self.directory.path().join("rgmanager.sk")
     }
 
-    /// All questions so far.
+    /// All requests so far.
     pub(crate) fn asked(&self) -> Vec<Ask> {
         self.asked.lock().unwrap().clone()
     }
@@ -106,7 +106,7 @@ fn serve(stream: &UnixStream, answer: &(impl Fn(&Ask) -> Say + ?Sized), asked: &
     }
 }
 
-/// What a command did.
+/// The result of a command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Ran {
     pub(crate) out: String,
@@ -211,7 +211,7 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
     }
 }
 
-/// node3 has been lost and must be fenced; the last attempt came to what `output` says.
+/// node3 has been lost and must be fenced; the last attempt printed `output`.
 pub(crate) fn with_victim(output: &str, advice: &str) -> ClusterStatus {
     let mut status = three_nodes();
     status.waits_for_fencing_of = vec![NodeName::from("node3")];

@@ -27,7 +27,7 @@ pub(crate) fn healthy() -> ClusterStatus {
     status
 }
 
-/// A cluster with one status after the other.
+/// A cluster that reports these statuses in order.
 pub(crate) fn cluster(story: Vec<ClusterStatus>) -> FakeRgmanager {
     let position = || StreamPosition { stream: "s".into(), sequence: 1 };
     let whole = move |status: &ClusterStatus| {

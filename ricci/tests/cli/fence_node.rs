@@ -56,7 +56,7 @@ fn attempt(method: &str, devices: &[(&str, Option<i32>, &str)]) -> FenceAttempt 
     }
 }
 
-/// Knows the configuration and answers every order to fence like this.
+/// Serves the configuration and answers every fence request with these attempts.
 fn fencing(attempts: Vec<FenceAttempt>) -> FakeRgmanager {
     FakeRgmanager::start(move |ask| match ask {
         Ask::Conf => {
@@ -81,7 +81,7 @@ fn fencing_goes_through_rgmanager_and_says_one_line() {
 }
 
 #[test]
-fn a_failure_is_told_with_each_device_and_what_its_agent_said() {
+fn failure_shows_each_device_with_its_agent_output() {
     let rgmanager = fencing(vec![
         attempt("power", &[("fence_a", Some(0), ""), ("fence_b", Some(1), "Connection timed out\n")]),
         attempt("bmc", &[("fence_c", None, "no answer within 120 seconds; killed")]),
@@ -101,7 +101,7 @@ fn a_failure_is_told_with_each_device_and_what_its_agent_said() {
 }
 
 #[test]
-fn more_words_show_devices_and_their_arguments_but_no_password() {
+fn verbose_output_shows_devices_and_arguments_but_no_password() {
     let rgmanager = fencing(vec![attempt("power", &[("fence_a", Some(0), ""), ("fence_b", Some(0), "")])]);
     let devices = rgmanager.run("fence_node", &["-v", "node1"]);
     assert_eq!(
@@ -164,7 +164,7 @@ fn without_rgmanager_and_without_a_file_nothing_is_run() {
 }
 
 #[test]
-fn whoever_is_not_root_is_denied_and_an_error_is_passed_on() {
+fn non_root_user_is_denied_and_errors_are_forwarded() {
     let denied = FakeRgmanager::start(|_| Say::Reply(Reply::PermissionDenied));
     let ran = denied.run("fence_node", &["node1"]);
     assert_eq!((ran.code, ran.err.as_str()), (1, "fence_node: Permission denied; run this command as root\n"));
@@ -191,7 +191,7 @@ fn wrong_arguments_run_nothing() {
     assert!(rgmanager.run("fence_node", &["-h"]).out.starts_with("usage: fence_node [options] NODE\n"));
 }
 
-/// Agents that write what they got beside themselves and exit with what is asked of them.
+/// Agents that record their input in their folder and exit with the requested code.
 struct Agents {
     directory: tempfile::TempDir,
 }
@@ -247,7 +247,7 @@ fn unfencing_runs_the_unfence_section_only() {
 }
 
 #[test]
-fn the_status_asks_every_device_and_off_is_an_answer() {
+fn status_queries_every_device_and_off_is_a_valid_result() {
     for (a, b, expected) in [(0, 0, "success on"), (2, 2, "success off"), (2, 0, "success on")] {
         let agents = Agents::with_codes(&[("fence_a", a), ("fence_b", b)]);
         let report = agents.report(FenceOperation::Status, None);

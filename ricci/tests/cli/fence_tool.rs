@@ -75,7 +75,7 @@ fn the_wait_state_names_quorum_before_messages_before_fencing() {
 }
 
 #[test]
-fn without_a_daemon_a_sentence_and_1() {
+fn missing_daemon_prints_an_error_and_exits_with_1() {
     let nowhere = tempfile::tempdir().unwrap();
     for arguments in [&["ls"][..], &["dump"]] {
         let ran = run("fence_tool", arguments, &nowhere.path().join("rgmanager.sk"), "");
@@ -85,7 +85,7 @@ fn without_a_daemon_a_sentence_and_1() {
 }
 
 #[test]
-fn joining_and_leaving_say_what_does_it_today_and_wrong_words_get_the_usage() {
+fn join_and_leave_name_their_replacement_and_unknown_subcommands_print_usage() {
     let fake = FakeRgmanager::with_status(three_nodes());
     for (word, instead) in [("join", "systemctl start rgmanager"), ("leave", "systemctl stop rgmanager")] {
         let ran = fake.run("fence_tool", &[word, "-w", "30"]);
@@ -147,7 +147,7 @@ fn nothing_is_tested_while_a_node_is_fenced_unless_forced() {
 }
 
 #[test]
-fn a_second_check_at_the_same_time_ends_with_4() {
+fn concurrent_check_exits_with_4() {
     let fake = fake_with_conf(three_nodes());
     let lock = std::fs::File::create(fake.socket().with_file_name("fence_check.lock")).unwrap();
     lock.lock().unwrap();

@@ -1,7 +1,7 @@
-//! The lists of options in manual pages: their heads are made from the definitions of the commands, their prose is
-//! written by hand and stays. A list is one of these if the comment [`MARK`] stands before it. An option that no such
-//! list of a page has is added to the first, with the words that completion shows; one that the command no longer has
-//! goes, and its prose with it. Items of other things than options stay as they are.
+//! The option lists of manual pages. Item headings are generated from the command definitions; the handwritten
+//! descriptions are preserved. This applies to lists preceded by the comment [`MARK`]. A missing option is added to the
+//! first such list, with its completion text. A removed option is deleted with its description. Items that are not
+//! options are unchanged.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap_complete::Shell;
 use expect_test::expect_file;
 
-/// Before each list that is made.
+/// Precedes each generated list.
 const MARK: &str = ".\\\" The heads of this list are made from the definitions of the options.";
 
 /// An option as a page shows it.
@@ -21,7 +21,7 @@ pub(crate) struct Shown {
     /// The words that follow, as a usage writes them: `NODE [OPTIONS]`.
     pub(crate) then: String,
     pub(crate) help: String,
-    /// Told only where somebody has written of it.
+    /// Listed only if the page already describes it.
     pub(crate) hidden: bool,
 }
 
@@ -29,14 +29,14 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The page of this program is as its options make it.
+/// Asserts that the program's page matches its options.
 pub(crate) fn holds(program: &str, options: &[Shown]) {
     let path = root().join(format!("docs/man/{program}.8"));
     let page = std::fs::read_to_string(&path).unwrap();
     expect_file![path].assert_eq(&render(&page, options));
 }
 
-/// What packages ship for the shells of a program that declares its options to clap.
+/// Checks the packaged shell completions of a program that uses clap.
 pub(crate) fn completions_hold(command: &mut clap::Command) {
     let (program, folder) = (command.get_name().to_owned(), root().join("packaging/completions"));
     let names = [
@@ -120,7 +120,7 @@ fn following(word: &str) -> String {
     format!("{}{name}{}", " Oo".repeat(opened), " Oc".repeat(closed))
 }
 
-/// The page with the heads of its lists as `options` has them.
+/// The page with its list headings regenerated from `options`.
 pub(crate) fn render(page: &str, options: &[Shown]) -> String {
     let lines: Vec<&str> = page.lines().collect();
     let listed = listed(&lines);
@@ -144,7 +144,7 @@ pub(crate) fn render(page: &str, options: &[Shown]) -> String {
     out
 }
 
-/// Where the list that begins at `start` ends; lists may lie in it.
+/// Where the list that begins at `start` ends; lists can be nested.
 fn end_of_list(lines: &[&str], start: usize) -> usize {
     let mut depth = 0;
     for (at, line) in lines.iter().enumerate().skip(start) {
@@ -179,7 +179,7 @@ fn spellings_in(head: &str) -> Vec<String> {
     words.windows(2).filter(|pair| pair[0] == "Fl").map(|pair| format!("-{}", pair[1])).collect()
 }
 
-/// What all marked lists of the page name.
+/// The options in all marked lists of the page.
 fn listed(lines: &[&str]) -> BTreeSet<String> {
     let marks = lines.iter().enumerate().filter(|(_, line)| **line == MARK).map(|(at, _)| at + 1);
     let lists = marks.flat_map(|start| items(&lines[start + 1..end_of_list(lines, start)]));

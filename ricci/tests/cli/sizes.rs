@@ -1,6 +1,6 @@
-//! Names of 1, 40, 63 and 255 characters, 32 nodes, 500 services, terminals of 80 and 200 columns: what every command that
-//! prints names makes of them. Only the tables of `clustat` follow the terminal and cut names; everything else prints
-//! names whole and the same everywhere.
+//! Names of 1, 40, 63 and 255 characters, 32 nodes, 500 services, terminals of 80 and 200 columns: how every command
+//! prints them. Only the tables of `clustat` follow the terminal and truncate names; everything else prints names whole
+//! and the same everywhere.
 
 use std::fmt::Write as _;
 use std::process::{Command, Stdio};
@@ -17,7 +17,7 @@ use shared::text::{ResultCode, ServiceState};
 const LENGTHS: [usize; 4] = [1, 40, 63, 255];
 const NODES: usize = 32;
 const SERVICES: usize = 500;
-/// How many names there are of one letter.
+/// The available one-letter names.
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz";
 
 /// The name of this number: of each length in turn, and of 40 when letters have run out.
@@ -139,7 +139,7 @@ fn fit(text: &str, width: usize) -> String {
     format!("{cut:<width$}")
 }
 
-/// The tables as the field documents them: widths follow from the columns of the terminal.
+/// The tables as documented for RHEL 6: widths follow from the columns of the terminal.
 fn tables(columns: usize) -> String {
     let (member, service) = ((columns / 2).min(64), ((columns - 20) / 2).min(64));
     let mut text = format!(" {}ID   Status\n", fit("Member Name", member));
@@ -187,7 +187,7 @@ fn the_same_everywhere(rgmanager: &FakeRgmanager, words: &[&str]) -> String {
     let told = format!("{}{}", plain.out, plain.err);
     for columns in [80, 200] {
         let drawn = on_terminal(columns, rgmanager, words);
-        // What a terminal sees while it waits is wiped away again.
+        // The progress text on a terminal is erased again.
         let drawn = drawn.split("\x1b7").map(|part| part.rsplit("\x1b8\x1b[K").next().unwrap()).collect::<String>();
         assert_eq!(drawn.len(), told.len(), "{words:?} at {columns} columns: {drawn}");
         assert!(drawn.lines().all(|line| told.contains(line)), "{words:?} at {columns} columns: {drawn}");
@@ -196,7 +196,7 @@ fn the_same_everywhere(rgmanager: &FakeRgmanager, words: &[&str]) -> String {
 }
 
 #[test]
-fn clusvcadm_and_the_fence_commands_say_names_whole() {
+fn clusvcadm_and_fence_commands_print_full_names() {
     let rgmanager = rgmanager();
     for number in 0..LENGTHS.len() {
         let name = name(number);

@@ -1,8 +1,8 @@
-//! The commands against one real corosync and the real rgmanager: what an administrator sees from a cluster that is
-//! only half up, over a node that cannot be fenced, to a daemon that hangs.
+//! The commands against one real corosync and the real rgmanager: what an administrator sees with a half-started
+//! cluster, a node that cannot be fenced, and a hung daemon.
 //!
-//! The test runs itself again inside namespaces of its own, so that its corosync and files are seen by nobody else and
-//! everything it started ends with its pid namespace. Needs root, corosync and the packaged resource agents.
+//! The test runs itself again inside namespaces of its own, so that its corosync and files are isolated and everything
+//! it started ends with its pid namespace. Needs root, corosync and the packaged resource agents.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -23,7 +23,7 @@ const CONF: &str = "/etc/cluster/cluster.conf";
 /// Far above what any step takes; a step that reaches it is a failure.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// The second node of the list never comes.
+/// The second node of the list never joins.
 const COROSYNC_CONF: &str = "totem {
   version: 2
   cluster_name: story
@@ -77,7 +77,7 @@ fn the_commands_tell_the_truth_of_a_real_cluster() {
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", "--nocapture", "story::the_commands_tell_the_truth_of_a_real_cluster"])
         .env(INSIDE, "1")
-        // Temporary files of this run may lie in /dev/shm, of which there is another one inside.
+        // Temporary files of this run may be in /dev/shm, which is replaced inside the namespace.
         .env("TMPDIR", "/run")
         .stdin(Stdio::null())
         .output()
@@ -90,7 +90,7 @@ fn the_commands_tell_the_truth_of_a_real_cluster() {
     );
 }
 
-/// The transcript `live` is played in between: what is typed at each stage of it is typed when the cluster is there.
+/// Also replays the transcript `live`: the commands of each stage run when the cluster reaches that stage.
 fn inside() {
     prepare();
     let mut corosync = start_corosync();
@@ -120,7 +120,7 @@ fn inside() {
             }
             "again" => {
                 corosync.wait().unwrap();
-                // rgmanager has made one of cluster.conf, which names hosts that this machine cannot find.
+                // rgmanager generated this file from cluster.conf, with hosts that this machine cannot resolve.
                 std::fs::write(COROSYNC_CONF_PATH, COROSYNC_CONF).unwrap();
                 corosync = start_corosync();
                 until("corosync is back", |ran| ran.out.contains("Member Status: Quorate"));
@@ -180,7 +180,7 @@ fn every_command_finds_the_names_of_the_nodes() {
     });
 }
 
-/// An rgmanager that looks at what runs here: before it has a configuration, no node has a name, and nothing is quorate.
+/// An rgmanager that is still probing has no configuration yet, so it has no node names and no quorum.
 fn a_daemon_that_knows_nothing_yet_is_not_asked_for_the_members() {
     let mut status = cluster(vec![NodeStatus { configured: false, ..node(7, "node id 7") }], Vec::new());
     (status.cluster, status.local, status.phase) = (String::new(), NodeId(7), Phase::Probing);
@@ -200,7 +200,7 @@ fn a_daemon_that_knows_nothing_yet_is_not_asked_for_the_members() {
     assert_eq!(rgmanager.run("clustat", &["-s", "web"]).code, 255, "nobody knows");
 }
 
-/// While away waits to be fenced.
+/// While the node `away` waits to be fenced.
 fn the_fence_domain_and_cman_agree() {
     let status = command("cman_tool", &["status"]);
     assert_eq!((status.code, status.err.as_str(), status.out.lines().count()), (0, "", 19), "{status:?}");
@@ -218,7 +218,7 @@ fn the_fence_domain_and_cman_agree() {
     assert!(command("cman_tool", &["leave"]).err.contains("Device or resource busy"));
 }
 
-/// This machine cannot find the hosts of cluster.conf: corosync refuses to be configured for them, and whoever makes a change is told.
+/// This machine cannot resolve the hosts of cluster.conf. corosync rejects them, and each change reports this.
 fn took_effect(ran: &Ran) {
     assert_eq!((ran.code, ran.out.as_str()), (0, ""), "{ran:?}");
     assert!(ran.err.is_empty() || ran.err.contains("[corosync-reload]"), "{ran:?}");
@@ -236,7 +236,7 @@ fn a_change_by_ccs_comes_into_force() {
     std::fs::write(Path::new(SOCKET).with_file_name("cluster.conf"), by_hand).unwrap();
     took_effect(&command("cman_tool", &["version", "-r"]));
     assert_eq!(version(), before + 10);
-    // Scripts call it after `ccs` too: what is in force already is no failure.
+    // Scripts call it after `ccs` too: an already active version is not an error.
     took_effect(&command("cman_tool", &["version", "-r"]));
     assert_eq!(version(), before + 10);
 }
@@ -304,14 +304,14 @@ fn a_hung_daemon_is_named_and_the_members_still_shown(daemon: &Child) {
     }
     let begun = Instant::now();
     let ran = command("clustat", &[]);
-    // Two seconds are the deadline; the rest is a busy machine's. Nobody would answer without it.
+    // The deadline is two seconds, plus a margin for a busy machine. Without it, the command would hang.
     assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
     assert_eq!((ran.code, ran.err.as_str()), (0, "Timed out waiting for a response from Resource Group Manager\n"));
     assert!(ran.out.contains("7 Online, Local\n") && !ran.out.contains("service:web"), "{}", ran.out);
     rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
 }
 
-/// Asks `clustat` until it shows what is wanted.
+/// Polls `clustat` until its output matches.
 fn until(what: &str, wanted: impl Fn(&Ran) -> bool) -> Ran {
     let begun = Instant::now();
     loop {
@@ -345,7 +345,7 @@ fn prepare() {
     for place in ["/dev/shm", "/run", "/var/lib", "/mnt"] {
         tool("mount", &["-t", "tmpfs", "story", place]);
     }
-    // /etc stays, cluster.conf must not: a directory of ours over it.
+    // Overlay /etc, so that the test's cluster.conf does not reach the real one.
     std::fs::create_dir_all("/mnt/upper").unwrap();
     std::fs::create_dir_all("/mnt/work").unwrap();
     tool("mount", &["-t", "overlay", "story", "-o", "lowerdir=/etc,upperdir=/mnt/upper,workdir=/mnt/work", "/etc"]);

@@ -1,6 +1,5 @@
-//! The transcripts of all commands (`tests/commands/*.txt`), played against a node that is simulated and needs no root; and
-//! that none is missing: every spelling of every option, every word that a command line begins with, and every
-//! kind of bad input has its case.
+//! Replays the transcripts of all commands (`tests/commands/*.txt`) against a simulated node, without root. Also checks
+//! that they cover every spelling of every option, every subcommand and every kind of bad input.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +18,7 @@ const DEMO: &str = "cat <<'E'
 </parameters></resource-agent>
 E";
 
-/// A ricci of its own, behind the word HOST; `stage` is where its user sits.
+/// A separate ricci, reachable as HOST. `stage` is the user's environment.
 fn host(mut stage: Stage) -> (Stage, Node) {
     let node = Node::start();
     let address = format!("127.0.0.1:{}", node.port);
@@ -35,7 +34,7 @@ fn host(mut stage: Stage) -> (Stage, Node) {
     (stage, node)
 }
 
-/// The same, a member of a cluster that runs.
+/// Like `host`, for a member of a running cluster.
 fn host_in_cluster(rgmanager: &str) -> (Stage, Node) {
     let (stage, node) = host(Stage::named(rgmanager));
     std::fs::create_dir_all(node.path("etc/corosync")).unwrap();

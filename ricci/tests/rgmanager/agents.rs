@@ -1,4 +1,4 @@
-//! Runs of resource agents as real processes: what an agent can do wrong must cost its own service only.
+//! Resource agents as real processes: a faulty agent must affect only its own service.
 
 #![expect(clippy::print_stderr, reason = "a test stops where it cannot go on, and says what it skips")]
 
@@ -106,7 +106,7 @@ fn number_in(path: &Path) -> Option<u32> {
     std::fs::read_to_string(path).ok()?.trim().parse().ok()
 }
 
-/// Runs code: neither gone nor a zombie that some other process has yet to reap.
+/// Whether the process is running: neither gone nor a zombie that some other process has yet to reap.
 fn lives(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit(')').next().is_some_and(|rest| !rest.is_empty() && !rest.trim_start().starts_with('Z'))
@@ -127,9 +127,10 @@ async fn an_address_that_another_machine_has_is_not_started() {
     assert_eq!(stage.run(first).await.code, Some(0));
 }
 
-/// No guests run here, so an agent stands in for VirtualDomain and keeps what it was asked, by the names that VirtualDomain reads.
+/// No guests run here, so an agent stands in for VirtualDomain and records its calls, with the names that VirtualDomain
+/// reads.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_migration_tells_each_side_of_the_other() {
+async fn migration_passes_the_peer_to_each_side() {
     let mut stage = Stage::new();
     stage.agent("echo \"$1 to=$OCF_RESKEY_CRM_meta_migrate_target from=$OCF_RESKEY_CRM_meta_migrate_source\" >> DIR/asked; exit 0");
     for (operation, peer) in
@@ -140,7 +141,7 @@ async fn a_migration_tells_each_side_of_the_other() {
     }
     let asked = std::fs::read_to_string(stage.path("asked")).unwrap();
     assert_eq!(asked, "migrate_to to=node2 from=\nmigrate_from to= from=node1\nmonitor to= from=\n");
-    // Whatever is no OCF agent cannot do it, and is not asked.
+    // Only OCF agents can migrate, so other runners are not called.
     for runner in [Runner::Grouping, Runner::Script { path: stage.program("script", "exit 0") }] {
         let finished = stage.run(RunSpec { runner, ..spec(Operation::MigrateTo) }).await;
         assert_eq!(finished.code, Some(3), "{finished:?}");
@@ -172,7 +173,7 @@ async fn the_packaged_dummy_agent_starts_is_seen_running_and_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_that_hangs_is_killed_with_its_whole_group_when_its_time_is_over() {
+async fn hung_agent_is_killed_with_its_process_group_on_timeout() {
     let mut stage = Stage::new();
     stage.agent("trap '' TERM\n(trap '' TERM; sleep 1000) & echo $! > DIR/child; echo $$ > DIR/self\necho waiting\nsleep 1000; sleep 1000");
     let finished = stage.run(RunSpec { timeout_ms: Some(300), ..spec(Operation::Start) }).await;
@@ -200,7 +201,7 @@ async fn a_timed_out_agent_may_clean_up_on_sigterm() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_child_that_keeps_the_output_open_neither_delays_the_run_nor_dies_of_it() {
+async fn child_holding_the_output_open_survives_and_does_not_delay_the_run() {
     let mut stage = Stage::new();
     stage.agent("(until [ -e DIR/go ]; do sleep 0.01; done; echo late && echo written > DIR/result) &\necho done");
     let finished = stage.run(spec(Operation::Start)).await;
@@ -211,7 +212,7 @@ async fn a_child_that_keeps_the_output_open_neither_delays_the_run_nor_dies_of_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hundred_megabytes_of_output_cost_no_memory_and_the_end_is_kept() {
+async fn huge_output_uses_bounded_memory_and_keeps_the_tail() {
     let peak = || -> u64 {
         let status = std::fs::read_to_string("/proc/self/status").unwrap();
         let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
@@ -255,7 +256,7 @@ async fn an_agent_that_vanishes_while_it_runs_is_not_installed_the_next_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_sees_the_field_environment_and_nothing_of_the_daemons() {
+async fn agent_gets_the_ocf_environment_and_inherits_nothing() {
     let mut stage = Stage::new();
     stage.agent("echo $1; env");
     let parameters = BTreeMap::from([("ip".to_owned(), "10.0.0.1".to_owned())]);
@@ -309,13 +310,13 @@ async fn an_aborted_run_ends_at_once_and_still_reports() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_that_outlived_its_daemon_is_ended_by_the_next_one_and_no_stranger_is() {
+async fn next_daemon_kills_leftover_runs_but_not_unrelated_processes() {
     let mut stage = Stage::new();
     stage.agent("trap '' TERM; sleep 1000 & echo $! > DIR/child; echo $$ > DIR/self; wait; sleep 1000; touch DIR/late");
     stage.runs.start(spec(Operation::Start));
     let file = stage.path("self");
     until("the agent runs", || number_in(&file).is_some()).await;
-    // A record whose number has gone to another process, and one that was never finished.
+    // A record whose ID was reused by another process, and one that was never finished.
     let stranger = stage.path("records/8");
     std::fs::write(&stranger, std::process::id().to_string()).unwrap();
     std::fs::write(stage.path("records/9"), "").unwrap();
@@ -368,7 +369,7 @@ async fn hanging_checks_delay_no_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_init_script_is_asked_for_its_status_and_answers_in_its_own_numbers() {
+async fn init_script_is_checked_with_status_and_lsb_exit_codes() {
     let mut stage = Stage::new();
     let path = stage.program("etc/init.d/thing", "echo $*; [ $1 = status ] && exit 3; exit 0");
     let script = |operation| RunSpec { runner: Runner::Script { path: path.clone() }, ..spec(operation) };
@@ -391,7 +392,7 @@ fn unit(operation: Operation) -> RunSpec {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_unit_is_handled_by_systemctl_and_its_failure_tells_the_cause() {
+async fn unit_is_run_by_systemctl_and_failure_includes_the_cause() {
     let mut stage = Stage::new();
     stage.program("systemctl", SYSTEMCTL);
     let state = stage.path("state");
@@ -421,7 +422,7 @@ async fn a_unit_that_systemd_skips_has_not_started() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_systemd_that_is_being_replaced_fails_no_unit() {
+async fn systemd_reexec_does_not_fail_a_unit() {
     let mut stage = Stage::new();
     stage.program("systemctl", SYSTEMCTL);
     std::fs::write(stage.path("state"), "ActiveState=active\n").unwrap();
@@ -430,7 +431,7 @@ async fn a_systemd_that_is_being_replaced_fails_no_unit() {
         std::fs::write(stage.path("slow"), "").unwrap();
         assert_eq!(stage.run(unit(operation)).await.code, Some(0), "{operation:?}");
     }
-    // It was replaced before it had read that the unit is to be started.
+    // systemd re-executed before it read the start request.
     std::fs::write(stage.path("state"), "LoadState=loaded\nActiveState=inactive\n").unwrap();
     for file in ["lost", "works"] {
         std::fs::write(stage.path(file), "").unwrap();
@@ -452,7 +453,7 @@ async fn a_unit_that_somebody_restarts_has_not_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_stop_of_a_unit_ends_by_a_timeout_of_cluster_conf_only() {
+async fn unit_stop_is_cut_short_only_by_a_configured_timeout() {
     let mut stage = Stage::new();
     stage.program("systemctl", SYSTEMCTL);
     let (state, slow) = (stage.path("state"), stage.path("slow"));
@@ -466,7 +467,7 @@ async fn the_stop_of_a_unit_ends_by_a_timeout_of_cluster_conf_only() {
 
 /// No guests run here: the agent answers as VirtualDomain does, which returns 1 whatever went wrong.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_that_could_not_be_migrated_is_looked_for_where_it_was() {
+async fn vm_is_checked_on_the_source_after_failed_migration() {
     let mut stage = Stage::new();
     for (monitor, expected) in [(0, 150), (7, 7), (1, 1)] {
         stage.agent(&format!("[ $1 = monitor ] && exit {monitor}; echo 'migration failed'; exit 1"));
@@ -493,7 +494,7 @@ async fn a_grouping_runs_nothing_and_is_started_between_its_start_and_its_stop()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_start_leaves_behind_lives_in_the_cgroup_of_its_resource_and_a_check_does_not() {
+async fn start_runs_in_the_resource_cgroup_and_check_does_not() {
     let Some(root) = Cgroups::default_root() else {
         eprintln!("skipped: no cgroup v2 is mounted here");
         return;
@@ -514,7 +515,7 @@ async fn what_a_start_leaves_behind_lives_in_the_cgroup_of_its_resource_and_a_ch
     let checked = stage.run(spec(Operation::Monitor)).await;
     assert!(checked.output.ends_with("/service:web/:runs"), "{}", checked.output);
     let child = number_in(&stage.path("child")).unwrap();
-    // A stop that leaves it, and a start that fails of it: who is in the way is told with the failure.
+    // The stop leaves the process running, which makes the start fail. The failure names that process.
     stage.agent("[ $1 = start ] && { echo 'address in use' >&2; exit 1; }; exit 0");
     assert_eq!(stage.run(spec(Operation::Stop)).await.output, "");
     let failed = stage.run(spec(Operation::Start)).await;

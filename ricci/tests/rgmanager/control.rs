@@ -103,7 +103,7 @@ fn texts(item: &StreamItem) -> (u64, Vec<String>) {
 }
 
 #[tokio::test]
-async fn the_status_is_answered_while_the_driver_answers_nothing() {
+async fn status_is_served_while_the_driver_hangs() {
     let stage = Stage::new();
     let mut busy = stage.client().await;
     busy.send(&Ask::Await { id: RequestId::from("1") }).await;
@@ -189,7 +189,7 @@ async fn a_node_is_explained_service_by_service_and_no_other_node_with_it() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_a_member_yet_says_so_and_not_that_there_are_no_services() {
+async fn node_that_has_not_joined_reports_it_instead_of_an_empty_service_list() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
     client.send(&Ask::ExplainNode { node: "n2".into() }).await;
@@ -200,7 +200,7 @@ async fn a_node_that_is_not_a_member_yet_says_so_and_not_that_there_are_no_servi
 }
 
 #[tokio::test]
-async fn a_question_that_is_none_is_refused_with_words_and_the_next_one_answered() {
+async fn invalid_request_gets_an_error_and_the_next_is_served() {
     let stage = Stage::new();
     let mut client = stage.client().await;
     for garbage in ["{}", "\u{1}\u{2}", "[1,2", "{\"ask\":\"format-disk\"}"] {
@@ -212,7 +212,7 @@ async fn a_question_that_is_none_is_refused_with_words_and_the_next_one_answered
 }
 
 #[tokio::test]
-async fn a_line_without_end_is_cut_off_at_the_bound() {
+async fn unterminated_line_is_cut_off_at_the_limit() {
     let stage = Stage::new();
     let mut client = stage.client().await;
     let block = vec![b'x'; 1 << 20];
@@ -228,7 +228,7 @@ async fn a_line_without_end_is_cut_off_at_the_bound() {
 }
 
 #[tokio::test]
-async fn a_stream_begins_with_everything_and_goes_on_with_changes() {
+async fn stream_sends_full_state_and_then_changes() {
     let stage = Stage::new();
     stage.happen("before");
     let mut client = stage.client().await;
@@ -241,7 +241,7 @@ async fn a_stream_begins_with_everything_and_goes_on_with_changes() {
 }
 
 #[tokio::test]
-async fn a_reader_that_comes_back_misses_nothing_and_sees_nothing_twice() {
+async fn resumed_stream_has_no_gaps_or_duplicates() {
     let stage = Stage::new();
     let mut client = stage.client().await;
     client.send(&Ask::Watch { since: None }).await;
@@ -261,7 +261,7 @@ async fn a_reader_that_comes_back_misses_nothing_and_sees_nothing_twice() {
 }
 
 #[tokio::test]
-async fn a_silent_stream_shows_that_it_lives() {
+async fn idle_stream_sends_keep_alives() {
     let stage = Stage::new();
     let mut client = stage.client().await;
     client.send(&Ask::Watch { since: None }).await;
@@ -270,7 +270,7 @@ async fn a_silent_stream_shows_that_it_lives() {
 }
 
 #[tokio::test]
-async fn a_reader_that_stops_reading_holds_nobody_up() {
+async fn stalled_reader_does_not_block_other_clients() {
     let stage = Stage::new();
     let mut slow = stage.client().await;
     slow.send(&Ask::Watch { since: None }).await;
@@ -294,7 +294,7 @@ async fn a_reader_that_stops_reading_holds_nobody_up() {
 }
 
 #[tokio::test]
-async fn who_waits_for_an_outcome_and_goes_away_is_forgotten() {
+async fn client_that_disconnects_while_awaiting_an_outcome_is_dropped() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
     client.send(&Ask::Await { id: RequestId::from("1") }).await;
@@ -304,7 +304,7 @@ async fn who_waits_for_an_outcome_and_goes_away_is_forgotten() {
 }
 
 #[tokio::test]
-async fn a_question_on_its_way_at_the_end_gets_an_answer_and_the_server_ends() {
+async fn pending_request_is_answered_at_shutdown() {
     let mut stage = Stage::new();
     let mut client = stage.client().await;
     client.send(&Ask::Leave).await;
@@ -319,7 +319,7 @@ async fn a_question_on_its_way_at_the_end_gets_an_answer_and_the_server_ends() {
 }
 
 #[tokio::test]
-async fn a_socket_left_by_a_killed_daemon_is_replaced_but_a_living_daemon_is_not() {
+async fn stale_socket_is_replaced_but_socket_in_use_is_not() {
     let stage = Stage::new();
     assert_eq!(control::bind(&stage.socket).unwrap_err().kind(), std::io::ErrorKind::AddrInUse);
     stage.stop.cancel();
@@ -329,7 +329,7 @@ async fn a_socket_left_by_a_killed_daemon_is_replaced_but_a_living_daemon_is_not
 }
 
 #[tokio::test]
-async fn the_two_hundred_and_fifty_seventh_connection_is_refused_with_words() {
+async fn connection_over_the_limit_is_refused_with_a_message() {
     let stage = Stage::new();
     let mut clients = Vec::new();
     for _ in 0..256 {
@@ -341,7 +341,7 @@ async fn the_two_hundred_and_fifty_seventh_connection_is_refused_with_words() {
     let mut one_more = stage.client().await;
     assert!(matches!(one_more.reply().await, Reply::Error { text } if text.contains("too many connections")));
     clients.pop();
-    // A place is free again as soon as the server has noticed.
+    // A slot is free as soon as the server detects the disconnect.
     loop {
         let mut client = stage.client().await;
         client.send(&Ask::Status).await;

@@ -1,4 +1,4 @@
-//! The actor and the questions against one real corosync on loopback.
+//! The actor and the queries against one real corosync on loopback.
 //!
 //! The test runs itself again inside namespaces of its own (network, mounts, pids), so that its corosync sees only
 //! a fresh loopback, /dev/shm, /run and /var/lib/corosync, and everything it started ends with its pid namespace.
@@ -98,7 +98,7 @@ async fn story(mut daemon: Child) {
     assert!(query::cluster_name(DEADLINE).await.is_err());
 }
 
-/// Joining tells, in this order: that we joined, and the ring; and quorum at any place.
+/// A join reports the membership, then the ring. The quorum event can arrive at any point.
 async fn joined() -> (Handle, Receiver<Event>) {
     let (handle, mut events) = Corosync::spawn("story").unwrap();
     assert_eq!(handle.local().node, NodeId(7));
@@ -152,8 +152,8 @@ async fn questions_are_answered() {
     query::reload_conf(DEADLINE).await.unwrap();
 }
 
-/// More than the queue takes. Corosync stands still until it is full, so that "full" and corosync's "try again" are met
-/// however fast it is.
+/// Sends more than the queue holds. Corosync is paused until the queue is full, so that "full" and corosync's "try
+/// again" occur at any speed.
 async fn all_messages_come_back_in_order(daemon: &Child, handle: &Handle, events: &mut Receiver<Event>) {
     let pid = Pid::from_child(daemon);
     kill_process(pid, Signal::STOP).unwrap();
@@ -244,7 +244,7 @@ fn start_corosync() -> Child {
     command.arg("-f").stdin(Stdio::null()).stdout(Stdio::null()).process_group(0);
     let mut daemon = command.spawn().expect("corosync is installed");
     let started = std::time::Instant::now();
-    // Corosync has no way to say that it is ready but to answer.
+    // Corosync does not signal readiness, so poll until it responds.
     while Corosync::spawn("ready").is_err() {
         if let Some(status) = daemon.try_wait().unwrap() {
             panic!("corosync: {status}\n{}", std::fs::read_to_string("/run/corosync.log").unwrap_or_default());

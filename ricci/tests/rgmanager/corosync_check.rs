@@ -10,11 +10,11 @@ use shared::ids::NodeName;
 const NODES: &str = "<clusternodes><clusternode name='a' nodeid='1'><altname name='a2'/></clusternode>\
                      <clusternode name='b' nodeid='2'><altname name='b2'/></clusternode></clusternodes>";
 
-/// What corosync says of the file that follows; `None`: it takes it.
+/// corosync's error for the generated file; `None` if it accepts the file.
 fn refused(folder: &Path, inside: &str, change: impl Fn(String) -> String) -> Option<String> {
     let text = format!("<cluster name='c' config_version='1'>{inside}{NODES}</cluster>");
     let conf = shared::conf::load(&text).conf.unwrap();
-    // Names would be looked up, and nobody knows these.
+    // corosync would try to resolve the names, which do not exist.
     let addresses: BTreeMap<NodeName, Vec<String>> = [
         (NodeName::from("a"), vec!["127.0.0.1".to_owned(), "127.0.0.2".to_owned()]),
         (NodeName::from("b"), vec!["127.0.0.3".to_owned(), "127.0.0.4".to_owned()]),
@@ -57,12 +57,12 @@ fn corosync_takes_every_setting_of_the_console() {
 }
 
 #[test]
-fn corosync_refuses_what_checking_calls_an_error() {
+fn corosync_rejects_what_validation_reports_as_an_error() {
     let folder = tempfile::tempdir().unwrap();
     for sample in ["<logging syslog_facility='local9'/>", "<logging syslog_priority='loud'/>"] {
         assert!(refused(folder.path(), sample, |text| text).is_some(), "{sample}");
     }
-    // Were the wrong word written as it stands, corosync would not start; it is read as the default.
+    // The invalid value is replaced by the default. Written verbatim, it would prevent corosync from starting.
     assert_eq!(refused(folder.path(), "<totem rrp_mode='fast'/>", |text| text), None);
     assert!(refused(folder.path(), "", |text| text.replace("link_mode: passive", "link_mode: fast")).is_some());
 }

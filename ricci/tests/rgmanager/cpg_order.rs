@@ -1,5 +1,5 @@
-//! What the engine relies on (docs/reference/corosync-events.md), checked on everything that three real nodes
-//! told while processes, nodes and networks failed: the traces in tests/fixtures/cpg, whose README has the format.
+//! What the engine relies on (docs/reference/corosync-events.md), checked on all events that three real nodes reported
+//! while processes, nodes and networks failed: the traces in tests/fixtures/cpg, whose README has the format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,11 +12,11 @@ type Member = (u64, u64);
 #[derive(Debug, Clone, PartialEq)]
 enum Step {
     Delivered(Member, u64),
-    /// A process came or went; `Value` is `[members, left, joined]`.
+    /// A process joined or left; `Value` is `[members, left, joined]`.
     ProcessChange(Value),
 }
 
-/// What one process lived through in one ring.
+/// The events of one process in one ring.
 #[derive(Debug, Default)]
 struct Stay {
     steps: Vec<Step>,
@@ -66,7 +66,7 @@ fn messages(event: &Value) -> Vec<(Member, u64)> {
     event["messages"].as_str().unwrap().split(' ').map(parse).collect()
 }
 
-/// The lives in one trace; a process that was started again has a second one.
+/// The process lifetimes in one trace. A restarted process has a second one.
 fn lives(path: &Path) -> Vec<(String, Vec<Value>)> {
     let mut lives: Vec<(String, Vec<Value>)> = Vec::new();
     for event in lines(path) {
@@ -89,7 +89,7 @@ fn is_node_change(event: &Value) -> bool {
         && reasons(&event["left"]).iter().chain(&reasons(&event["joined"])).any(|reason| reason.starts_with("node_"))
 }
 
-/// Cuts a life at its rings.
+/// Splits a process's events by ring.
 fn stays(who: &str, events: &[Value]) -> Life {
     let mut life = Life { who: who.to_owned(), stays: Vec::new() };
     let mut ring = String::from("before the first ring");
@@ -118,7 +118,7 @@ fn stays(who: &str, events: &[Value]) -> Life {
 }
 
 #[test]
-fn joining_tells_the_membership_first_and_then_the_ring() {
+fn join_reports_membership_before_the_ring() {
     for (who, events) in all_lives() {
         let from_cpg: Vec<_> =
             events.iter().filter(|event| event["event"] == "membership" || event["event"] == "ring").take(2).collect();
@@ -133,7 +133,7 @@ fn joining_tells_the_membership_first_and_then_the_ring() {
 }
 
 #[test]
-fn a_change_of_nodes_is_told_before_its_ring_with_nothing_in_between_and_those_who_left_first() {
+fn node_change_directly_precedes_its_ring_with_departures_first() {
     let mut seen = 0;
     for (who, events) in all_lives() {
         let mut waiting_for_ring: Vec<&Value> = Vec::new();
@@ -202,7 +202,7 @@ fn messages_come_from_members_only_in_the_order_they_were_sent_and_our_own_witho
 }
 
 #[test]
-fn members_that_go_from_one_ring_to_the_next_together_have_seen_the_same_and_others_a_beginning_of_it() {
+fn members_that_stay_together_see_the_same_events_and_others_a_prefix() {
     let (mut together, mut apart, mut longer) = (0, 0, 0);
     for story in stories() {
         let lives: Vec<Life> = ["h1", "h2", "h3"]
@@ -234,7 +234,7 @@ fn members_that_go_from_one_ring_to_the_next_together_have_seen_the_same_and_oth
     assert!(longer > 0, "no trace shows a side that has seen more than the other before they parted");
 }
 
-/// A process that joined a ring later has missed its beginning: both lists from the first step that both have.
+/// A process that joined a ring later has missed its beginning: returns both lists from the first step that both have.
 fn from_common_start<'a>(one: &'a [Step], other: &'a [Step]) -> (&'a [Step], &'a [Step]) {
     let start = |whole: &'a [Step], first: Option<&Step>| {
         first.and_then(|first| whole.iter().position(|step| step == first)).map(|at| &whole[at..])

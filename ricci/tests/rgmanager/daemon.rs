@@ -1,9 +1,9 @@
 //! The whole daemon against one real corosync: a service with an address, an init script and an OCF agent, from the
-//! first start to the goodbye.
+//! first start to the shutdown.
 //!
 //! The test runs itself again inside namespaces of its own, so that addresses, processes, files and corosync are
-//! seen by nobody else, and everything it started ends with its pid namespace. Needs root, corosync and the packaged
-//! resource agents.
+//! isolated, and everything it started ends with its pid namespace. Needs root, corosync and the packaged resource
+//! agents.
 
 #![expect(clippy::print_stdout, reason = "a test stops where it cannot go on, and says what it skips")]
 
@@ -28,9 +28,9 @@ use shared::watch::Source;
 
 const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";
 const SOCKET: &str = "/run/cluster/rgmanager.sk";
-/// There is no true device here (no softdog in this kernel): a file takes what the device would get.
+/// This kernel has no softdog, so a file replaces the watchdog device.
 const WATCHDOG: &str = "/run/story/watchdog";
-/// Takes what would reset the machine.
+/// Receives the write that would reset the machine.
 const SYSRQ: &str = "/run/story/sysrq";
 /// Ends as if its daemon had failed, so that its unit starts it again.
 const EXIT_RESTART: i32 = 7;
@@ -67,7 +67,7 @@ fn one_node_starts_keeps_hands_over_and_stops_its_service() {
     assert!(status.success(), "inside its namespaces (root and corosync are needed) the test said:\n{said}");
 }
 
-/// Runs a test of this program again in namespaces of its own. Returns how it ended and what it said.
+/// Runs a test of this program again in namespaces of its own. Returns its exit status and output.
 fn in_namespaces(test: &str, cgroup: &str) -> (ExitStatus, String) {
     let output = Command::new("unshare")
         .args(["--net", "--mount", "--pid", "--fork", "--kill-child=SIGKILL", "--mount-proc", "--"])
@@ -87,7 +87,8 @@ fn a_node_whose_disk_does_not_let_go_reboots_if_it_was_asked_to() {
         return self_fence_inside();
     }
     let (status, said) = in_namespaces("a_node_whose_disk_does_not_let_go_reboots_if_it_was_asked_to", "1");
-    // What a reboot inside of a pid namespace is to the one who made it (reboot(2)); unshare dies as its child did.
+    // A reboot inside a pid namespace appears to the parent as this signal (reboot(2)). unshare dies of the same
+    // signal.
     assert_eq!(status.signal(), Some(rustix::process::Signal::HUP.as_raw()), "{status:?}\n{said}");
 }
 
@@ -102,7 +103,7 @@ fn self_fence_inside() {
     let mut corosync = start_corosync();
     let _daemon = Daemon::start();
     settled("web is started", |status| state(status) == Some(ServiceState::Started));
-    // Somebody works in it, and force_unmount was not asked for.
+    // The file system is busy, and force_unmount is not set.
     std::fs::write("/mnt/data/busy", "").unwrap();
     let _busy = std::fs::File::open("/mnt/data/busy").unwrap();
     let id = RequestId::from("stop");
@@ -131,8 +132,8 @@ fn what_nobody_means_in_the_group_is_dropped_and_told_once() {
     assert!(status.success(), "{said}");
 }
 
-/// Another process of this node joins the group over the true corosync, hears what rgmanager says, and says that, pieces of it, it
-/// with a byte changed, and things that are no message at all.
+/// Another process on this node joins the group through real corosync. It replays rgmanager's messages unchanged,
+/// truncated and with one byte changed, and also sends garbage.
 fn nonsense_inside() {
     prepare();
     let mut corosync = start_corosync();
@@ -161,7 +162,7 @@ fn nonsense_inside() {
     assert!(nonsense.len() > 20, "{}", nonsense.len());
     for message in &nonsense {
         stranger.multicast(message.clone()).unwrap();
-        // One order for all: what has come back here has been put before the daemon too.
+        // Delivery is totally ordered, so the daemon has also been sent every message that arrived here.
         while !matches!(events.blocking_recv().unwrap(), Event::Delivered { payload, .. } if payload == *message) {}
     }
     let outcome = request("c", Verb::Restart { service: web() });
@@ -175,7 +176,7 @@ fn nonsense_inside() {
         .collect();
     assert_eq!(told.len(), 1, "{told:#?}");
     assert!(told[0].contains("(message is empty)"), "{told:?}");
-    // That it goes is no loss of the node.
+    // Its exit does not count as a node failure.
     drop((stranger, events));
     assert_eq!(request("d", Verb::Restart { service: web() }).code, ResultCode::Success, "{}", log_text());
     corosync.kill().unwrap();
@@ -235,14 +236,14 @@ fn misbehaving_inside() {
     });
     let grown = memory_kib(daemon.child.id()).saturating_sub(before);
     assert!(grown < 32 * 1024, "memory grew by {grown} KiB");
-    // Whoever wrote at last lets it go on.
+    // Writing to the pipe releases the agent.
     std::fs::write("/run/story/never", "").unwrap();
     settled("what hung is started", |status| told(status, "Hangs").0 == Some(ServiceState::Started));
     corosync.kill().unwrap();
     corosync.wait().unwrap();
 }
 
-/// What is written to the folders of agents is seen by this test alone.
+/// Makes changes to the agent folders private to this test.
 fn own_agents() {
     std::fs::create_dir_all("/mnt/ocf").unwrap();
     std::fs::create_dir_all("/mnt/ocf-work").unwrap();
@@ -271,7 +272,7 @@ fn types_whose_kernel_parts_are_missing_here_ask_the_agents_of_today_in_the_orde
     );
 }
 
-/// Agents that need what this kernel lacks. Each is replaced by one that has its metadata and keeps what it was asked.
+/// Agents that need what this kernel lacks. Each is replaced by one that has its metadata and records its calls.
 const STOOD_IN_FOR: [&str; 5] = ["LVM-activate", "Filesystem", "exportfs", "nfsserver", "VirtualDomain"];
 
 /// rhel6.md#references: attributes that are inherited; rhel6.md#start-order: order; rhel6.md#resource-types: types.
@@ -348,7 +349,7 @@ fn lines(asked: &[&str], operation: &str) -> String {
     asked.iter().map(|line| format!("{}\n", line.replace("{}", operation))).collect()
 }
 
-/// What the stand-ins were asked while a request was carried out.
+/// The calls that the fake agents received during a request.
 fn asked_by(id: &str, command: Verb) -> String {
     let _ = std::fs::remove_file("/run/story/asked");
     let outcome = request(id, command);
@@ -356,7 +357,7 @@ fn asked_by(id: &str, command: Verb) -> String {
     std::fs::read_to_string("/run/story/asked").unwrap_or_default()
 }
 
-/// The most that a process ever held.
+/// The peak memory use of a process.
 fn memory_kib(pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
@@ -427,7 +428,7 @@ fn the_node_says_what_it_can_watch(status: &ClusterStatus) {
     assert_eq!(missing, expected, "{:?}", local.watches);
 }
 
-/// `monitor_link`: the agent finds its address where it belongs, and yet it serves nobody.
+/// `monitor_link`: the agent finds its address in place, but it is unreachable.
 fn a_link_that_is_down_fails_the_check_of_its_address() {
     settled("web is started", |status| state(status) == Some(ServiceState::Started));
     run("ip", &["link", "set", "right", "down"]);
@@ -454,7 +455,7 @@ fn a_lost_resource_is_noticed_and_the_service_restarted() {
     assert!(script_log().iter().any(|verb| verb == "stop"));
 }
 
-/// The checks come every ten seconds; what the kernel tells is acted upon long before.
+/// Checks run every ten seconds. Kernel events are handled much sooner.
 fn what_the_kernel_tells_is_noticed_at_once() {
     let pid = || -> Option<i32> { std::fs::read_to_string("/run/story/pid").ok()?.trim().parse().ok() };
     let mounted = || std::fs::read_to_string("/proc/self/mounts").unwrap().contains(" /mnt/data tmpfs ");
@@ -487,7 +488,7 @@ fn operators_are_obeyed() {
     let outcome = request("2", Verb::Enable { service: service(), on: None, by_domain: false });
     assert_eq!((outcome.code, outcome.owner), (ResultCode::Success, Some(NodeName::from("alone"))));
     assert!(has_address());
-    // The same id again is answered the same and does nothing.
+    // Repeating the ID returns the same response and does nothing.
     let starts = script_log().len();
     assert_eq!(request("1", Verb::Disable { service: service() }).code, ResultCode::Success);
     assert!(has_address() && !script_log()[starts..].contains(&"stop".to_owned()));
@@ -505,7 +506,7 @@ fn a_new_configuration_comes_into_force() {
     assert!(
         matches!(put("<cluster".into()), Reply::PutConf { result: PutConf::Refused { findings } } if !findings.is_empty())
     );
-    // Its own agent does not take it, and says why.
+    // The agent rejects the resource and gives a reason.
     let wrong = "\n    <service name=\"wrong\"><ocf name=\"a\" type=\"IPaddr2\" ip=\"10.99.0.7\" cidr_netmask=\"x\"/></service>";
     let Reply::PutConf { result: PutConf::Refused { findings } } = put(cluster_conf(2, wrong)) else {
         panic!("an address that its agent refuses was accepted");
@@ -529,7 +530,7 @@ fn a_new_configuration_comes_into_force() {
         assert!(begun.elapsed() < PATIENCE, "cluster.conf is not the new one");
         std::thread::sleep(Duration::from_millis(5));
     }
-    // The version before can be brought back.
+    // The previous version can be restored.
     let kept = std::fs::read_dir("/var/lib/cluster/conf").unwrap().flatten();
     let mut kept: Vec<String> = kept.map(|entry| entry.file_name().to_string_lossy()[..2].to_owned()).collect();
     kept.sort();
@@ -538,7 +539,7 @@ fn a_new_configuration_comes_into_force() {
     assert_eq!((version.0, told), (2, text));
 }
 
-/// A device resets the machine when this stops; so it must stop with the loop.
+/// A watchdog resets the machine when feeding stops, so feeding must stop when the loop does.
 fn the_watchdog_is_fed_by_the_loop_alone(daemon: &Daemon) {
     let fed = || std::fs::read(WATCHDOG).unwrap().len();
     let grows = |from: usize| {
@@ -580,7 +581,7 @@ fn a_daemon_replaced_for_an_upgrade_touches_nothing(mut daemon: Daemon) -> Daemo
     take_over(&before)
 }
 
-/// A new daemon goes on where the one before it ended, and nothing is stopped or started for it.
+/// A new daemon takes over from the previous one without stopping or starting anything.
 fn take_over(before: &[String]) -> Daemon {
     let daemon = Daemon::start();
     let status = settled("web is taken over", |status| {
@@ -624,7 +625,7 @@ fn an_intent_survives_a_clean_restart(mut daemon: Daemon) -> Daemon {
     daemon
 }
 
-/// What runs before the script hangs goes down, the script does not: then the node resets itself, as cluster.conf asks.
+/// Resources stop until the script hangs. The node then resets itself, as configured in cluster.conf.
 fn corosync_gone_and_nothing_stops_means_a_reset(corosync: &mut Child) {
     settled("web runs", |status| state(status) == Some(ServiceState::Started));
     std::fs::write("/run/story/hang", "").unwrap();
@@ -742,7 +743,7 @@ fn has_address() -> bool {
 
 fn script_log() -> Vec<String> {
     let log = std::fs::read_to_string("/run/story/init.log").unwrap_or_default();
-    // Checks come as they please.
+    // Checks can run at any time.
     let mut lines: Vec<String> = log.lines().map(str::to_owned).collect();
     let first = lines.first().cloned();
     lines.retain(|line| line != "status");
@@ -760,7 +761,7 @@ fn prepare() {
     {
         run("mount", &["-t", "tmpfs", "story", place]);
     }
-    // /etc stays, cluster.conf must not: a directory of ours over it.
+    // Overlay /etc, so that the test's cluster.conf does not reach the real one.
     std::fs::create_dir_all("/mnt/upper").unwrap();
     std::fs::create_dir_all("/mnt/work").unwrap();
     run("mount", &["-t", "overlay", "story", "-o", "lowerdir=/etc,upperdir=/mnt/upper,workdir=/mnt/work", "/etc"]);

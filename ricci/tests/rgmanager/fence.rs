@@ -1,5 +1,5 @@
-//! Fence agents as real processes. The agents here stand in for the device only: they write down what they were
-//! given and answer as they are told.
+//! Fence agents as real processes. The agents here stand in for the device only: they record their input and return a
+//! preset result.
 
 #![expect(clippy::print_stderr, reason = "a test stops where it cannot go on, and says what it skips")]
 
@@ -58,7 +58,7 @@ async fn the_devices_of_a_method_run_in_order_with_their_arguments_on_stdin() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_method_stops_at_its_first_failing_device_and_tells_what_the_agent_said_without_the_password() {
+async fn method_stops_at_first_failing_device_and_reports_masked_output() {
     let stage = Stage::new(Duration::from_secs(10));
     stage.agent("fence_record", RECORDS);
     stage.agent("fence_fails", "cat; echo 'Unable to connect/login' >&2; exit 1");
@@ -90,7 +90,7 @@ async fn a_fence_agent_that_hangs_fails_at_its_deadline_which_its_own_delay_exte
     assert!(succeeded(&delayed, &runs), "{runs:?}");
 }
 
-/// With the library that the agents of fence-agents read their arguments with.
+/// Uses the argument parser library of fence-agents.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_password_with_quotes_or_blanks_at_its_end_arrives_as_typed() {
     let stage = Stage::new(Duration::from_secs(20));
@@ -131,7 +131,7 @@ async fn an_agent_that_ignores_its_input_is_judged_by_its_exit_code_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_look_at_the_device_asks_for_its_status_even_if_the_device_says_off() {
+async fn device_check_uses_status_even_if_the_configured_action_is_off() {
     let stage = Stage::new(Duration::from_secs(10));
     stage.agent("fence_record", RECORDS);
     let devices = [device("d", "fence_record", &[("action", "off"), ("port", "1")])];

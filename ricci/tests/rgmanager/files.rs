@@ -47,7 +47,7 @@ fn a_file_is_whole_whenever_its_writer_is_killed() {
         while !paths.intents.exists() {
             std::thread::yield_now();
         }
-        // Another moment of the writer's work in every round.
+        // Kill the writer at a different point in each round.
         std::thread::sleep(std::time::Duration::from_micros(700 * round));
         child.kill().unwrap();
         child.wait().unwrap();

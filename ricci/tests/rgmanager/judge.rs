@@ -1,5 +1,5 @@
-//! What the agents of a node say of a configuration: refusals with resource, parameter and words; and whatever keeps an
-//! agent from answering costs its own judgement only.
+//! Validation of a configuration by a node's agents: errors name the resource and parameter and quote the agent. An
+//! agent that cannot respond affects only its own result.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::never::Never;
 /// What an agent with one number, one secret and `validate-all` prints for `meta-data`.
 const METADATA: &str = r#"meta-data) echo '<resource-agent name="x"><parameters><parameter name="port"><content type="integer"/></parameter><parameter name="password"><content type="string"/></parameter></parameters><actions><action name="start"/><action name="stop"/><action name="monitor"/><action name="validate-all"/></actions></resource-agent>'; exit 0;;"#;
 
-/// One test after the other: deadlines of agents are at stake, and one test keeps the processors busy.
+/// Run the tests serially: they depend on agent deadlines, and one of them loads the processors.
 static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 struct Agents(tempfile::TempDir);
@@ -73,7 +73,7 @@ fn peak_kib() -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_names_the_resource_the_parameter_and_the_agents_words() {
+async fn rejection_includes_resource_parameter_and_agent_message() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
     agents.judging("Strict", "echo \"port $OCF_RESKEY_port is for root, not for $OCF_RESKEY_password\" >&2; exit 2");
@@ -91,7 +91,7 @@ async fn a_refusal_names_the_resource_the_parameter_and_the_agents_words() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_judges_the_secret_and_not_its_name_and_the_finding_tells_neither_value() {
+async fn agent_validates_the_resolved_secret_and_the_finding_hides_it() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
     agents.judging(
@@ -112,7 +112,7 @@ async fn an_agent_judges_the_secret_and_not_its_name_and_the_finding_tells_neith
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_that_cannot_answer_is_a_warning_with_the_reason_and_delays_nobody() {
+async fn unresponsive_agent_gives_a_warning_and_does_not_delay_others() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
     // It reads a pipe that nobody ever writes.
@@ -157,7 +157,7 @@ async fn an_agent_that_cannot_answer_is_a_warning_with_the_reason_and_delays_nob
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_did_not_change_is_not_asked_again() {
+async fn unchanged_resources_are_not_validated_again() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
     agents.judging("Strict", "echo asked >> DIR/asked; exit 2");
@@ -171,7 +171,7 @@ async fn what_did_not_change_is_not_asked_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_room_of_hanging_agents_is_given_up_in_time() {
+async fn many_hung_agents_time_out_within_the_total_limit() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
     let _never = Never::at(agents.root().join("never"));

@@ -1,4 +1,4 @@
-//! rgmanager with true processes, files and corosync.
+//! rgmanager with real processes, files and corosync.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
 
 mod agents;

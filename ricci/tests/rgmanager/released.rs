@@ -1,5 +1,5 @@
-//! What rgmanager of the first release kept on a node: its configurations, intents and started services, and the status that it
-//! published.
+//! Reads the state that rgmanager of the first release stored on a node: its configurations, intents and started
+//! services, and the status that it published.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

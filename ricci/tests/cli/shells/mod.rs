@@ -1,5 +1,5 @@
-//! Makes the completion of each shell from the options of a command. What is made lies in `packaging/completions`, as
-//! packages ship it; the test that compares the two rewrites the files when asked to.
+//! Generates each shell's completion from a command's options. The packaged results are in `packaging/completions`; the
+//! test that compares them rewrites the files on request.
 
 pub(crate) mod bash;
 pub(crate) mod fish;
@@ -18,7 +18,7 @@ pub(crate) fn spellings(option: &OptionDefinition) -> Vec<String> {
     letter.into_iter().chain(option.long.map(|long| format!("--{long}"))).collect()
 }
 
-/// The words that a command line begins with, if it does.
+/// The subcommands, if any.
 pub(crate) fn words(definition: &Definition) -> &'static [&'static str] {
     match definition.operands {
         Operands::Words(words, _) => words,

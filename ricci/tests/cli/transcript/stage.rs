@@ -1,5 +1,5 @@
-//! Where the commands of a transcript are typed: a folder that is home and working directory, with an rgmanager behind
-//! `rgmanager.sk` that plays a part, or with none.
+//! The environment of a transcript's commands: a folder that is both home and working directory, optionally with a fake
+//! rgmanager at `rgmanager.sk`.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -26,10 +26,10 @@ use shared::why::{Explanation, NodeExplanation, PredictedChange, Prediction, Tes
 use super::{Command, difference, render};
 use crate::fake::{FakeRgmanager, Ran, Say, path_of, three_nodes, with_victim};
 
-/// Files of a stage in which every change is told.
+/// Files whose changes appear in the transcript.
 const WATCHED: [&str; 2] = ["cluster.conf", "in_force.conf"];
 
-/// What the rgmanager of a stage has in force, when it has anything.
+/// The active configuration of the stage's rgmanager, if any.
 pub(crate) const IN_FORCE: &str = "in_force.conf";
 
 /// nobody(5).
@@ -39,9 +39,9 @@ pub(crate) struct Stage {
     folder: PathBuf,
     fake: Option<FakeRgmanager>,
     is_denied: bool,
-    /// What a transcript says in place of what differs from run to run.
+    /// Placeholders for output that differs between runs.
     pub(crate) said_as: Vec<(String, String)>,
-    /// Where a command reaches a host, by the word that stands for it.
+    /// Host addresses, by their placeholder in commands.
     pub(crate) typed_as: Vec<(String, String)>,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) keeps: Vec<Box<dyn Any>>,
@@ -135,7 +135,7 @@ impl Stage {
         }
     }
 
-    /// Runs the command and tells what came of it.
+    /// Runs the command and renders its result.
     pub(crate) fn run(&mut self, command: &Command) -> String {
         let before = self.watched();
         let asked_before = self.fake.as_ref().map_or(0, |fake| fake.asked().len());
@@ -196,12 +196,12 @@ impl Stage {
         ran
     }
 
-    /// Closes nothing that is open to others: an rgmanager's socket under another name.
+    /// Exposes the rgmanager socket under another path, without affecting its other users.
     pub(crate) fn show_socket_at(&self, path: &Path) {
         std::os::unix::fs::symlink(self.folder.join("rgmanager.sk"), path).unwrap();
     }
 
-    /// In the words of the transcript.
+    /// Normalizes text for the transcript.
     fn say(&self, text: &str) -> String {
         let mut said = text.to_owned();
         for (value, name) in &self.said_as {
@@ -235,7 +235,7 @@ fn without_time_taken(line: &str) -> String {
         return format!("{head}did not respond within (N) seconds{rest}");
     }
     match line.strip_suffix(" ms\n").and_then(|head| head.rsplit_once(", ")) {
-        // `GET … 200 OK, 412 bytes, 12 ms`: what a node tells of itself is longer or shorter on other machines.
+        // `GET … 200 OK, 412 bytes, 12 ms`: the size of a node report differs between machines.
         Some((head, number)) if number.parse::<u64>().is_ok() => {
             let without_size = head.strip_suffix(" bytes").and_then(|head| head.rsplit_once(", "));
             format!("{}, (N) ms\n", without_size.map_or(head, |(head, _)| head))
@@ -261,7 +261,7 @@ fn without_time_kept(line: &str) -> String {
     }
 }
 
-/// `secret:bmc.passwd.faef6c54`: the last part is drawn anew each time.
+/// `secret:bmc.passwd.faef6c54`: the last part is random.
 fn without_number_of_secret(text: &str) -> String {
     const DIGITS: usize = 8;
     let mut parts = text.split("=secret:");
@@ -294,11 +294,11 @@ fn without_time_joined(line: &str) -> String {
     }
 }
 
-/// While it lives, the command's user may not look into the folder.
+/// Denies the command's user access to the folder until dropped.
 struct Closed<'a>(&'a Path);
 
 impl<'a> Closed<'a> {
-    /// Root reads everything, so that the command becomes somebody else; whoever is not root shuts the folder.
+    /// Root can read everything, so the command runs as another user. Otherwise, removes the folder's permissions.
     fn shut(folder: &'a Path, process: &mut Process) -> Self {
         let mode = if rustix::process::geteuid().is_root() {
             process.uid(NOBODY).gid(NOBODY).current_dir("/");
@@ -345,7 +345,7 @@ fn interrupt(mut child: Child, text: &str) -> Ran {
     finish(child, seen)
 }
 
-/// A question as a transcript shows it; `None` if it only looks.
+/// A request as shown in a transcript; `None` if it is read-only.
 fn told(ask: &Ask) -> Option<String> {
     match ask {
         Ask::Request { request } => {
@@ -373,7 +373,7 @@ fn run(device: &str, agent: &str, code: Option<i32>, output: &str) -> FenceDevic
     FenceDeviceRun { device: device.into(), agent: agent.into(), code, output: output.into(), duration_ms: 5 }
 }
 
-/// An rgmanager that takes every request for what its cluster has, and reports success.
+/// An rgmanager that accepts every request for existing nodes and services, and reports success.
 fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
     let last = Mutex::new(None::<Request>);
     Box::new(move |ask| {
@@ -474,7 +474,7 @@ fn version(text: &str) -> shared::ids::ConfVersion {
     load(text).conf.map_or_else(Default::default, |conf| conf.version)
 }
 
-/// As the engine refuses what cluster.conf does not have.
+/// Rejects names that are not in cluster.conf, as the engine does.
 fn admit(status: &ClusterStatus, command: &Request) -> Answer {
     match command.service() {
         Some(service) if status.service(service).is_none() => Answer::Refused(Refusal {

@@ -1,6 +1,5 @@
-//! `bind-mount` and `force_unmount` with the packaged Filesystem agent: what somebody uses is unmounted all the same where that was
-//! asked for, and a mount that somebody takes away by hand is back. (That without `force_unmount` a file system in use stays
-//! is in the story of `self_fence`.)
+//! `bind-mount` and `force_unmount` with the packaged Filesystem agent: a busy mount is unmounted if configured, and a
+//! manually removed mount is restored. (The `self_fence` test covers a busy file system without `force_unmount`.)
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
@@ -14,7 +13,7 @@ use super::{
     Daemon, INSIDE, in_namespaces, log_text, prepare, request, run, service, settled, start_corosync, state, status,
 };
 
-/// Checks come once an hour: whatever is found meanwhile, the kernel told.
+/// Checks run once an hour, so any earlier detection comes from a kernel event.
 const CONF: &str = "<?xml version=\"1.0\"?><cluster name=\"story\" config_version=\"1\"><clusternodes><clusternode name=\"alone\" \
     nodeid=\"7\"/></clusternodes><rm><service name=\"web\"><fs name=\"data\" device=\"story\" mountpoint=\"/mnt/data\" fstype=\"tmpfs\" \
     force_unmount=\"1\"><action name=\"monitor\" interval=\"3600\"/><bind-mount name=\"again\" source=\"/run/story/source\" \
