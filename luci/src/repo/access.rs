@@ -1,4 +1,4 @@
-//! Who may what: roles on single clusters, and the tokens of the API. Tokens are stored hashed.
+//! Permissions: per-cluster roles and API tokens. Tokens are stored hashed.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ pub struct ApiToken {
     pub id: TokenId,
     pub user_id: UserId,
     pub name: String,
-    /// The most that it may, whatever its account may.
+    /// The token's maximum role, regardless of the account's role.
     pub role: Role,
-    /// The only cluster it is for; `None`: all that its account sees.
+    /// The only permitted cluster; `None` for all clusters of the account.
     pub cluster_id: Option<ClusterId>,
     pub created_at: i64,
     pub used_at: Option<i64>,
 }
 
-/// A token to be made.
+/// A token to create.
 #[derive(Debug)]
 pub struct NewApiToken<'a> {
     pub token_hash: &'a str,
@@ -45,7 +45,7 @@ impl Repo {
         Ok(rows.into_iter().collect())
     }
 
-    /// The same of all accounts that have any.
+    /// The per-cluster roles of all accounts that have any.
     pub async fn grants(&self) -> Result<BTreeMap<UserId, BTreeMap<ClusterId, Role>>> {
         let rows: Vec<(UserId, ClusterId, Role)> =
             self.query_as("SELECT user_id, cluster_id, role FROM grants").fetch_all(&self.pool).await?;
@@ -56,7 +56,7 @@ impl Repo {
         Ok(grants)
     }
 
-    /// Replaces all roles of an account, everywhere and on single clusters, at once.
+    /// Atomically replaces an account's global and per-cluster roles.
     pub async fn set_roles(
         &self,
         user: UserId,
@@ -100,7 +100,7 @@ impl Repo {
         Ok(done.rows_affected() == 1)
     }
 
-    /// In order of their names.
+    /// The tokens of an account, sorted by name.
     pub async fn api_tokens_of(&self, user: UserId) -> Result<Vec<ApiToken>> {
         Ok(self
             .query_as(
@@ -134,7 +134,7 @@ impl Repo {
         Ok(found)
     }
 
-    /// Ends a token of this account; its name, or `None` if there is no such token.
+    /// Revokes a token of this account; returns its name, or `None` if it does not exist.
     pub async fn revoke_api_token(&self, user: UserId, token: TokenId) -> Result<Option<String>> {
         let row: Option<(String,)> = self
             .query_as("DELETE FROM api_tokens WHERE user_id = $1 AND id = $2 RETURNING name")

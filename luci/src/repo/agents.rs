@@ -1,4 +1,4 @@
-//! What the nodes' agents say of themselves: lists by node, schemas by cluster.
+//! Agent metadata: lists by node, schemas by cluster.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ fn word(class: AgentClass) -> &'static str {
 }
 
 impl Repo {
-    /// Keeps the list of a node's agents.
+    /// Stores the list of a node's agents.
     pub async fn store_agents(&self, node: NodeRow, class: AgentClass, agents: &[AgentSummary]) -> Result<()> {
         self.query(
             "INSERT INTO node_agents (node_id, class, agents, at) VALUES ($1, $2, $3, $4)
@@ -47,7 +47,7 @@ impl Repo {
         rows.into_iter().map(|(node, agents)| Ok((node.into(), from_json("list of agents", &agents)?))).collect()
     }
 
-    /// Keeps what an agent says of itself.
+    /// Stores an agent's metadata.
     pub async fn store_schema(
         &self,
         cluster: ClusterId,
@@ -71,7 +71,7 @@ impl Repo {
         Ok(())
     }
 
-    /// What an agent of this cluster says of itself, if luci knows.
+    /// The stored metadata of an agent of this cluster, if any.
     pub async fn schema(&self, cluster: ClusterId, class: AgentClass, name: &str) -> Result<Option<AgentSchema>> {
         let row: Option<(String,)> = self
             .query_as("SELECT schema FROM agent_schemas WHERE cluster_id = $1 AND class = $2 AND name = $3")

@@ -8,7 +8,7 @@ use crate::clock;
 /// Longest text of an entry, in characters. Entries are kept for years, and users determine parts of them.
 const TEXT_MAX: usize = 4000;
 
-/// A text within the limit of an entry.
+/// Truncates a text to the limit of an entry.
 fn limited(text: &str) -> Cow<'_, str> {
     match text.char_indices().nth(TEXT_MAX) {
         Some((end, _)) => format!("{}… ({} characters)", &text[..end], text.chars().count()).into(),
@@ -76,7 +76,7 @@ impl Repo {
 
     /// Newest first.
     pub async fn audit(&self, filter: &AuditFilter, limit: i64) -> Result<Vec<AuditEntry>> {
-        // One place for each visible cluster: no list type is common to both databases.
+        // One placeholder per visible cluster, because the databases have no common list type.
         let clusters = filter.visible.as_deref().unwrap_or_default();
         let places: Vec<String> = (0..clusters.len()).map(|place| format!("${}", place + 6)).collect();
         let places = if places.is_empty() { "NULL".to_owned() } else { places.join(", ") };
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_of_any_length_is_kept_up_to_a_limit() {
+    fn long_audit_text_is_truncated() {
         assert_eq!(limited("short"), "short");
         let long = limited(&"ü".repeat(3_000_000)).into_owned();
         assert_eq!(long.chars().take(TEXT_MAX + 1).collect::<String>(), format!("{}…", "ü".repeat(TEXT_MAX)));

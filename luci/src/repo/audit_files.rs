@@ -1,4 +1,5 @@
-//! Audit entries that leave the database: first into a file, then out of the table. The database refuses any other removal.
+//! Archives audit entries: they are written to a file, then deleted from the table. The database rejects any other
+//! deletion.
 
 use super::audit::{AuditEntry, NewAudit};
 use super::{Repo, Result};
@@ -10,7 +11,7 @@ pub struct AuditFile {
     pub first_id: i64,
     pub last_id: i64,
     pub name: String,
-    /// Of the whole file, so that a later change can be noticed.
+    /// Checksum of the whole file, to detect later changes.
     pub sha256: String,
 }
 

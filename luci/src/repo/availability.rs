@@ -1,11 +1,12 @@
-//! The times in which services did not run. They outlive the events from which they were computed.
+//! Downtimes of services. They outlive the events from which they were computed.
 
 use schemars::JsonSchema;
 
 use super::{Repo, Result};
 use crate::ids::ClusterId;
 
-/// Most downtimes of a cluster, about 2 MB. With one more the oldest goes, and the time before it is unknown.
+/// Maximum number of downtimes per cluster, about 2 MB. Beyond it, the oldest is deleted and the time before it becomes
+/// unknown.
 pub const DOWNTIMES_MAX: i64 = 20_000;
 
 /// Why a service did not run.
@@ -16,23 +17,23 @@ pub const DOWNTIMES_MAX: i64 = 20_000;
 pub enum Kind {
     /// A failure.
     Unplanned,
-    /// Somebody stopped, moved or disabled it.
+    /// An operator stopped, moved or disabled the service.
     Planned,
     /// luci was off, or no member responded.
     Unknown,
 }
 
-/// A time in which a service did not run. Without a service: in which luci did not know the state of the cluster.
+/// A period in which a service did not run. Without a service: a period in which the cluster's state was unknown.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow, serde::Serialize, JsonSchema)]
 pub struct Downtime {
     pub service: String,
     pub kind: Kind,
     pub from_at: i64,
-    /// `None` while it lasts.
+    /// `None` while ongoing.
     pub until_at: Option<i64>,
 }
 
-/// The time in which luci follows a service. Without a service: the cluster, and the last time at which its state was known.
+/// The period in which luci tracks a service. Without a service: the cluster, up to the last time its state was known.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct Followed {
     pub service: String,
@@ -40,7 +41,7 @@ pub struct Followed {
     pub until_at: Option<i64>,
 }
 
-/// What is to be written.
+/// Changes to store.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     pub followed: Vec<Followed>,
@@ -114,8 +115,8 @@ impl Repo {
         Ok(())
     }
 
-    /// Removes the oldest downtimes beyond `most`. Without them the services would seem to have run before, so that time is
-    /// no longer part of what luci followed.
+    /// Deletes the oldest downtimes beyond `most` and shortens the tracked period, which would otherwise count as
+    /// uptime.
     pub async fn trim_downtimes(&self, cluster: ClusterId, most: i64) -> Result<()> {
         let first_gone: Option<(i64,)> = self
             .query_as(

@@ -1,4 +1,5 @@
-//! When clusters are checked, and what was found: each finding from the first check that had it to the first that did not.
+//! Schedule and findings of cluster checks. A finding lasts from the first check that reports it to the first that does
+//! not.
 
 use shared::checks::{Finding, Severity};
 
@@ -18,29 +19,29 @@ pub struct Schedule {
     pub ended_at: Option<i64>,
 }
 
-/// Which messages were written about a finding.
+/// Which notifications were queued for a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 pub enum Told {
     Nothing,
-    /// That it was found.
+    /// The finding was reported.
     Begun,
-    /// That it is over.
+    /// Its resolution was reported.
     Over,
 }
 
-/// A finding and how long it has been there.
+/// A finding with its start and end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredFinding {
     pub finding: Finding,
     pub since_at: i64,
-    /// `None` while it is there.
+    /// `None` while unresolved.
     pub ended_at: Option<i64>,
     pub told: Told,
 }
 
 impl StoredFinding {
-    /// Whether this was a problem and is none any more.
+    /// Whether this is a resolved problem.
     pub fn is_solved(&self) -> bool {
         self.ended_at.is_some() && self.finding.severity != Severity::Unknown
     }
@@ -76,7 +77,7 @@ impl Repo {
         Ok(())
     }
 
-    /// All findings of a cluster, also those that are over; the newest first.
+    /// All findings of a cluster, including resolved ones, newest first.
     pub async fn check_findings(&self, cluster: ClusterId) -> Result<Vec<StoredFinding>> {
         let sql = "SELECT finding, since_at, ended_at, told FROM check_findings WHERE cluster_id = $1
                    ORDER BY since_at DESC, name";
@@ -88,7 +89,7 @@ impl Repo {
         rows.into_iter().map(stored).collect()
     }
 
-    /// Ends a check: its findings, the messages about them and the next check are written together.
+    /// Completes a check: stores its findings, their notifications and the next due time in one transaction.
     pub async fn end_check(
         &self,
         cluster: ClusterId,

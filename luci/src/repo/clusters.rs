@@ -1,4 +1,4 @@
-//! Clusters and luci's last knowledge of their state.
+//! Clusters and their last known state.
 
 use shared::ids::NodeName;
 use shared::status::ClusterStatus;
@@ -81,7 +81,7 @@ impl Repo {
         Ok(())
     }
 
-    /// Forgets a cluster and everything luci knows of it. The cluster itself is not touched.
+    /// Deletes all of luci's data about a cluster. The cluster itself is not affected.
     pub async fn remove_cluster(&self, id: ClusterId) -> Result<()> {
         self.query("DELETE FROM clusters WHERE id = $1").bind(id).execute(&self.pool).await?;
         Ok(())

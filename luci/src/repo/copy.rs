@@ -1,5 +1,5 @@
-//! Copies a whole database: SQLite to a file by its own means, PostgreSQL into such a file and out of it row by row. So a backup is the
-//! same file whatever database it came from, and a console moves from one to the other by backup and restore.
+//! Copies a whole database. SQLite copies itself to a file; PostgreSQL is copied to and from such a file row by row.
+//! Backups therefore have one format, and backup and restore can migrate a console between the databases.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, Column as _, FromRow, Row as _, TypeInfo as _, ValueRe
 use super::db::{Pool, Query, Tx};
 use super::{Repo, RepoError, Result};
 
-/// Every table that is copied, those that others refer to first. Sessions and one-time links are not: they end with a move.
+/// The tables to copy, referenced tables first. Sessions and one-time links are omitted: a move invalidates them.
 const TABLES: [&str; 28] = [
     "users",
     "clusters",
@@ -41,7 +41,7 @@ const TABLES: [&str; 28] = [
     "check_schedule",
     "check_findings",
 ];
-/// Tables whose rows PostgreSQL numbers by itself: after a copy it goes on behind the largest number.
+/// Tables with a PostgreSQL sequence, which must continue after the highest copied ID.
 const NUMBERED: [&str; 9] =
     ["users", "clusters", "nodes", "events", "audit", "api_tokens", "drafts", "channels", "notices"];
 /// Rows that are read at once.
@@ -56,7 +56,7 @@ enum Value {
     Flag(bool),
 }
 
-/// What PostgreSQL calls a column's type; SQLite has numbers for flags.
+/// The PostgreSQL type of a column; SQLite stores booleans as integers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Number,
@@ -78,7 +78,7 @@ impl Kind {
 #[derive(Debug)]
 struct AnyRow(Vec<Value>);
 
-/// Reads each column as what it is.
+/// Reads each column according to its type.
 macro_rules! read_row {
     ($row:ident) => {{
         let mut values = Vec::with_capacity($row.columns().len());
@@ -123,7 +123,7 @@ fn bind(query: Query, value: Value, kind: Kind) -> Query {
 }
 
 impl Repo {
-    /// Writes a whole and consistent copy into a file that is not there yet, while others read and write.
+    /// Writes a complete, consistent copy to a new file while the database stays in use.
     pub async fn copy_to(&self, path: &Path) -> Result<()> {
         match &self.pool {
             Pool::Sqlite(_) => {
@@ -140,7 +140,7 @@ impl Repo {
         }
     }
 
-    /// Takes over what a copy holds. Only into a database without accounts and clusters: nothing is overwritten.
+    /// Imports a copy. The database must have no accounts or clusters, so that nothing is overwritten.
     pub async fn take_over(&self, path: &Path) -> Result<()> {
         self.check_empty().await?;
         let file = Repo::open(path).await?;
@@ -149,7 +149,7 @@ impl Repo {
         copied
     }
 
-    /// Whether a copy may be taken over.
+    /// Checks that a copy can be imported.
     pub async fn check_empty(&self) -> Result<()> {
         if self.has_users().await? {
             return Err(RepoError::NotEmpty { what: "accounts" });
@@ -163,7 +163,7 @@ impl Repo {
     async fn fill_from(&self, source: &Self) -> Result<()> {
         let mut from = source.pool.begin_to_read().await?;
         if matches!(from, Tx::Postgres(_)) {
-            // All tables as they were in one moment.
+            // Reads all tables from one snapshot.
             source.query("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY").execute(&mut from).await?;
         }
         let mut to = self.pool.begin().await?;
@@ -194,9 +194,9 @@ impl Repo {
         let names: Vec<&str> = columns.iter().map(|(name, _)| name.as_str()).collect();
         let places: Vec<String> = (1..=names.len()).map(|place| format!("${place}")).collect();
         let (names, places) = (names.join(", "), places.join(", "));
-        // The first columns are the key, or the rows would not come in one order.
+        // The first columns are the key, which makes the row order stable.
         let order = (1..=columns.len()).map(|place| place.to_string()).collect::<Vec<_>>().join(", ");
-        // Millions of events go on behind the last ID: an offset would read all rows before it again.
+        // Paginates by ID: with millions of events, an offset would reread all earlier rows.
         let has_number = matches!(columns.first(), Some((name, Kind::Number)) if name == "id");
         let read = match has_number {
             true => format!("SELECT {names} FROM {table} WHERE id > $1 ORDER BY id LIMIT {CHUNK}"),

@@ -1,5 +1,5 @@
-//! The seam between luci's statements and the two databases that run them: SQLite in a file, or PostgreSQL. Each statement is
-//! written once, in the words that both understand (decisions.md#two-databases). Used by the rooms of `repo` alone.
+//! Abstraction over SQLite and PostgreSQL. Each statement is written once, in SQL that both accept
+//! (decisions.md#two-databases). Used only by the modules of `repo`.
 
 use std::marker::PhantomData;
 use std::path::Path;
@@ -19,13 +19,13 @@ use sqlx::{
 
 use super::RepoError;
 
-/// Connections to the database. SQLite lets one write at a time, whatever their number.
+/// Size of the connection pool. SQLite still allows only one writer at a time.
 const CONNECTIONS: u32 = 8;
-/// SQLite's own cache of each connection, in KiB by its minus; the kernel's, which they share, has the whole file.
+/// SQLite's cache size per connection; a negative value means KiB. The kernel's shared page cache holds the whole file.
 const PAGE_CACHE: &str = "-512";
 /// A statement that finds the file locked by another process (`luci user`, `luci backup`) waits this long.
 const BUSY: Duration = Duration::from_secs(10);
-/// PostgreSQL that gives no connection within this time is taken for down; a page says so instead of hanging.
+/// Timeout for getting a PostgreSQL connection, so that a page shows an error instead of hanging.
 const ACQUIRE: Duration = Duration::from_secs(10);
 
 /// The open database.
@@ -35,7 +35,7 @@ pub(super) enum Pool {
     Postgres(PgPool),
 }
 
-/// Several statements, all or none; undone if it is dropped without `commit`.
+/// A transaction; rolled back if dropped without `commit`.
 pub(super) enum Tx {
     Sqlite(SqliteTransaction<'static>),
     Postgres(PgTransaction<'static>),
@@ -69,19 +69,19 @@ impl Tx {
 }
 
 impl Pool {
-    /// Opens the file, makes it if there is none, brings the schema up to date.
+    /// Opens or creates the SQLite file and migrates the schema.
     pub(super) async fn file(path: &Path) -> Result<Self, RepoError> {
         let options = SqliteConnectOptions::new()
             .filename(path)
             .create_if_missing(true)
             .foreign_keys(true)
             .journal_mode(SqliteJournalMode::Wal)
-            // Full: a request that was answered "accepted" is found again after a power cut.
+            // Full sync, so that an accepted request survives a power failure.
             .synchronous(SqliteSynchronous::Full)
             .busy_timeout(BUSY)
             .pragma("cache_size", PAGE_CACHE);
-        // When the disk is full, SQLite ends a transaction by itself. The connection still counts it as open, and would keep the
-        // file locked from the next transaction on. The answer to the ping comes after what is under way.
+        // SQLite rolls back a transaction when the disk is full. The connection still counts it as open and would keep
+        // the file locked from the next transaction on. The ping waits for pending operations.
         let pool = SqlitePoolOptions::new().max_connections(CONNECTIONS).after_release(|connection, _| {
             Box::pin(async move {
                 connection.ping().await?;
@@ -93,7 +93,7 @@ impl Pool {
         Ok(Self::Sqlite(pool))
     }
 
-    /// Connects to a database of PostgreSQL, and brings the schema up to date.
+    /// Connects to a PostgreSQL database and migrates the schema.
     pub(super) async fn postgres(url: &str) -> Result<Self, RepoError> {
         let options = PgConnectOptions::from_str(url)?.application_name("luci");
         let pool = PgPoolOptions::new().max_connections(CONNECTIONS).acquire_timeout(ACQUIRE);
@@ -109,8 +109,8 @@ impl Pool {
         }
     }
 
-    /// Begins to write. SQLite refuses the first write of a transaction that has read before others wrote, so that it waits here for
-    /// its turn.
+    /// Begins a write transaction and waits for the lock now: SQLite rejects a transaction's first write if another
+    /// connection has written since its first read.
     pub(super) async fn begin(&self) -> sqlx::Result<Tx> {
         Ok(match self {
             Self::Sqlite(pool) => Tx::Sqlite(pool.begin_with("BEGIN IMMEDIATE").await?),
@@ -118,7 +118,7 @@ impl Pool {
         })
     }
 
-    /// For statements that only read, all from the same moment. Others can write meanwhile.
+    /// Begins a read-only transaction on one snapshot; does not block writers.
     pub(super) async fn begin_to_read(&self) -> sqlx::Result<Tx> {
         Ok(match self {
             Self::Sqlite(pool) => Tx::Sqlite(pool.begin().await?),
@@ -139,7 +139,7 @@ impl Pool {
     }
 }
 
-/// Values that are bound, in the form of the database that gets them.
+/// Bound values in the format of the target database.
 enum Values {
     Sqlite(SqliteArguments),
     Postgres(PgArguments),
@@ -157,7 +157,7 @@ pub(super) struct QueryAs<T> {
     row: PhantomData<T>,
 }
 
-/// What a statement did.
+/// The result of a statement.
 pub(super) struct Done {
     rows: u64,
 }
@@ -168,31 +168,31 @@ impl Done {
     }
 }
 
-/// A statement under way.
+/// A running statement.
 type Running<'a, T> = Pin<Box<dyn Future<Output = sqlx::Result<T>> + Send + 'a>>;
 
-/// A value that both databases take.
+/// A value that can be bound in both databases.
 pub(super) trait Bind<'q>: Encode<'q, Sqlite> + Type<Sqlite> + Encode<'q, Postgres> + Type<Postgres> {}
 impl<'q, V: Encode<'q, Sqlite> + Type<Sqlite> + Encode<'q, Postgres> + Type<Postgres>> Bind<'q> for V {}
 
-/// A row that both databases give.
+/// A row that can be read from both databases.
 pub(super) trait Row: for<'r> FromRow<'r, SqliteRow> + for<'r> FromRow<'r, PgRow> + Send + Unpin {}
 impl<T: for<'r> FromRow<'r, SqliteRow> + for<'r> FromRow<'r, PgRow> + Send + Unpin> Row for T {}
 
-/// Rows as the database gives them.
+/// Undecoded rows.
 enum Rows {
     Sqlite(Vec<SqliteRow>),
     Postgres(Vec<PgRow>),
 }
 
-/// How many rows are wanted.
+/// How many rows to fetch.
 #[derive(Clone, Copy)]
 enum Wanted {
     All,
     First,
 }
 
-/// Runs the same call on whichever database it is.
+/// Dispatches a call to the database in use.
 macro_rules! on {
     ($query:expr, $on:expr, |$bound:ident, $where:ident| $sqlite:expr, $postgres:expr) => {{
         let Query { sql, values } = $query;
@@ -235,8 +235,8 @@ impl Query {
         self.execute_on(on.into())
     }
 
-    /// All statements run here or in `rows_on`, which are compiled once and not for each caller and type of row: the compiler needs
-    /// several times as long for luci otherwise.
+    /// All statements run here or in `rows_on`. Both are compiled once instead of per caller and row type, which would
+    /// multiply luci's build time.
     fn execute_on(self, on: On<'_>) -> Running<'_, Done> {
         Box::pin(async move {
             let rows = on!(
@@ -311,13 +311,13 @@ mod tests {
         let pool = Pool::file(&folder.path().join("luci.db")).await.expect("database");
         for round in 0..5 {
             let mut full = pool.begin().await.expect("begun");
-            // As if the disk had no page left.
+            // Simulates a full disk.
             pool.query("PRAGMA max_page_count = 1").execute(&mut full).await.expect("limited");
             let error = set(&mut full, &pool, 1_000_000).await.err().expect("full").to_string();
             assert!(error.contains("full"), "{error}");
             drop(full);
             pool.query("PRAGMA max_page_count = 1000000").execute(&pool).await.expect("space");
-            // Undone, as after any other error.
+            // Rolled back, as after any other error.
             let mut undone = pool.begin().await.expect("begun");
             set(&mut undone, &pool, 10).await.expect("written");
             drop(undone);

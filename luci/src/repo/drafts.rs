@@ -1,4 +1,4 @@
-//! Drafts: the version they begin from, and the steps made since. What they come to is computed from both.
+//! Drafts: a base version and a list of steps. The resulting configuration is computed from them.
 
 use serde::{Deserialize, Serialize};
 use shared::conf::edit::Edit;
@@ -11,9 +11,9 @@ use crate::ids::{ClusterId, UserId};
 /// One step of a draft.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// What it is, for the review and for the version.
+    /// Description for the review and the version.
     pub message: String,
-    /// The objects that it changes, as the difference in words names them.
+    /// The changed objects, named as in the summary of differences.
     pub subjects: Vec<String>,
     pub content: StepContent,
 }
@@ -48,7 +48,7 @@ fn number(version: ConfVersion) -> i64 {
 }
 
 impl Repo {
-    /// The steps of everybody's drafts for this cluster, as they are stored.
+    /// The serialized steps of all users' drafts for this cluster.
     pub async fn drafted(&self, cluster: ClusterId) -> Result<Vec<String>> {
         let sql = "SELECT steps FROM drafts WHERE cluster_id = $1";
         let rows: Vec<(String,)> = self.query_as(sql).bind(cluster).fetch_all(&self.pool).await?;
@@ -71,7 +71,7 @@ impl Repo {
         }))
     }
 
-    /// Begins an empty draft; one that is there already stays.
+    /// Creates an empty draft unless one exists.
     pub async fn begin_draft(&self, cluster: ClusterId, user: UserId, base: ConfVersion) -> Result<()> {
         self.query(
             "INSERT INTO drafts (cluster_id, user_id, base, steps, created_at) VALUES ($1, $2, $3, '[]', $4)

@@ -1,4 +1,4 @@
-//! What happened in the clusters, as their members told it.
+//! Cluster events as reported by the members.
 
 use std::collections::BTreeSet;
 
@@ -9,17 +9,17 @@ use super::db::Row;
 use super::{QueryAs, Repo, Result, to_json};
 use crate::ids::ClusterId;
 
-/// Members stamp facts with their own clocks; the same fact told by another member within this distance is the same.
+/// Members use their own clocks. Equal events from different members within this time are duplicates.
 const SAME_WITHIN_MS: i64 = 5_000;
-/// Events of one stream that are remembered; a member begins a stream with fewer.
+/// Number of events tracked per stream; more than a member sends at the start of a stream.
 const TOLD_MAX: usize = 5_000;
 
-/// The events that one member has told in its stream. It tells each of them once, so that what it tells again happened again.
+/// The events received in one member's stream. A stream contains each event once, so a repetition is a new occurrence.
 #[derive(Debug, Default)]
 pub struct Told(BTreeSet<i64>);
 
 impl Told {
-    /// Another member, or the same one from the beginning.
+    /// Resets for a new stream from any member.
     pub fn begin_anew(&mut self) {
         self.0.clear();
     }
@@ -70,7 +70,7 @@ pub struct EventData {
 }
 
 impl From<String> for EventData {
-    /// What cannot be read is of a later release; the English texts are still there.
+    /// Unreadable data comes from a later release; the English texts remain available.
     fn from(json: String) -> Self {
         serde_json::from_str(&json).unwrap_or_default()
     }
@@ -83,9 +83,9 @@ pub struct EventFilter {
     pub subject: Option<(&'static str, String)>,
     /// Only warnings and errors.
     pub problems_only: bool,
-    /// Only of these kinds, as the database has them (`node-lost`); empty: of all.
+    /// Only these kinds, by their database names (`node-lost`); empty for all.
     pub kinds: Vec<String>,
-    /// Only those with each of these words in their text, reason or subject, in small or capital letters.
+    /// Only events with all these words in their text, reason or subject, ignoring case.
     pub words: Vec<String>,
     /// Only events that are listed after this one.
     pub before: Option<i64>,
@@ -93,10 +93,10 @@ pub struct EventFilter {
 
 /// Events that a page searches for words and kinds at once: more would take noticeable time.
 pub const SEARCHED_MAX: i64 = 15_000;
-/// Words that are looked for; nobody types more, and each costs.
+/// Maximum number of search words; each one slows the query.
 const WORDS_MAX: usize = 10;
 
-/// A word as a pattern that matches it anywhere; what has a meaning in patterns stands for itself.
+/// A pattern that matches the word anywhere, with wildcards escaped.
 fn pattern(word: &str) -> String {
     let mut pattern = String::from("%");
     for letter in small(word).chars() {
@@ -109,15 +109,15 @@ fn pattern(word: &str) -> String {
     pattern
 }
 
-/// What is searched, in small letters. SQLite knows only the small letters of English, so that those of the searched words are
-/// replaced one by one.
+/// The searched columns in lower case. SQLite lowercases only ASCII, so other letters of the search words are replaced
+/// one by one.
 fn searched(words: &[String]) -> String {
     let mut text = "lower(text || ' ' || COALESCE(reason, '') || ' ' || subject)".to_owned();
     let letters: BTreeSet<char> =
         words.iter().flat_map(|word| small(word).chars().collect::<Vec<_>>()).filter(|c| !c.is_ascii()).collect();
     for small in letters {
         let mut capital = small.to_uppercase();
-        // Letters only: neither can end the quotation.
+        // Both are letters, so neither can terminate the SQL string.
         if let (Some(capital), None) = (capital.next(), capital.next())
             && capital != small
         {
@@ -127,7 +127,7 @@ fn searched(words: &[String]) -> String {
     if text.contains('σ') { format!("replace({text}, 'ς', 'σ')") } else { text }
 }
 
-/// A word in small letters. Greek has two forms of one letter.
+/// Lowercases a word. Greek sigma has two lower-case forms.
 fn small(word: &str) -> String {
     word.to_lowercase().replace('ς', "σ")
 }
@@ -138,14 +138,14 @@ enum Value {
     Text(String),
 }
 
-/// The condition of a statement, with only those parts that apply: the database finds an index for them.
+/// A WHERE clause with only the applicable parts, so that the database can use an index.
 struct Condition {
     sql: String,
     values: Vec<Value>,
 }
 
 impl Condition {
-    /// What indexes answer: everything but words and kinds.
+    /// The indexed conditions: everything except words and kinds.
     fn new(cluster: ClusterId, filter: &EventFilter) -> Self {
         let mut condition = Self { sql: "cluster_id = $1".to_owned(), values: vec![Value::Number(cluster.0)] };
         if let Some((kind, name)) = &filter.subject {
@@ -168,7 +168,7 @@ impl Condition {
         self.sql.push_str(sql);
     }
 
-    /// Binds a value; its place in the statement.
+    /// Binds a value and returns its placeholder.
     fn place(&mut self, value: Value) -> String {
         self.values.push(value);
         format!("${}", self.values.len())
@@ -215,7 +215,7 @@ fn severity_word(severity: FactSeverity) -> &'static str {
 }
 
 impl Repo {
-    /// Keeps facts, each once however many members tell it. `told`: what the same member has told before.
+    /// Stores events, deduplicated across members. `told`: the events already received from this member.
     pub async fn store_facts(&self, cluster: ClusterId, facts: &[Fact], told: &mut Told) -> Result<u64> {
         let mut tx = self.pool.begin().await?;
         let mut stored = 0;
@@ -295,7 +295,7 @@ impl Repo {
         Ok(newest.map_or(0, |(id,)| id))
     }
 
-    /// All that match, newest first. Takes long if few of many events do; see `search_events`.
+    /// All matching events, newest first. Slow if few of many events match; see `search_events`.
     pub async fn events(&self, cluster: ClusterId, filter: &EventFilter, limit: i64) -> Result<Vec<Event>> {
         let mut condition = Condition::new(cluster, filter);
         condition.add_kinds(&filter.kinds);
@@ -303,7 +303,7 @@ impl Repo {
         self.select(condition, limit).await
     }
 
-    /// The same for a page, which must come soon: searches at most `SEARCHED_MAX` events for words and kinds.
+    /// Like `events`, but fast enough for a page: searches at most `SEARCHED_MAX` events for words and kinds.
     pub async fn search_events(&self, cluster: ClusterId, filter: &EventFilter, limit: i64) -> Result<Found> {
         let is_search = !filter.kinds.is_empty() || !filter.words.is_empty();
         let condition = Condition::new(cluster, filter);
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_same_thing_twice_within_seconds_is_two_events_and_told_by_two_members_it_is_one() {
+    async fn events_are_deduplicated_only_across_members() {
         let (_folder, repo, cluster) = stage().await;
         let (mut one, mut other) = (Told::default(), Told::default());
         assert_eq!(repo.store_facts(cluster, &[frozen(1_000)], &mut one).await.expect("stored"), 1);
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_page_searches_a_limited_number_of_events_and_the_next_one_goes_on_there() {
+    async fn event_search_is_bounded_and_continues_on_next_page() {
         let (_folder, repo, cluster) = stage().await;
         let count = SEARCHED_MAX * 2 + 10;
         let sql = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < $2)
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn capital_letters_do_not_matter_in_any_script() {
+    async fn event_search_ignores_case_in_any_script() {
         let (_folder, repo, cluster) = stage().await;
         let fact = Fact { text: "ÜBERSICHT of the Данные in Ω's 集群 ΣΟΦΌΣ".into(), ..frozen(1) };
         repo.store_facts(cluster, &[fact], &mut Told::default()).await.expect("stored");

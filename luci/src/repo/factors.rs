@@ -1,4 +1,4 @@
-//! Second factors: the shared secret, the last code that was taken, and the recovery codes, which are stored hashed.
+//! Second factors: the shared secret, the last accepted code, and the hashed recovery codes.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use crate::clock;
 use crate::ids::UserId;
 use crate::repo::users::Role;
 
-/// Name of the setting that says of whom a second factor is demanded.
+/// Name of the setting that determines who needs a second factor.
 const DEMANDED_FROM: &str = "second-factor-from";
 
 /// The second factor of an account.
@@ -32,8 +32,8 @@ impl Repo {
         Ok(rows.into_iter().map(|(id,)| id).collect())
     }
 
-    /// Gives an account a second factor with its recovery codes, the code of `step` being used up, and ends its other sessions:
-    /// they were opened without it. All or nothing.
+    /// In one transaction, stores a second factor with its recovery codes, marks the code of `step` as used, and ends
+    /// the account's other sessions, which were opened without the factor.
     pub async fn set_factor(
         &self,
         user: UserId,
@@ -67,7 +67,7 @@ impl Repo {
         Ok(())
     }
 
-    /// Takes the second factor away; false if there was none.
+    /// Removes the second factor; false if there was none.
     pub async fn remove_factor(&self, user: UserId) -> Result<bool> {
         let mut tx = self.pool.begin().await?;
         let done = self
@@ -83,7 +83,7 @@ impl Repo {
         Ok(done.rows_affected() == 1)
     }
 
-    /// Uses the code of a time step up; false if it, or a later one, was used already.
+    /// Marks the code of a time step as used; false if it or a later one was already used.
     pub async fn use_step(&self, user: UserId, step: i64) -> Result<bool> {
         let done = self
             .query("UPDATE users SET totp_step = $2 WHERE id = $1 AND coalesce(totp_step, -1) < $2")
@@ -94,7 +94,7 @@ impl Repo {
         Ok(done.rows_affected() == 1)
     }
 
-    /// Uses a recovery code up; how many are left, or `None` if there is no such code.
+    /// Consumes a recovery code; returns how many are left, or `None` if the code is unknown.
     pub async fn use_recovery_code(&self, user: UserId, code_hash: &str) -> Result<Option<i64>> {
         let done = self
             .query("DELETE FROM recovery_codes WHERE user_id = $1 AND code_hash = $2")
@@ -108,14 +108,14 @@ impl Repo {
         Ok(Some(self.recovery_codes_left(user).await?))
     }
 
-    /// The least role that demands a second factor; `None`: of nobody is one demanded.
+    /// The lowest role that requires a second factor; `None` if no role does.
     pub async fn factor_demanded_from(&self) -> Result<Option<Role>> {
         let sql = "SELECT value FROM settings WHERE name = $1";
         let found: Option<(String,)> = self.query_as(sql).bind(DEMANDED_FROM).fetch_optional(&self.pool).await?;
         Ok(found.and_then(|(value,)| Role::parse(&value)))
     }
 
-    /// Demands a second factor of every account that has this role somewhere, or of nobody.
+    /// Requires a second factor for every account that has this role anywhere; `None` removes the requirement.
     pub async fn demand_factor(&self, from: Option<Role>) -> Result<()> {
         let Some(role) = from else {
             self.query("DELETE FROM settings WHERE name = $1").bind(DEMANDED_FROM).execute(&self.pool).await?;

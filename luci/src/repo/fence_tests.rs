@@ -1,18 +1,18 @@
-//! What is known of fence methods by testing: the rungs of the ladder, and the power cycles.
+//! Test results of fence methods: non-disruptive checks and power cycles.
 
 use serde::Serialize;
 
 use super::{Repo, Result};
 use crate::ids::ClusterId;
 
-/// A rung of the ladder, from the harmless to the one that proves.
+/// A check of a fence device, ordered from least to most conclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, sqlx::Type, Serialize, schemars::JsonSchema)]
 #[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum Rung {
-    /// The agent looks at its arguments.
+    /// The agent validates its arguments.
     Validate,
-    /// The device is asked for the state of the node's plug.
+    /// Queries the state of the node's plug.
     Status,
     /// The device lists its plugs.
     List,
@@ -20,24 +20,24 @@ pub enum Rung {
     WrongPlug,
 }
 
-/// What a rung came to.
+/// The result of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
 #[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum RungVerdict {
     Passed,
     Failed,
-    /// The agent answered, and the answer proves nothing.
+    /// The agent's response is inconclusive.
     Doubtful,
     NotApplicable,
 }
 
-/// One rung, run from one node.
+/// One check, run from one node.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct RungResult {
     /// The node that is to be fenced.
     pub node: String,
-    /// The node that asked the device.
+    /// The node that queried the device.
     pub tester: String,
     pub method: String,
     pub device: String,
@@ -50,21 +50,21 @@ pub struct RungResult {
     pub methods: String,
 }
 
-/// What a power cycle came to.
+/// The result of a power cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
 #[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum ProofVerdict {
     UnderWay,
-    /// The agent said so, and the node came back with another boot id.
+    /// The agent reported success, and the node returned with a new boot ID.
     Proven,
-    /// The agent said so, and the node never went down.
+    /// The agent reported success, but the node did not reboot.
     Disproved,
     /// The agent failed.
     Failed,
 }
 
-/// The card of one power cycle.
+/// The record of one power cycle.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct ProofCard {
     pub task_id: String,
@@ -87,7 +87,7 @@ pub struct ProofCard {
 }
 
 impl Repo {
-    /// Keeps the result of a rung; the one before it goes.
+    /// Stores the result of a check, replacing the previous one.
     pub async fn store_rung(&self, cluster: ClusterId, result: &RungResult) -> Result<()> {
         self.query(
             "INSERT INTO fence_tests
@@ -114,7 +114,7 @@ impl Repo {
         Ok(())
     }
 
-    /// The rungs of a node's methods, in no order that matters.
+    /// The check results of a node's methods, in no particular order.
     pub async fn rungs(&self, cluster: ClusterId, node: &str) -> Result<Vec<RungResult>> {
         Ok(self
             .query_as(
@@ -127,7 +127,7 @@ impl Repo {
             .await?)
     }
 
-    /// Writes a card, new or further on.
+    /// Inserts or updates a power cycle record.
     pub async fn store_proof(&self, card: &ProofCard) -> Result<()> {
         self.query(
             "INSERT INTO fence_proofs
@@ -163,12 +163,12 @@ impl Repo {
         Ok(())
     }
 
-    /// The card of a task.
+    /// The power cycle record of a task.
     pub async fn proof(&self, task: &str) -> Result<Option<ProofCard>> {
         Ok(self.query_as("SELECT * FROM fence_proofs WHERE task_id = $1").bind(task).fetch_optional(&self.pool).await?)
     }
 
-    /// The newest card of each node of a cluster.
+    /// The latest power cycle record of each node of a cluster.
     pub async fn newest_proofs(&self, cluster: ClusterId) -> Result<Vec<ProofCard>> {
         Ok(self
             .query_as(

@@ -1,5 +1,5 @@
-//! luci's memory: SQLite or PostgreSQL, created and migrated at start. Called by `app`, `tasks` and `watcher`; knows SQL and rows,
-//! decides nothing.
+//! luci's database: SQLite or PostgreSQL, created and migrated at startup. Called by `app`, `tasks` and `watcher`.
+//! Contains SQL and row types, but no business logic.
 
 pub mod access;
 pub mod agents;
@@ -30,14 +30,14 @@ use sqlx::SqlSafeStr;
 
 use db::{Pool, Query, QueryAs};
 
-/// The database could not do what was asked; always our fault or the disk's.
+/// A database error, always caused by a bug or a disk problem.
 #[derive(Debug, thiserror::Error)]
 pub enum RepoError {
     #[error("database")]
     Sql(#[from] sqlx::Error),
     #[error("migrating the database")]
     Migrate(#[from] sqlx::migrate::MigrateError),
-    /// A copy may only be written where nothing is lost by it.
+    /// The destination of a copy must be empty.
     #[error("the database holds {what} already; name an empty one")]
     NotEmpty { what: &'static str },
     #[error("a stored {what} cannot be read")]
@@ -53,12 +53,12 @@ pub struct Repo {
 }
 
 impl Repo {
-    /// Opens the file of SQLite, makes it if there is none, brings the schema up to date.
+    /// Opens or creates the SQLite file and migrates the schema.
     pub async fn open(path: &Path) -> Result<Self> {
         Ok(Self { pool: Pool::file(path).await? })
     }
 
-    /// Connects to a database of PostgreSQL (`postgres://…`), and brings the schema up to date.
+    /// Connects to a PostgreSQL database (`postgres://…`) and migrates the schema.
     pub async fn connect(url: &str) -> Result<Self> {
         Ok(Self { pool: Pool::postgres(url).await? })
     }
@@ -68,7 +68,7 @@ impl Repo {
         self.pool.close().await;
     }
 
-    /// Whether the database answers and takes writes: the disk may be full, or another process hold it.
+    /// Checks that the database is writable; the disk may be full, or another process may hold a lock.
     pub async fn can_write(&self) -> Result<()> {
         let mut tx = self.pool.begin().await?;
         // Written and removed again: a statement that changes no row would succeed on a full disk.

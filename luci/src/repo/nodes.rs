@@ -1,4 +1,4 @@
-//! Nodes: where their ricci is, which certificate is pinned, and what they last said of themselves.
+//! Nodes: ricci address, pinned certificate and last report.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub struct Node {
     pub id: NodeRow,
     pub cluster: Option<ClusterId>,
     pub name: NodeName,
-    /// Where ricci is reached.
+    /// Host of ricci.
     pub host: String,
     pub port: u16,
     /// SHA-256 of the node's certificate; `None` before the first contact.
@@ -28,7 +28,7 @@ pub struct Node {
     pub silent_why: Option<String>,
 }
 
-/// A node to be made known.
+/// A node to add.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewNode {
     pub name: NodeName,
@@ -59,7 +59,7 @@ impl Row {
             cluster: self.cluster_id,
             name: self.name.into(),
             host: self.host,
-            // What was stored was a port.
+            // Only valid ports are stored.
             port: u16::try_from(self.port).unwrap_or_default(),
             fingerprint: self.fingerprint,
             paired_at: self.paired_at,
@@ -108,7 +108,7 @@ impl Repo {
         Ok(row.map(|(id,)| id))
     }
 
-    /// Changes where a node's ricci is reached; its certificate must be confirmed anew.
+    /// Changes a node's ricci address; its certificate must be confirmed again.
     pub async fn move_node(&self, id: NodeRow, host: &str, port: u16) -> Result<()> {
         self.query("UPDATE nodes SET host = $2, port = $3, fingerprint = NULL, paired_at = NULL WHERE id = $1")
             .bind(id)

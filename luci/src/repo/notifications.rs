@@ -1,4 +1,4 @@
-//! Notifications: where they go, and each message until it was sent or given up.
+//! Notification channels, and the queue of messages until they are sent or abandoned.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ pub enum Security {
     None,
 }
 
-/// An address that takes messages over HTTP.
+/// A URL that accepts messages over HTTP.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Webhook {
@@ -54,7 +54,7 @@ pub struct Webhook {
     pub authority: String,
 }
 
-/// What a webhook expects.
+/// The payload format of a webhook.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WebhookFormat")]
 #[serde(rename_all = "lowercase")]
@@ -70,7 +70,7 @@ pub enum Format {
     Matrix,
 }
 
-/// Contains secrets: it has no `Debug` and leaves luci only by being used.
+/// Contains secrets, so it has no `Debug` and leaves luci only during delivery.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "NotificationTarget")]
 #[serde(tag = "kind", rename_all = "lowercase")]
@@ -90,7 +90,7 @@ pub struct Channel {
     pub created_at: i64,
 }
 
-/// The least severe messages that a channel gets.
+/// The minimum severity of a channel's messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, sqlx::Type, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "NotificationSeverity")]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
@@ -128,7 +128,7 @@ pub struct NewNotice {
     pub link: String,
 }
 
-/// A message and what became of it.
+/// A message and its delivery state.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow, Serialize, JsonSchema)]
 #[schemars(rename = "Notification")]
 pub struct Notice {
@@ -143,13 +143,13 @@ pub struct Notice {
     pub link: String,
     pub at: i64,
     pub tries: i64,
-    /// `None` when it was sent or given up.
+    /// `None` once sent or abandoned.
     pub next_at: Option<i64>,
     pub sent_at: Option<i64>,
     pub error: String,
 }
 
-/// A time in which a cluster causes no messages.
+/// A period in which a cluster's notifications are suppressed.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct PlannedWork {
     pub from_at: i64,
@@ -215,13 +215,13 @@ impl Repo {
         Ok(stored.map(|(id,)| id))
     }
 
-    /// Whether there was one.
+    /// Removes a channel; false if it does not exist.
     pub async fn remove_channel(&self, channel: ChannelId) -> Result<bool> {
         let done = self.query("DELETE FROM channels WHERE id = $1").bind(channel).execute(&self.pool).await?;
         Ok(done.rows_affected() > 0)
     }
 
-    /// Writes a message for each of these channels; none twice.
+    /// Queues a message for each of these channels, skipping duplicates.
     pub async fn add_notice(&self, channels: &[ChannelId], notice: &NewNotice) -> Result<()> {
         let mut tx = self.pool.begin().await?;
         self.write_notice(&mut tx, channels, notice).await?;
@@ -229,7 +229,7 @@ impl Repo {
         Ok(())
     }
 
-    /// The same, together with what the message is about.
+    /// Like `add_notice`, in the transaction that stores the message's subject.
     pub(super) async fn write_notice(&self, tx: &mut Tx, channels: &[ChannelId], notice: &NewNotice) -> Result<()> {
         let now = clock::now_ms();
         for channel in channels {
@@ -283,7 +283,7 @@ impl Repo {
             .await?)
     }
 
-    /// Makes a message due that was given up; false if it was not.
+    /// Requeues an abandoned message; false if it was not abandoned.
     pub async fn resend_notice(&self, notice: NoticeId) -> Result<bool> {
         let done = self
             .query("UPDATE notices SET next_at = $2, tries = 0 WHERE id = $1 AND next_at IS NULL AND sent_at IS NULL")
@@ -294,7 +294,7 @@ impl Repo {
         Ok(done.rows_affected() > 0)
     }
 
-    /// Keeps what came of an attempt: sent without an error; otherwise tried again at `next_at`, or given up.
+    /// Records a delivery attempt. After an error, the message is retried at `next_at` or abandoned.
     pub async fn end_try(&self, notice: NoticeId, error: &str, next_at: Option<i64>) -> Result<()> {
         let sent_at = error.is_empty().then(clock::now_ms);
         self.query("UPDATE notices SET tries = tries + 1, error = $2, next_at = $3, sent_at = $4 WHERE id = $1")

@@ -1,18 +1,18 @@
-//! Answers kept under idempotency keys, so that a repeated request is not carried out twice.
+//! Responses stored by idempotency key, so that a repeated request does not run twice.
 
 use super::{Repo, Result};
 use crate::clock;
 use crate::ids::UserId;
 
-/// How long an answer is kept.
+/// How long a response is kept.
 const KEEP_MS: i64 = 24 * 3600 * 1000;
-/// A request that has not ended after this never will: luci was killed at it.
+/// A request still unfinished after this time was interrupted because luci was killed.
 const UNDER_WAY_MS: i64 = 120_000;
 
-/// What is known of a key.
+/// The state of a key.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Known {
-    /// Nothing; it is now under way.
+    /// The key was unused and is now marked as in progress.
     New,
     /// It was used for another request.
     Other,
@@ -20,7 +20,7 @@ pub enum Known {
     Answered(StoredAnswer),
 }
 
-/// An answer as it was given.
+/// A stored response.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct StoredAnswer {
     pub status: i64,
@@ -39,7 +39,7 @@ struct Row {
 }
 
 impl Repo {
-    /// Marks a key as being used, or says what became of its first use.
+    /// Marks a key as in use, or returns the outcome of its first use.
     pub async fn begin_once(&self, user: UserId, key: &str, fingerprint: &str) -> Result<Known> {
         let now = clock::now_ms();
         self.query("DELETE FROM answers WHERE at < $1 OR (status IS NULL AND at < $2)")
@@ -72,12 +72,12 @@ impl Repo {
                 location,
                 body: body.unwrap_or_default(),
             }),
-            // Gone in between: the first one failed and may be tried again, but not in the same moment.
+            // If the row was just deleted, the first request failed and the client can retry later.
             Some(_) | None => Known::UnderWay,
         })
     }
 
-    /// Keeps the answer of a key.
+    /// Stores the response for a key.
     pub async fn end_once(&self, user: UserId, key: &str, answer: &StoredAnswer) -> Result<()> {
         self.query(
             "UPDATE answers SET status = $3, kind = $4, location = $5, body = $6 WHERE user_id = $1 AND key = $2",
@@ -93,7 +93,7 @@ impl Repo {
         Ok(())
     }
 
-    /// Lets a key be used again.
+    /// Releases a key for reuse.
     pub async fn forget_once(&self, user: UserId, key: &str) -> Result<()> {
         self.query("DELETE FROM answers WHERE user_id = $1 AND key = $2")
             .bind(user)

@@ -1,4 +1,4 @@
-//! Operators' requests: written before they are sent, kept with what became of them.
+//! Operator requests: stored before they are sent, and updated with their results.
 
 use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::status::Command;
@@ -6,14 +6,14 @@ use shared::status::Command;
 use super::{Repo, Result, from_json, to_json};
 use crate::ids::ClusterId;
 
-/// How far a request is.
+/// The progress of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, serde::Serialize, schemars::JsonSchema)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
 pub enum RequestState {
     /// No node has answered yet.
     Sending,
-    /// The cluster is at it.
+    /// The cluster is processing the request.
     Accepted,
     Refused,
     Done,
@@ -31,7 +31,7 @@ pub struct StoredRequest {
     pub user: String,
     pub at: i64,
     pub state: RequestState,
-    /// The member that took it.
+    /// The member that accepted the request.
     pub member: Option<NodeName>,
     pub text: Option<String>,
     pub ended_at: Option<i64>,

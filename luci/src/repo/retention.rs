@@ -1,5 +1,5 @@
-//! Removes what is old, so that the database stops growing: events, ended requests and tasks, replaced versions. Audit entries
-//! leave by `audit_files` alone.
+//! Deletes old data to bound the database size: events, finished requests and tasks, and superseded versions. Only
+//! `audit_files` deletes audit entries.
 
 use super::{Repo, Result};
 use crate::ids::ClusterId;
@@ -10,15 +10,15 @@ pub const KEEP_DAYS: u32 = 400;
 pub const KEEP_AUDIT_DAYS: u32 = 1100;
 /// The newest versions stay, however old they are.
 pub const VERSIONS_KEPT: i64 = 100;
-/// Most versions of a cluster. A script that writes one every hour makes as many in seven months.
+/// Maximum number of versions per cluster: seven months at one version per hour.
 pub const VERSIONS_MAX: i64 = 5_000;
-/// Most events of a cluster. A cluster that fails and recovers every minute has as many in a year.
+/// Maximum number of events per cluster: one year of failing and recovering every minute.
 pub const EVENTS_MAX: i64 = 1_000_000;
 /// Rows that are removed at once; others can write in between.
 const CHUNK: u64 = 1_000;
 
 impl Repo {
-    /// Removes what is older than `before`, and returns how many rows that were.
+    /// Deletes rows older than `before` and returns their number.
     pub async fn remove_older(&self, cluster: ClusterId, before: i64) -> Result<u64> {
         let first_kept: Option<(i64,)> = self
             .query_as("SELECT at FROM events WHERE cluster_id = $1 ORDER BY at DESC LIMIT 1 OFFSET $2")
@@ -60,7 +60,7 @@ impl Repo {
         Ok(removed + self.remove_older_versions(cluster, before).await?)
     }
 
-    /// Removes ended tasks that never got to a cluster, such as adding one that was given up.
+    /// Deletes finished tasks without a cluster, such as a cancelled import.
     pub async fn remove_older_tasks(&self, before: i64) -> Result<u64> {
         let sql = "DELETE FROM tasks WHERE cluster_id IS NULL AND ended_at < $1 AND state IN ('done', 'given-up')";
         Ok(self.query(sql).bind(before).execute(&self.pool).await?.rows_affected())
@@ -97,7 +97,7 @@ mod tests {
     use crate::repo::events::{EventFilter, Told};
 
     #[tokio::test]
-    async fn more_versions_than_the_limit_go_however_new_they_are() {
+    async fn versions_over_limit_are_deleted_regardless_of_age() {
         let folder = tempfile::tempdir().expect("folder");
         let repo = Repo::open(&folder.path().join("luci.db")).await.expect("database");
         let cluster = repo.add_cluster("alpha", ClusterState::Managed).await.expect("added").expect("new");
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn old_events_and_versions_go_and_the_newest_versions_stay() {
+    async fn retention_deletes_old_history_but_keeps_newest_versions() {
         let folder = tempfile::tempdir().expect("folder");
         let repo = Repo::open(&folder.path().join("luci.db")).await.expect("database");
         let cluster = repo.add_cluster("alpha", ClusterState::Managed).await.expect("added").expect("new");

@@ -5,9 +5,9 @@ use crate::clock;
 use crate::ids::{SessionId, UserId};
 use crate::repo::users::{Preferences, Role};
 
-/// A session that is unused for this long is over.
+/// Idle timeout of a session.
 const IDLE_MS: i64 = 12 * 3600 * 1000;
-/// A session is over after this time whatever its use.
+/// Maximum lifetime of a session.
 const LIFE_MS: i64 = 7 * 24 * 3600 * 1000;
 /// An address from which an account has not logged in for this long is unknown again.
 const KNOWN_MS: i64 = 90 * 24 * 3600 * 1000;
@@ -43,7 +43,7 @@ pub struct OpenSession {
 #[derive(Debug, Clone, Copy)]
 pub struct Origin<'a> {
     pub address: &'a str,
-    /// What the browser calls itself; a session goes on only with the same.
+    /// The User-Agent header; the session is valid only with the same value.
     pub browser: &'a str,
 }
 
@@ -120,7 +120,7 @@ impl Repo {
         Ok(())
     }
 
-    /// The open sessions of an account, the one used last first.
+    /// The open sessions of an account, most recently used first.
     pub async fn sessions_of(&self, user: UserId) -> Result<Vec<OpenSession>> {
         let now = clock::now_ms();
         Ok(self
@@ -158,7 +158,7 @@ impl Repo {
         Ok(())
     }
 
-    /// Leaves a message for the session's next page.
+    /// Stores a message for the session's next page.
     pub async fn set_flash(&self, token_hash: &str, flash: &str) -> Result<()> {
         self.query("UPDATE sessions SET flash = $2 WHERE token_hash = $1")
             .bind(token_hash)
@@ -168,7 +168,7 @@ impl Repo {
         Ok(())
     }
 
-    /// Takes the message that was left.
+    /// Removes and returns the stored message.
     pub async fn take_flash(&self, token_hash: &str) -> Result<Option<String>> {
         let row: Option<(Option<String>,)> = self
             .query_as("SELECT flash FROM sessions WHERE token_hash = $1")

@@ -1,4 +1,4 @@
-//! Work that outlives a request: what was asked, and how far each node is.
+//! Tasks that outlive a request: their input and the progress on each node.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use super::{Repo, Result};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 
-/// A piece of work.
+/// A background task.
 #[derive(Debug, Clone, sqlx::FromRow)]
 pub struct Task {
     pub id: String,
@@ -42,7 +42,7 @@ pub enum TaskState {
     Running,
     /// Waits for an operator to confirm the fingerprints.
     Confirm,
-    /// Waits for an operator to try again or give up.
+    /// Waits for an operator to retry or cancel.
     Failed,
     Done,
     GivenUp,
@@ -61,20 +61,20 @@ pub struct Step {
     pub ended_at: Option<i64>,
 }
 
-/// What a step does; each may be repeated without harm.
+/// The type of a step. All steps are idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, Deserialize, schemars::JsonSchema)]
 #[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum StepKind {
-    /// Look at the node's certificate.
+    /// Fetch the node's certificate.
     Contact,
-    /// Prove the right to control the node, once; both sides pin certificates.
+    /// Authenticate to the node once; both sides pin certificates.
     Pair,
-    /// Learn the cluster from the node's cluster.conf.
+    /// Import the cluster from the node's cluster.conf.
     Adopt,
-    /// Make the cluster's key on the first node.
+    /// Generate the cluster key on the first node.
     MakeKey,
-    /// Hand the cluster's key to the node.
+    /// Copy the cluster key to the node.
     Key,
     /// A new configuration version, through the running cluster.
     ClusterConf,
@@ -86,19 +86,19 @@ pub enum StepKind {
     Member,
     /// Stop the cluster on the node; its services move away first.
     Leave,
-    /// The node gives up key and configuration.
+    /// Delete the key and configuration on the node.
     Forget,
-    /// The harmless rungs of the test ladder, run from this node.
+    /// Run the non-disruptive fencing checks from this node.
     FenceTest,
     /// The node's services move away.
     Drain,
     /// The cluster fences the node.
     PowerCycle,
-    /// The node is seen again, and its boot id tells.
+    /// Wait for the node to return, and compare its boot ID.
     ComeBack,
     /// A step of `shared::storage`.
     Storage,
-    /// The nodes see the same; the configuration gets what was created.
+    /// Verify that all nodes see the same storage, and add the new volume to the configuration.
     StorageCompare,
 }
 
@@ -113,7 +113,7 @@ pub enum StepState {
 }
 
 impl Repo {
-    /// A task with all its steps, both or neither.
+    /// Stores a task and its steps in one transaction.
     pub async fn add_task(&self, task: &Task, steps: &[(i64, NodeRow, StepKind)]) -> Result<()> {
         let mut tx = self.pool.begin().await?;
         self.query(
@@ -172,7 +172,7 @@ impl Repo {
             .await?)
     }
 
-    /// Tasks that need someone or are at work.
+    /// Tasks that are running or waiting for an operator.
     pub async fn open_tasks(&self) -> Result<Vec<Task>> {
         Ok(self
             .query_as("SELECT * FROM tasks WHERE state IN ('running', 'confirm', 'failed') ORDER BY at, id")

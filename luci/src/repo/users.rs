@@ -7,14 +7,14 @@ use crate::clock;
 use crate::ids::UserId;
 use crate::language::Language;
 
-/// What an account may do. Each role may all that the one before may.
+/// The permissions of an account. Each role includes the previous one.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, sqlx::Type, schemars::JsonSchema,
 )]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Sees.
+    /// Read-only access.
     Viewer,
     /// Also starts, stops and moves services, and acts on nodes.
     Operator,
@@ -23,7 +23,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// The word for it.
+    /// The name of the role.
     pub fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
@@ -32,7 +32,7 @@ impl Role {
         }
     }
 
-    /// All, from the least to the most.
+    /// All roles, lowest first.
     pub const ALL: [Self; 3] = [Self::Viewer, Self::Operator, Self::Administrator];
 
     /// The role with this name.
@@ -46,34 +46,34 @@ impl Role {
 pub struct User {
     pub id: UserId,
     pub name: String,
-    /// Of no password at all, if the account logs in by PAM.
+    /// Matches no password if the account logs in with PAM.
     pub password_hash: String,
     pub login: LoginBy,
-    /// The role on every cluster and on luci itself; `None`: only what it has on single clusters.
+    /// The role on every cluster and on luci itself; `None` if the account has only per-cluster roles.
     pub everywhere: Option<Role>,
     pub created_at: i64,
     #[sqlx(flatten)]
     pub preferences: Preferences,
 }
 
-/// Who knows an account's password.
+/// How an account's password is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, sqlx::Type, schemars::JsonSchema)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
 pub enum LoginBy {
-    /// luci, which stores its hash.
+    /// Against the hash that luci stores.
     Password,
-    /// The system, by PAM.
+    /// By the system, with PAM.
     Pam,
 }
 
-/// How an account wants its pages.
+/// Display preferences of an account.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct Preferences {
     pub theme: Theme,
-    /// `None`: what the browser asks for.
+    /// `None` for the browser's language.
     pub language: Option<Language>,
-    /// Most lines of a list on one page.
+    /// Rows per page.
     pub lines: i64,
 }
 
@@ -81,17 +81,17 @@ pub struct Preferences {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 pub enum Theme {
-    /// As the reader's system has it.
+    /// Follows the user's system setting.
     Auto,
     Light,
     Dark,
 }
 
 impl Theme {
-    /// All, for a choice.
+    /// All themes, for a select field.
     pub const ALL: [Self; 3] = [Self::Auto, Self::Light, Self::Dark];
 
-    /// The word for it.
+    /// The name of the theme.
     pub fn name(self) -> &'static str {
         match self {
             Self::Auto => "auto",
@@ -107,7 +107,7 @@ impl Theme {
 }
 
 impl Repo {
-    /// The account with this name, whatever the case of its letters.
+    /// The account with this name, ignoring case.
     pub async fn user_by_name(&self, name: &str) -> Result<Option<User>> {
         Ok(self
             .query_as("SELECT * FROM users WHERE lower(name) = lower($1)")
@@ -124,12 +124,12 @@ impl Repo {
         Ok(self.query_as("SELECT * FROM users ORDER BY lower(name)").fetch_all(&self.pool).await?)
     }
 
-    /// An account that logs in by a password of luci. False if the name is taken.
+    /// Adds an account with a luci password; false if the name is taken.
     pub async fn add_user(&self, name: &str, password_hash: &str, everywhere: Option<Role>) -> Result<bool> {
         self.insert_user(name, password_hash, LoginBy::Password, everywhere).await
     }
 
-    /// An account that logs in by PAM. False if the name is taken.
+    /// Adds an account that logs in with PAM; false if the name is taken.
     pub async fn add_pam_user(&self, name: &str, everywhere: Option<Role>) -> Result<bool> {
         self.insert_user(name, "", LoginBy::Pam, everywhere).await
     }
@@ -148,7 +148,7 @@ impl Repo {
         Ok(done.rows_affected() == 1)
     }
 
-    /// Stores the same password hashed anew; sessions go on.
+    /// Stores a new hash of the same password; sessions stay valid.
     pub async fn rehash_password(&self, user: UserId, password_hash: &str) -> Result<()> {
         self.query("UPDATE users SET password_hash = $2 WHERE id = $1")
             .bind(user)
@@ -158,7 +158,7 @@ impl Repo {
         Ok(())
     }
 
-    /// How this account wants its pages.
+    /// Stores the preferences of an account.
     pub async fn set_preferences(&self, user: UserId, preferences: &Preferences) -> Result<()> {
         self.query("UPDATE users SET theme = $2, lines = $3, language = $4 WHERE id = $1")
             .bind(user)
@@ -170,7 +170,8 @@ impl Repo {
         Ok(())
     }
 
-    /// Sets a password of luci, by which the account logs in from now on, and ends its sessions; false if there is no such account.
+    /// Sets a luci password, switches the account to password login and ends its sessions; false if the account does
+    /// not exist.
     pub async fn set_password(&self, name: &str, password_hash: &str) -> Result<bool> {
         let mut tx = self.pool.begin().await?;
         let done = self
@@ -220,7 +221,7 @@ impl Repo {
         Ok(row.is_some())
     }
 
-    /// Uses the one-time link up and makes the first administrator, both or neither.
+    /// Consumes the one-time link and creates the first administrator in one transaction.
     pub async fn use_setup_link(&self, token_hash: &str, name: &str, password_hash: &str) -> Result<bool> {
         let mut tx = self.pool.begin().await?;
         let used =

@@ -79,7 +79,7 @@ fn number(version: ConfVersion) -> i64 {
 }
 
 impl Repo {
-    /// The newest versions, newest first. A text can have a megabyte, so that lists are read without.
+    /// The latest versions, newest first, without their texts, which can be a megabyte each.
     pub async fn confs(&self, cluster: ClusterId) -> Result<Vec<ConfEntry>> {
         let rows: Vec<Row> = self
             .query_as(
@@ -156,7 +156,7 @@ impl Repo {
         Ok(row.map(StoredConf::from))
     }
 
-    /// Keeps a version; one that is known already stays as it is.
+    /// Stores a version unless it already exists.
     pub async fn store_conf(&self, cluster: ClusterId, conf: &StoredConf) -> Result<()> {
         self.query(
             "INSERT INTO conf_versions (cluster_id, version, digest, text, author, message, origin, at, accepted)
@@ -186,7 +186,7 @@ impl Repo {
         Ok(())
     }
 
-    /// Forgets a version that the node refused.
+    /// Deletes a version that the node rejected.
     pub async fn drop_unaccepted_conf(&self, cluster: ClusterId, digest: &ConfDigest) -> Result<()> {
         self.query("DELETE FROM conf_versions WHERE cluster_id = $1 AND digest = $2 AND NOT accepted")
             .bind(cluster)
