@@ -1,4 +1,4 @@
-//! What all pages of a cluster's configuration share: luci's copy of it, the frame, the attributes of a form, and the
+//! Common code of the configuration pages: luci's copy of the configuration, the frame, form attributes, and the
 //! message after a change.
 
 use shared::conf::edit::{AttributeChanges, Attributes};
@@ -82,7 +82,7 @@ fn sent(fields: &Fields) -> impl Iterator<Item = (String, String)> + '_ {
     all.extend(fields.attribute_rows());
     // The form marks secrets that only the agent's metadata identifies, because their names do not.
     let is_secret = |name: &str| secrets::is_secret(name) || fields.checked(&format!("keep-{name}"));
-    // Browsers send text with the line ends of Windows.
+    // Browsers send CRLF line endings.
     let all = all.into_iter().map(|(name, value)| (name, value.replace("\r\n", "\n")));
     all.filter(move |(name, value)| !(value.is_empty() && is_secret(name)))
 }

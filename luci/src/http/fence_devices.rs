@@ -137,7 +137,7 @@ fn tests(fields: &Fields) -> bool {
     fields.text("save") == "test"
 }
 
-/// The page after a device was saved: its test, if it was asked for and the device is in force.
+/// The page after a device was saved: its test, if requested and the device is in the active configuration.
 async fn after(
     app: &App,
     who: &Who,
@@ -151,7 +151,7 @@ async fn after(
     if !tests(fields) || done.draft.is_some() || nodes.is_empty() {
         return Ok(Next::version(list, what, done));
     }
-    // The device is saved already: what prevents the test is told, not an error of the form.
+    // The device is already saved, so a test that cannot start is a message, not a form error.
     Ok(match fenced_nodes::test(app, who, cluster, nodes).await {
         Err(error) => Next::message(list, format!("{what}. The test was not started: {error}")),
         Ok(task) if nodes.len() == 1 => Next::task(&task),

@@ -17,7 +17,7 @@ use crate::app::tasks::PairSecret;
 use crate::repo::nodes::NewNode;
 use crate::views::node_row::NodeRowForm;
 
-/// Longest time in which the body of a request arrives.
+/// Timeout for receiving a request body.
 pub(super) const BODY_WAIT: Duration = Duration::from_secs(60);
 
 /// Maximum number of rows that are read.

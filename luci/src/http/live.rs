@@ -233,7 +233,7 @@ fn filter(wanted: &Wanted) -> EventFilter {
     EventFilter { subject, ..EventFilter::default() }
 }
 
-/// What a stream must know of its page.
+/// Page parameters of a stream.
 struct Opened {
     /// Digest of the matrix that the page was loaded with, until it has been compared.
     shown: Option<u64>,

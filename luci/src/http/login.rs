@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_leads_to_pages_of_luci_only() {
+    fn login_redirects_only_to_local_paths() {
         for next in ["/", "/clusters/alpha?tab=1#x", "/clusters/%E2%82%AC", "/a//b"] {
             assert_eq!(local(next), next);
         }

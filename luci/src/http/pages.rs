@@ -94,7 +94,7 @@ pub(super) async fn known_conf(app: &App, cluster: &Cluster) -> Result<Option<Ar
 /// Redirects to a page and shows a message there.
 pub(super) async fn go(app: &App, who: &Who, to: &str, kind: &str, text: impl Into<String>) -> Page {
     let flash = Flash { kind: kind.to_owned(), text: text.into() };
-    // What the message is about has happened, also if the disk is full now.
+    // The action has succeeded even if the message cannot be stored because the disk is full.
     if let (Ok(text), Some(session)) = (serde_json::to_string(&flash), who.session())
         && let Err(error) = app.repo.set_flash(session, &text).await
     {

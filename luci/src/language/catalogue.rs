@@ -38,10 +38,10 @@ fn without_context(english: &str) -> &str {
     }
 }
 
-/// A value that holds one of these, or ends in a full stop, is no value: the pattern has swallowed more than its own sentence.
+/// A value that contains one of these or ends in a full stop is rejected: the pattern matched beyond its sentence.
 const SENTENCE_ENDS: &[&str] = &[". ", "; ", ": ", "\n"];
 
-/// Whether the place stands between quotation marks: what an agent said may be any sentence.
+/// Whether the placeholder is quoted; quoted agent output can contain any sentence.
 fn is_quoted(text: &str, name: &str) -> bool {
     [('“', '”'), ('「', '」')].iter().any(|(open, close)| text.contains(&format!("{open}{{{name}}}{close}")))
 }
@@ -52,7 +52,7 @@ const MESSAGES: &str = "messages";
 /// The section of texts that only join others, such as `{service}: {failure}`. They would recognise almost any text.
 const JOINED: &str = "joined";
 
-/// So many translated sentences are kept; times and names make ever new ones.
+/// Size limit of the translation cache; times and names keep producing new sentences.
 const TRANSLATED_MAX: usize = 4096;
 
 /// All texts.
@@ -60,9 +60,9 @@ const TRANSLATED_MAX: usize = 4096;
 pub struct Catalogue {
     entries: Vec<Entry>,
     by_english: HashMap<String, usize>,
-    /// Texts with places, the most telling first.
+    /// Texts with placeholders, most specific first.
     patterns: Vec<(Pattern, usize)>,
-    /// Sentences that were translated: a matrix says the same of hundreds of its cells, and each search goes by all patterns.
+    /// Translation cache: a matrix repeats a sentence in hundreds of cells, and each lookup tries all patterns.
     translated: Mutex<HashMap<(Language, String), Option<String>>>,
 }
 
@@ -141,8 +141,8 @@ impl Catalogue {
         })
     }
 
-    /// A finished English sentence in a language: found as it is, by the pattern of a text with places, or sentence by
-    /// sentence. `None` if any of it is unknown, for half a translation would hide which half is which.
+    /// Translates a formatted English text by exact match, by pattern, or sentence by sentence. `None` if any part is
+    /// unknown, because a partial translation would be confusing.
     pub fn translate(&self, english: &str, language: Language) -> Option<String> {
         if language == Language::English || english.trim().is_empty() {
             return Some(english.to_owned());
@@ -174,8 +174,8 @@ impl Catalogue {
         })
     }
 
-    /// The message of a version: a sentence that luci wrote itself in the language, anything else as it was typed, also
-    /// when it happens to be a word of the catalogue. A draft's message joins several.
+    /// Translates a version's message if luci generated it. User input stays unchanged even if it matches a catalogue
+    /// entry. A draft's message joins several messages.
     pub fn message(&self, english: &str, language: Language) -> String {
         let own = || {
             self.own_message(english, language).or_else(|| {
@@ -196,14 +196,14 @@ impl Catalogue {
         self.patterns.iter().filter(|(_, place)| self.entries[*place].section == MESSAGES).find_map(
             |(pattern, place)| {
                 let values = pattern.values(english)?;
-                // Luci's sentences name one thing at each place; where there are more words, a person wrote them.
+                // luci fills each placeholder with one word; several words indicate user input.
                 let named = values.iter().all(|value| !value.contains(char::is_whitespace));
                 named.then(|| self.fill(self.entries[*place].in_language(language), pattern, &values, language))?
             },
         )
     }
 
-    /// Puts the values in; a place `{~name}` is translated itself and must be known.
+    /// Substitutes the values. The value of `{~name}` is translated too and must be in the catalogue.
     fn fill(&self, text: &str, pattern: &Pattern, values: &[&str], language: Language) -> Option<String> {
         let mut text = text.replace('`', "").replace("**", "");
         for (name, value) in pattern.names().iter().zip(values) {
@@ -256,7 +256,7 @@ impl Catalogue {
             .or_else(|| if between == ". " { self.in_parts_of(english, language) } else { None })
     }
 
-    /// A sentence that is itself joined of parts.
+    /// Translates a sentence that consists of several parts.
     fn in_parts_of(&self, english: &str, language: Language) -> Option<String> {
         let bare = english.trim_end_matches('.');
         bare.contains("; ").then(|| self.in_parts(bare, language)).flatten().map(|text| format!("{text}。"))
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn sentences_of_others_are_recognised_by_their_pattern() {
+    fn formatted_sentences_are_translated_by_pattern() {
         let catalogue = sample();
         let said = |text| catalogue.translate(text, Language::Simplified);
         assert_eq!(said("lost node1").as_deref(), Some("失去 node1"));
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_only_in_part_stays_as_it_was_given() {
+    fn partly_known_text_is_not_translated() {
         let catalogue = sample();
         assert_eq!(catalogue.translate("shred requested by anna", Language::Simplified), None);
         assert_eq!(catalogue.translate("lost node1; and then some", Language::Simplified), None);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_person_typed_as_a_message_stays_as_it_was_typed() {
+    fn user_entered_message_is_not_translated() {
         let message = |text| catalogue().message(text, Language::Simplified);
         for typed in ["restart", "lost", "web: failed", "old cruft deleted", "Nodes", "fence device apc added; lost"] {
             assert_eq!(message(typed), typed);

@@ -1,4 +1,5 @@
-//! How templates speak: `{{ "Node {n}"|say|with("n", place) }}`. Every module with a template imports this one.
+//! Translation filters for templates: `{{ "Node {n}"|say|with("n", place) }}`. Every module with a template imports
+//! this one.
 
 use std::fmt::Display;
 
@@ -18,7 +19,7 @@ pub fn told<T: Speech>(text: T, _: &dyn Values) -> Result<Html> {
     Ok(Html::told(&text))
 }
 
-/// As `told`, without the mark of a foreign language: for attributes and options, which take no tags.
+/// Like `told`, but without language markup, for attributes and options, which cannot contain tags.
 #[askama::filter_fn]
 pub fn known<T: Speech>(text: T, _: &dyn Values) -> Result<String> {
     Ok(plain_told(&text))
@@ -30,19 +31,19 @@ pub fn message<T: AsRef<str>>(english: T, _: &dyn Values) -> Result<String> {
     Ok(catalogue().message(english.as_ref(), spoken()))
 }
 
-/// Fills a place.
+/// Fills a placeholder.
 #[askama::filter_fn]
 pub fn with<T: Display>(html: Html, _: &dyn Values, name: &str, value: T) -> Result<Html> {
     Ok(html.with(name, &value.to_string()))
 }
 
-/// Fills a place, strongly.
+/// Fills a placeholder with bold text.
 #[askama::filter_fn]
 pub fn strong<T: Display>(html: Html, _: &dyn Values, name: &str, value: T) -> Result<Html> {
     Ok(html.strong(name, &value.to_string()))
 }
 
-/// Fills a place with a link: the place `{name}` of the text, the address, and the text of the link.
+/// Fills a placeholder with a link. Arguments: placeholder name, URL and link text.
 #[askama::filter_fn]
 pub fn link<T: Display>(html: Html, _: &dyn Values, name: &str, address: T, text: Html) -> Result<Html> {
     Ok(html.link(name, &address.to_string(), &text))

@@ -1,4 +1,5 @@
-//! A text of the catalogue as a page shows it: escaped, its marks turned into tags, its places filled with escaped values.
+//! Renders a catalogue text as HTML: escapes it, converts its markup to tags, and fills placeholders with escaped
+//! values.
 
 use std::fmt;
 
@@ -9,8 +10,8 @@ use super::{Language, Speech, catalogue, spoken};
 pub struct Html(String);
 
 impl Html {
-    /// The text with this key in the language of the request. Between back quotes it is code, between `**` strong. A
-    /// text that the catalogue does not have is marked, so that the tests of the pages find it.
+    /// The text with this key in the language of the request. Backticks mark code and `**` marks bold text. A text
+    /// missing from the catalogue is flagged, so that page tests detect it.
     pub fn said(english: &str) -> Self {
         let language = spoken();
         match catalogue().text(english, language) {
@@ -28,22 +29,22 @@ impl Html {
         }
     }
 
-    /// A value as it is.
+    /// An untranslated value.
     pub fn value(value: &str) -> Self {
         Self(escaped(value))
     }
 
-    /// Fills the place `{name}`, and `{name|node|nodes}` with the word for one or for any other number.
+    /// Fills the placeholder `{name}`, and `{name|node|nodes}` with the singular or plural.
     pub fn with(self, name: &str, value: &str) -> Self {
         self.counted(name, value).filled(name, &escaped(value))
     }
 
-    /// Fills the place `{name}` with a strong text.
+    /// Fills the placeholder `{name}` with bold text.
     pub fn strong(self, name: &str, value: &str) -> Self {
         self.filled(name, &format!("<strong>{}</strong>", escaped(value)))
     }
 
-    /// Fills the place `{name}` with a link.
+    /// Fills the placeholder `{name}` with a link.
     pub fn link(self, name: &str, address: &str, text: &Self) -> Self {
         self.filled(name, &format!("<a href=\"{}\">{text}</a>", escaped(address)))
     }
@@ -121,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_word_agrees_with_the_number() {
+    fn plural_form_matches_number() {
         let text = |count| Html(marked("{count} {count|node|nodes} of {all}")).with("count", count).with("all", "5");
         assert_eq!(text("1").to_string(), "1 node of 5");
         assert_eq!(text("0").to_string(), "0 nodes of 5");

@@ -1,10 +1,9 @@
-//! The languages of the pages, and the catalogue of their texts (`locales/`, one file per language). Views, templates and handlers ask
-//! here for every word a person reads; which language is meant is a property of the request under way (`speak`), so
-//! nothing passes it along. Outside of a request everything is said in English: the API, the log, what is stored.
+//! Page languages and the text catalogue (`locales/`, one file per language). Views, templates and handlers get all
+//! user-visible text here. The language belongs to the current request (`speak`), so it is not passed as an argument.
+//! Everything else is in English: the API, the log and stored texts.
 //!
-//! Templates say their own texts by the filter `say`, and texts of others by the filter `told`. Texts of the engine are data
-//! (`shared::sentence`). English texts of views, stored texts, and those of members of the first release are recognised by
-//! `pattern`.
+//! Templates use the filter `say` for their own texts and `told` for all others. Engine texts are structured data
+//! (`shared::sentence`). `pattern` recognises English texts from views, the database and members of the first release.
 
 mod catalogue;
 pub mod filters;
@@ -38,7 +37,7 @@ pub enum Language {
 }
 
 impl Language {
-    /// All, for a choice.
+    /// All languages, for a select field.
     pub const ALL: [Self; 3] = [Self::English, Self::Simplified, Self::Traditional];
 
     /// The tag in `lang="…"`, in the database and over the API (BCP 47).
@@ -68,7 +67,7 @@ impl Language {
         }
     }
 
-    /// What its readers call it.
+    /// The native name of the language.
     pub fn own_name(self) -> &'static str {
         match self {
             Self::English => "English",
@@ -117,17 +116,17 @@ tokio::task_local! {
     static SPOKEN: Cell<Language>;
 }
 
-/// Runs the work of a request; what it says, it says in this language, until `prefer` names another.
+/// Runs a request in this language, until `prefer` changes it.
 pub async fn speak<W: Future>(language: Language, work: W) -> W::Output {
     SPOKEN.scope(Cell::new(language), work).await
 }
 
-/// Sets the language of the request under way, when it has turned out who reads. Outside of a request: nothing.
+/// Sets the language of the current request once the user is known. No effect outside a request.
 pub fn prefer(language: Language) {
     let _ = SPOKEN.try_with(|spoken| spoken.set(language));
 }
 
-/// The language of the request under way; English outside of one.
+/// The language of the current request; English outside a request.
 pub fn spoken() -> Language {
     SPOKEN.try_with(Cell::get).unwrap_or(Language::English)
 }
@@ -144,7 +143,7 @@ pub fn plain_told(text: &(impl Speech + ?Sized)) -> String {
 
 /// A text that is shown in the language of its reader.
 pub trait Speech {
-    /// `None` if the catalogue does not know it.
+    /// `None` if the text is not in the catalogue.
     fn translated(&self, language: Language) -> Option<String>;
 
     fn english(&self) -> &str;
@@ -222,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_speaks_the_language_of_its_reader_and_the_rest_english() {
+    async fn requests_use_user_language_and_default_is_english() {
         assert_eq!(plain("Nodes"), "Nodes");
         let inside = speak(Language::English, async {
             prefer(Language::Traditional);

@@ -1,20 +1,19 @@
-//! Finds the values in a finished English text: the text of the catalogue with places that makes it is then known, and with
-//! it the translation.
+//! Matches a formatted English text against catalogue texts with placeholders, to find its values and its translation.
 //!
 //! Only for texts that are not data: stored ones, those of members of the first release, and those that views compose.
 //! The engine sends its texts as data (`shared::sentence`).
 
-/// A text with at least one place.
+/// A text with at least one placeholder.
 #[derive(Debug)]
 pub(super) struct Pattern {
-    /// What stands around the places; one more than places.
+    /// The literal parts; one more than there are placeholders.
     fixed: Vec<String>,
     names: Vec<String>,
 }
 
 impl Pattern {
-    /// `None`: the text has no place, or nothing but places. Places are named as in format strings: `{name}`, or `{}`,
-    /// which are counted from 1.
+    /// `None` if the text has no placeholders or only placeholders. The syntax is that of format strings: `{name}`, or
+    /// `{}`, numbered from 1.
     pub(super) fn new(text: &str) -> Option<Self> {
         let (mut fixed, mut names) = (Vec::new(), Vec::new());
         let mut rest = text;
@@ -29,7 +28,7 @@ impl Pattern {
         (!pattern.names.is_empty() && pattern.weight() > 0).then_some(pattern)
     }
 
-    /// How many characters must be as they are; the more, the surer.
+    /// Number of literal characters; more make a match more reliable.
     pub(super) fn weight(&self) -> usize {
         self.fixed.iter().map(String::len).sum()
     }
@@ -38,7 +37,7 @@ impl Pattern {
         &self.names
     }
 
-    /// The values that make `text`; `None` if none do.
+    /// The placeholder values in `text`; `None` if it does not match.
     pub(super) fn values<'a>(&self, text: &'a str) -> Option<Vec<&'a str>> {
         let (first, others) = self.fixed.split_first()?;
         let (last, middle) = others.split_last()?;
@@ -65,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_found_between_what_is_fixed() {
+    fn values_are_extracted_between_literal_parts() {
         let pattern = Pattern::new("fenced by {by} with method {method}").unwrap();
         assert_eq!(pattern.values("fenced by node1 with method power"), Some(vec!["node1", "power"]));
         assert_eq!(pattern.values("fenced by node1"), None);
@@ -73,14 +72,14 @@ mod tests {
     }
 
     #[test]
-    fn a_place_for_one_of_several_words_takes_no_other() {
+    fn plural_placeholder_matches_only_its_forms() {
         let pattern = Pattern::new("{count} {count|connection|connections}").unwrap();
         assert_eq!(pattern.values("2 connections"), Some(vec!["2", "connections"]));
         assert_eq!(pattern.values("apt install fence-agents"), None);
     }
 
     #[test]
-    fn a_text_of_places_alone_recognises_nothing() {
+    fn placeholder_only_pattern_matches_nothing() {
         assert!(Pattern::new("{}{}").is_none());
         assert!(Pattern::new("no places").is_none());
     }

@@ -43,7 +43,7 @@ impl AuditLine {
     }
 }
 
-/// The same for entries of the audit log.
+/// Audit log entries as CSV.
 pub fn audit_csv(entries: &[AuditEntry]) -> String {
     let mut text = String::from("at,user,address,cluster,action,object,detail,result\r\n");
     for entry in entries {

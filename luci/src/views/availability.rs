@@ -13,14 +13,14 @@ use crate::language::filters;
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// Most days in a file and in an answer of the API.
+/// Maximum number of days in a file or an API response.
 pub const DAYS_MAX: i64 = 400;
 
 /// Height of a column in the strip.
 pub const HEIGHT: i64 = 12;
 /// Width of a column and the gap after it.
 const STEP: i64 = 10;
-/// A downtime of seconds is still visible in a day.
+/// Minimum height, so that a downtime of seconds is visible in a day's column.
 const HEIGHT_MIN: i64 = 4;
 
 /// One hour or one day.
@@ -79,7 +79,7 @@ pub struct AvailabilityPage {
     pub work: Option<(String, String)>,
 }
 
-/// Thousandths of a per cent, at least one for any time at all.
+/// The share in thousandths of a per cent; at least 1 for a non-zero time.
 fn parts(ms: i64, of: i64) -> i64 {
     let parts = (i128::from(ms) * 100_000 + i128::from(of) / 2) / i128::from(of.max(1));
     i64::try_from(parts).unwrap_or(100_000).max(i64::from(ms > 0))
@@ -168,7 +168,7 @@ mod tests {
     use crate::repo::availability::{Downtime, Followed, Kind};
 
     #[test]
-    fn seconds_of_a_month_are_neither_rounded_away_nor_called_all() {
+    fn short_downtime_is_not_rounded_to_zero_or_full_availability() {
         let month = 30 * DAY_MS;
         assert_eq!(percent(parts(5_300, month)), "0.001 %");
         assert_eq!(percent(100_000 - parts(5_300, month)), "99.999 %");

@@ -107,7 +107,7 @@ pub fn is_down(status: &ServiceStatus) -> bool {
     }
 }
 
-/// Whether no failure is behind a state.
+/// Whether a state has a cause other than a failure.
 fn is_planned(reason: &Reason) -> bool {
     match reason {
         Reason::Placed { because, .. } => is_planned(because),

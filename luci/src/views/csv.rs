@@ -11,7 +11,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cell_is_never_a_formula_and_never_ends_early() {
+    fn csv_cell_escapes_formulas_and_delimiters() {
         assert_eq!(cell("a \"b\", c\nd"), "\"a \"\"b\"\", c\nd\"");
         assert_eq!(cell("=cmd()"), "\"'=cmd()\"");
     }

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_choice_says_itself_in_an_address_and_refuses_what_no_form_says() {
+    fn filter_is_encoded_in_url_and_rejects_invalid_values() {
         let choice = Choice {
             about: "service:service:web".into(),
             group: "fencing".into(),

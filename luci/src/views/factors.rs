@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_picture_has_the_three_corners_and_a_quiet_zone() {
+    fn qr_code_has_finder_patterns_and_quiet_zone() {
         let picture = Picture::of("otpauth://totp/luci:admin?secret=ABCDEFGHIJKLMNOPQRSTUVWXYZ234567&issuer=luci");
         let picture = picture.expect("short enough");
         let far = picture.side - QUIET - 1;

@@ -47,7 +47,7 @@ pub struct PartView {
     pub width: i64,
 }
 
-/// What the bar's parts of one kind took together.
+/// The total duration of the bar's parts of one kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LegendLine {
     pub word: &'static str,
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_have_one_decimal_as_long_as_it_matters() {
+    fn short_durations_have_one_decimal() {
         assert_eq!([660, 5_349, 119_900, 185_000].map(seconds), ["0.7 s", "5.3 s", "119.9 s", "3 min 5 s"]);
     }
 }

@@ -28,7 +28,7 @@ mod tests {
     use crate::language::{Language, speak};
 
     #[tokio::test]
-    async fn a_name_that_is_a_word_of_the_catalogue_stays_a_name() {
+    async fn name_matching_catalogue_entry_is_not_translated() {
         let shown = async { (Named::Name("failed".into()).to_string(), Named::Word("failed").to_string()) };
         assert_eq!(speak(Language::Simplified, shown).await, ("failed".to_owned(), "失败".to_owned()));
     }

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_required_comes_first_and_what_few_need_is_folded_away() {
+    fn required_fields_come_first_and_advanced_ones_are_collapsed() {
         let form = draw(&[]);
         assert_eq!(names(&form.fields), ["ip", "lanplus"]);
         assert_eq!(names(&form.advanced), ["password", "cipher", "method"]);
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_a_value_is_seen_and_an_older_name_stands_for_the_new_one() {
+    fn set_fields_are_visible_and_deprecated_name_replaces_current_one() {
         let form = draw(&[("ipaddr", "10.0.0.1"), ("method", "cycle"), ("name", "bmc"), ("odd", "1")]);
         assert_eq!(names(&form.fields), ["ipaddr", "lanplus", "method"]);
         assert_eq!(form.extras[0].name, "odd");
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_keeps_the_agents_own_spelling_and_shows_what_an_older_one_meant() {
+    fn switch_uses_agent_spelling_and_maps_equivalent_values() {
         let form = draw(&[("lanplus", "1")]);
         let options = form.fields[1].options().unwrap();
         assert_eq!(options, [("", "default (false)", false), ("true", "on", true), ("false", "off", false)]);

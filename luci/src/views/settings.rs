@@ -116,7 +116,7 @@ pub const CONNECTIVITY: &[Setting] = &[
     setting(OF_CONNECTIVITY, "window", "Count moves within (seconds)"),
 ];
 
-/// What a form says for a word of cluster.conf.
+/// The form label for a cluster.conf keyword.
 fn spoken(name: &str, word: &'static str) -> &'static str {
     match (name, word) {
         ("to_syslog" | "to_logfile", "yes") => "on",
@@ -140,7 +140,7 @@ fn spoken(name: &str, word: &'static str) -> &'static str {
 }
 
 impl Setting {
-    /// Milliseconds in the unit of its number; `None` if it is no time.
+    /// The setting's unit in milliseconds; `None` if it is not a duration.
     pub fn unit_ms(&self) -> Option<u64> {
         match self.row.values {
             Values::Milliseconds => Some(1),
@@ -155,7 +155,7 @@ impl Setting {
         let (widget, words, value) = match self.row.values {
             Values::Text | Values::Lines | Values::Path | Values::WordsOrNode(_) => (Widget::Text, Vec::new(), value),
             Values::Switch => (Widget::Switch, Vec::new(), value),
-            // `none` of `rrp_mode` says the same as no value.
+            // For `rrp_mode`, `none` is equivalent to no value.
             Values::Words(words) => {
                 (Widget::Options, words.iter().copied().filter(|word| *word != "none").collect(), value)
             }

@@ -97,7 +97,7 @@ struct NewChannelBody {
 
 impl From<NewChannelBody> for NewChannel {
     fn from(body: NewChannelBody) -> Self {
-        // Messages of less weight than a warning are tests.
+        // Severities below warning are reserved for test messages.
         let severity = body.severity.max(Severity::Warning);
         Self { name: body.name, target: body.target, cluster: body.cluster, severity }
     }

@@ -50,7 +50,7 @@ impl Schemas {
     }
 }
 
-/// Writes a choice of words as `enum`, and says that objects have no other fields than the documented ones.
+/// Converts a choice of strings to `enum`, and forbids undocumented fields in objects.
 fn simplify(schema: &mut Value) {
     match schema {
         Value::Array(parts) => parts.iter_mut().for_each(simplify),
@@ -78,7 +78,7 @@ fn simplify(schema: &mut Value) {
     }
 }
 
-/// The words, if all variants are words.
+/// The values, if all variants are strings.
 fn words(variants: &Value) -> Option<Value> {
     let mut words = Vec::new();
     for variant in variants.as_array()? {

@@ -34,7 +34,7 @@ pub(super) struct Subject {
 }
 
 impl Subject {
-    /// Of a load balancer that exists.
+    /// Virtual services of an existing load balancer.
     fn virtual_services(&self) -> Vec<VirtualService> {
         let config = self.attributes.get("config").filter(|_| self.kind == "lvs" && self.exists);
         config.map(|config| ldirectord::parse(config).services).unwrap_or_default()

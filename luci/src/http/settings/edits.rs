@@ -103,7 +103,7 @@ fn connectivity_edits(fields: &Fields) -> Result<Vec<Edit>, AppError> {
         let port = Some(target.port.as_str()).filter(|port| !port.is_empty()).map(str::parse).transpose();
         let port =
             port.map_err(|_| AppError::field(&field, "enter a port from 1 to 65535, or leave the field empty"))?;
-        // A target that is only an address is called by it.
+        // A target without a name is named after its address.
         let name = if target.name.is_empty() { target.address.replace([',', ' '], "-") } else { target.name };
         targets.push(TargetSpec { name, address: target.address, port });
     }

@@ -18,7 +18,7 @@ const RARE: &[&str] = &["fsid", "path", "device"];
 /// Forms for agents with at most this many parameters show all of them.
 const FEW: usize = 8;
 
-/// Of a type that is not in the table.
+/// The name field of a type that is not in the table.
 const NAME: &[Known] = &[("name", "Name", "", "", Widget::Text)];
 
 /// The form for a resource of this type.
@@ -129,7 +129,7 @@ fn by_agent(
     let drawing = Drawing { schema, attributes, elsewhere: &[], language: language_of_agents(), kind: None };
     let agents = drawing.field(&parameter, one.name);
     let named = ours.label_lang.is_none();
-    // To many agents, every value is text.
+    // Many agents declare every parameter as text.
     let knows_more = agents.widget == Widget::Text;
     Field {
         label: if named { ours.label } else { agents.label },
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_of_rhel_has_its_own_words_and_the_agents_defaults() {
+    fn rhel_type_uses_own_labels_and_agent_defaults() {
         let schema = filesystem();
         let form = resource("fs", Some(&schema), &attributes(&[]));
         assert_eq!(names(&form.fields)[..3], ["name", "mountpoint", "device"]);
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nothing_uses_today_is_shown_where_it_is_set_and_says_so() {
+    fn obsolete_attribute_is_shown_with_note_when_set() {
         let form = resource("fs", None, &attributes(&[("nfslock", "1"), ("odd", "x"), ("__max_restarts", "3")]));
         let nfslock = form.fields.iter().find(|field| field.name == "nfslock").unwrap();
         assert_eq!(nfslock.notes[1], "No longer has any effect.");
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn the_times_of_actions_stand_beside_what_the_agent_advises() {
+    fn action_rows_show_agent_defaults() {
         let given = [attributes(&[("name", "status"), ("depth", "10"), ("interval", "5m")])];
         let rows = actions(Some(&filesystem()), &given);
         let shown: Vec<String> = rows

@@ -112,7 +112,7 @@ pub struct ResourcePage {
     pub used_by: Vec<String>,
     /// Virtual services of a load balancer.
     pub services: Vec<VirtualService>,
-    /// What the kernel does with its servers; `None` if no service uses it.
+    /// The kernel's state of the balancer's servers; `None` if no service uses it.
     pub balancer: Option<BalancerNow>,
     /// Checks of its servers, if requested.
     pub tests: Option<TestPanel>,

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_resource_of_which_nothing_is_told_never_looks_as_if_it_ran() {
+    fn unreported_resource_is_never_shown_as_running() {
         assert_eq!(States::default().of("fs:data"), badge::UNKNOWN);
         let told = [("fs:data".to_owned(), ResourceState::Failed)].into();
         let applied = ["fs:data", "ip:10.0.0.1"].map(str::to_owned).into();

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_numbers_say_what_starts_when_whatever_the_order_in_the_file() {
+    fn resources_are_numbered_in_start_order() {
         // The script starts after the file systems (rhel6.md#start-order), although it comes first in the file.
         let tree = resource_nodes(
             &[

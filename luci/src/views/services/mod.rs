@@ -278,7 +278,7 @@ pub struct ServicePage {
 }
 
 impl ServicePage {
-    /// The same with their titles.
+    /// The usual first resource types, with their titles.
     pub fn beginnings(&self) -> Vec<(&'static str, String)> {
         BEGINNINGS.into_iter().map(|kind| (kind, kind_title(kind))).collect()
     }

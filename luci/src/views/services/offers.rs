@@ -80,7 +80,7 @@ impl Offers {
             state: service.state,
             is_frozen: service.frozen,
             is_partial: service.partial,
-            // Stopped by an operator, it can still be stopped for good.
+            // A service that an operator stopped can still be stopped permanently.
             is_parked: false,
             is_stuck: service.unstopped_on.is_some(),
             is_held: service.owner.is_some(),
