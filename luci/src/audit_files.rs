@@ -15,15 +15,15 @@ use crate::repo::audit::{AuditEntry, NewAudit};
 use crate::repo::audit_files::AuditFile;
 use crate::tokens;
 
-/// Holds the files, in the state folder.
+/// Subfolder of the state folder for the files.
 pub const FOLDER: &str = "audit";
 
 /// Entries move once a month: otherwise there would be a file with a few entries every hour.
 const EVERY_MS: i64 = 30 * 24 * 3600 * 1000;
-/// Most entries of a file. They are held in memory.
+/// Maximum number of entries per file; they are held in memory.
 const ENTRIES_MAX: i64 = 2_000;
 
-/// Once a month, moves the entries that are older than `before`. Returns how many they were.
+/// Once a month, moves the entries that are older than `before`. Returns their number.
 pub async fn move_old(repo: &Repo, state_dir: &Path, before: i64) -> anyhow::Result<usize> {
     match repo.audit_before(before - EVERY_MS, 1).await?.is_empty() {
         true => Ok(0),
@@ -56,8 +56,8 @@ async fn move_before(repo: &Repo, state_dir: &Path, before: i64) -> anyhow::Resu
     }
 }
 
-/// One entry per line, as the API shows it. Returns the checksum once the file is on the disk; a file that was written before a
-/// crash is replaced by the same.
+/// Writes one entry per line in the API's format, and returns the checksum once the file is on disk. A file left by a
+/// crash is overwritten with the same content.
 fn write(folder: &Path, name: &str, entries: &[AuditEntry]) -> anyhow::Result<String> {
     make_folder(folder)?;
     let mut text = String::new();
@@ -102,12 +102,12 @@ mod tests {
         }
         let before = clock::now_ms() + 1;
         assert_eq!(move_old(&repo, folder.path(), before).await.expect("looked"), 0, "not a month old yet");
-        // What is written from here on is newer.
+        // Ensures that later entries are newer.
         while clock::now_ms() < before {
             tokio::task::yield_now().await;
         }
 
-        // A file stands in the way of the folder: nothing may go.
+        // A file blocks the folder's path, so no entry may be deleted.
         fs::write(folder.path().join(FOLDER), "").expect("written");
         assert!(move_before(&repo, folder.path(), before).await.is_err());
         assert_eq!(ids(&repo).await.len(), 2_005);

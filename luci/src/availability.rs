@@ -13,12 +13,12 @@ use crate::repo::availability::{Changes, Downtime, Followed, Kind};
 use crate::repo::events::Event;
 use crate::views::badge::is_down;
 
-/// Shorter gaps in what luci observes are no unknown time: the members report the events that happened meanwhile.
+/// Shorter observation gaps do not count as unknown, because the members report the missed events.
 pub const GAP_MS: i64 = 120_000;
-/// How often the time until which the state is known is written.
+/// How often to store the time up to which the state is known.
 const CONFIRM_EVERY_MS: i64 = 15_000;
 
-/// All that is known of a cluster at one moment.
+/// A snapshot of a cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct Known<'a> {
     pub status: &'a ClusterStatus,
@@ -33,7 +33,7 @@ fn ms(time: shared::ids::Time) -> i64 {
     i64::try_from(time.0).unwrap_or(i64::MAX)
 }
 
-/// Whether the service does not run; `None` while nobody can tell.
+/// Whether the service is down; `None` if unknown.
 fn is_off(service: &ServiceStatus) -> Option<bool> {
     match service.state {
         ServiceState::Started | ServiceState::Migrating => Some(false),
@@ -42,11 +42,11 @@ fn is_off(service: &ServiceStatus) -> Option<bool> {
     }
 }
 
-/// What to write so that the stored downtimes say what is known now.
+/// The changes that bring the stored downtimes up to date.
 pub fn changes(known: Known<'_>, followed: &[Followed], stored: &[Downtime]) -> Changes {
     let mut changes = follow(known, followed);
     let found = downtimes(known, followed);
-    // Events before this one are gone, and with them parts of what they told.
+    // Earlier events were deleted, so the history before this one is incomplete.
     let complete_since = known.events.last().map_or(i64::MAX, |event| event.at);
     let key = |one: &Downtime| (one.service.clone(), one.kind, one.from_at);
     let by_key: BTreeMap<_, &Downtime> = stored.iter().map(|one| (key(one), one)).collect();
@@ -78,7 +78,7 @@ pub fn changes(known: Known<'_>, followed: &[Followed], stored: &[Downtime]) -> 
     changes
 }
 
-/// When a downtime ended of which no event is left.
+/// The end of a downtime whose events were all deleted.
 fn ended(known: Known<'_>, service: &str) -> Option<i64> {
     match known.status.services.iter().find(|one| one.name.as_str() == service) {
         None => Some(known.at),
@@ -87,7 +87,7 @@ fn ended(known: Known<'_>, service: &str) -> Option<i64> {
     }
 }
 
-/// Follows new services, leaves those that are gone, and notes since when nothing was known.
+/// Starts tracking new services, stops tracking deleted ones, and records observation gaps.
 fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
     let mut changes = Changes::default();
     let row = |service: &str, since_at, until_at| Followed { service: service.to_owned(), since_at, until_at };
@@ -127,7 +127,7 @@ fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
     changes
 }
 
-/// All downtimes that the events and the status tell of.
+/// All downtimes according to the events and the status.
 fn downtimes(known: Known<'_>, followed: &[Followed]) -> Vec<Downtime> {
     let row =
         |service: &str, kind, from_at, until_at| Downtime { service: service.to_owned(), kind, from_at, until_at };
@@ -186,7 +186,7 @@ fn times_off(newest_first: &[Event], service: &str) -> Vec<(i64, Option<i64>)> {
     off
 }
 
-/// The parts of a time that none of the others covers.
+/// The parts of an interval that no other interval covers.
 fn without(from: i64, until: Option<i64>, others: &[(i64, i64)]) -> Vec<(i64, Option<i64>)> {
     let end = until.unwrap_or(i64::MAX);
     let mut others: Vec<(i64, i64)> = others.iter().copied().filter(|(a, b)| *a < end && *b > from).collect();
@@ -204,13 +204,13 @@ fn without(from: i64, until: Option<i64>, others: &[(i64, i64)]) -> Vec<(i64, Op
     parts
 }
 
-/// The beginnings of the last `count` hours or days in UTC, the present one included, and now.
+/// The start times of the last `count` hours or days in UTC, including the current one, followed by now.
 pub fn edges(now: i64, unit_ms: i64, count: i64) -> Vec<i64> {
     let present = now - now.rem_euclid(unit_ms);
     (1 - count..=0).map(|place| present + place * unit_ms).chain([now]).collect()
 }
 
-/// How a time was spent, in milliseconds.
+/// Time in each state, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, JsonSchema)]
 #[schemars(rename = "TimeSpent")]
 pub struct Spent {
@@ -244,7 +244,7 @@ impl Spent {
     }
 }
 
-/// What luci has stored of a cluster.
+/// The stored availability data of a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Record {
     pub followed: Vec<Followed>,
@@ -253,10 +253,10 @@ pub struct Record {
     pub known_until: i64,
 }
 
-/// What begins or ends to apply to a service.
+/// A state transition of a service.
 type Change = fn(&mut Now);
 
-/// Of one service: whether it is followed, and how many downtimes of each kind apply at a moment.
+/// State of a service at one moment: whether it is tracked, and the number of open downtimes of each kind.
 #[derive(Debug, Clone, Copy, Default)]
 struct Now {
     followed: i32,
@@ -266,8 +266,8 @@ struct Now {
 }
 
 impl Now {
-    /// `None` if the service does not count; otherwise `Some(None)` while it runs. What is known to have failed is known, whether
-    /// or not luci saw it happen.
+    /// `None` if the service does not count; `Some(None)` while it runs. A known failure counts even if luci did not
+    /// observe it.
     fn state(self) -> Option<Option<Kind>> {
         match self {
             Self { followed: ..=0, .. } => None,
@@ -303,7 +303,7 @@ impl Record {
         names
     }
 
-    /// How each part between two of `edges` was spent: by one service, or by all of them as one.
+    /// Time in each state for every interval between `edges`, for one service or all services combined.
     pub fn spent(&self, service: Option<&str>, edges: &[i64]) -> Vec<Spent> {
         let (Some(&start), Some(&end)) = (edges.first(), edges.last()) else { return Vec::new() };
         let names: Vec<&str> = match service {
@@ -330,7 +330,7 @@ impl Record {
         parts
     }
 
-    /// When something begins or ends to apply to a service: time, place of the service, change.
+    /// State transitions: time, index of the service, change.
     fn steps(&self, names: &[&str]) -> Vec<(i64, usize, Change)> {
         let mut steps: Vec<(i64, usize, Change)> = Vec::new();
         let end = |until: Option<i64>| until.unwrap_or(self.known_until).min(self.known_until);
@@ -386,7 +386,7 @@ mod tests {
             downtimes: vec![
                 down("web", Kind::Planned, 20 * MINUTE, Some(25 * MINUTE)),
                 down("", Kind::Unknown, 30 * MINUTE, Some(50 * MINUTE)),
-                // It began while luci still saw it, and the members told of its end later.
+                // luci observed the start; the members reported the end later.
                 down("web", Kind::Unplanned, 28 * MINUTE, Some(32 * MINUTE)),
             ],
             known_until: 70 * MINUTE,
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_cut_by_the_outages_in_it() {
+    fn outages_are_subtracted_from_interval() {
         assert_eq!(without(10, Some(50), &[(20, 30), (0, 12)]), [(12, Some(20)), (30, Some(50))]);
         assert_eq!(without(10, None, &[(5, i64::MAX)]), []);
         assert_eq!(without(10, None, &[(15, 20)]), [(10, Some(15)), (20, None)]);
@@ -464,7 +464,7 @@ mod tests {
         }
     }
 
-    /// What is stored after the changes.
+    /// Applies the changes to the stored data.
     fn apply(changes: Changes, followed: &mut Vec<Followed>, stored: &mut Vec<Downtime>) {
         for one in changes.followed {
             followed.retain(|old| old.service != one.service);
@@ -506,7 +506,7 @@ mod tests {
         ];
         assert_eq!(pass(&events, &disabled, 310_000), (3, expected.to_vec()));
         assert_eq!(pass(&events, &disabled, 320_000).0, 0);
-        // The events go one by one.
+        // Deletes the events one by one.
         for left in (0..events.len()).rev() {
             assert_eq!(pass(&events[..left], &disabled, 330_000), (0, expected.to_vec()), "{left} events left");
         }

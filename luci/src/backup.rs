@@ -1,5 +1,6 @@
-//! `luci backup` and `luci restore`: everything that makes this console this console, in one folder: the database, and the
-//! certificates with their keys, of which the nodes have pinned one. Called by the commands; `serve` takes the lock.
+//! `luci backup` and `luci restore`. A backup is one folder with the console's whole state: the database, and the
+//! certificates with their keys, including the one that the nodes have pinned. Called by the commands; `serve` takes
+//! the lock.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::Write as _;
@@ -16,7 +17,7 @@ use crate::tokens;
 
 /// Name of the database in the state folder and in a backup.
 pub const DATABASE: &str = "luci.db";
-/// What SQLite keeps beside its file.
+/// SQLite's auxiliary files.
 const SUFFIXES: [&str; 2] = ["luci.db-wal", "luci.db-shm"];
 /// Keys and certificates.
 const KEYS: [&str; 4] = ["client.crt", "client.key", "server.crt", "server.key"];
@@ -24,21 +25,21 @@ const KEYS: [&str; 4] = ["client.crt", "client.key", "server.crt", "server.key"]
 const MANIFEST: &str = "backup.txt";
 /// First line of the manifest.
 const TITLE: &str = "luci backup";
-/// Held by whoever uses the state folder for itself.
+/// Lock file for exclusive use of the state folder.
 const LOCK: &str = "lock";
 
-/// Makes a folder that only its owner may read; one that is there already stays.
+/// Creates a folder that only its owner can read, unless it exists.
 pub fn make_folder(folder: &Path) -> anyhow::Result<()> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
     made.with_context(|| format!("creating the directory {}", folder.display()))
 }
 
-/// The state folder is used by one server, or one restore, at a time; free again when this is dropped.
+/// Restricts the state folder to one server or restore at a time; released on drop.
 #[derive(Debug)]
 pub struct StateLock(#[expect(dead_code, reason = "held for its lock")] File);
 
 impl StateLock {
-    /// Takes the lock, or says that somebody else has it.
+    /// Takes the lock; fails if another process holds it.
     pub fn take(state_dir: &Path) -> anyhow::Result<Self> {
         let path = state_dir.join(LOCK);
         let file = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
@@ -51,7 +52,7 @@ impl StateLock {
     }
 }
 
-/// Root may restore, but the service runs as another user: what is made in its folder belongs to the owner of the folder.
+/// Gives a file to the owner of the state folder: root may run the restore, but the service runs as another user.
 fn give_to_owner_of(state_dir: &Path, path: &Path) -> anyhow::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
@@ -66,12 +67,12 @@ fn checksum(path: &Path) -> anyhow::Result<String> {
     Ok(tokens::hex(&Sha256::digest(bytes)))
 }
 
-/// What to say to whoever named a state folder in which luci never ran.
+/// The error for a state folder that luci has never used.
 pub fn no_database(state_dir: &Path) -> String {
     format!("no database found in {}; specify the state directory with --state-dir", state_dir.display())
 }
 
-/// Copies a file so that only its owner may read it, and makes sure that it is on the disk.
+/// Copies a file with owner-only permissions and syncs it to disk.
 fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     let bytes = fs::read(from).with_context(|| format!("reading {}", from.display()))?;
     let file = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(to);
@@ -79,8 +80,8 @@ fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     file.write_all(&bytes).and_then(|()| file.sync_all()).with_context(|| format!("writing {}", to.display()))
 }
 
-/// Writes a backup into a folder that is empty or not there yet. luci may go on serving meanwhile. The database in it is a file of
-/// SQLite, also when luci's own is PostgreSQL: every backup can be restored into either.
+/// Writes a backup to an empty or new folder; luci can keep running. The backup always contains an SQLite file, even if
+/// luci uses PostgreSQL, and can be restored into either database.
 pub async fn backup(store: impl Into<Store>, target: &Path) -> anyhow::Result<Vec<String>> {
     let store = store.into();
     let state_dir = store.state_dir.as_path();
@@ -99,7 +100,7 @@ pub async fn backup(store: impl Into<Store>, target: &Path) -> anyhow::Result<Ve
     let mut names = vec![DATABASE.to_owned()];
     for name in KEYS {
         let from = state_dir.join(name);
-        // Whoever brings certificates of their own may keep them elsewhere; the pinned one is always here.
+        // Custom certificates may be stored elsewhere; the pinned one is always here.
         if from.exists() {
             copy(&from, &target.join(name))?;
             names.push(name.to_owned());
@@ -145,8 +146,8 @@ fn checked(source: &Path) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Puts a backup in place. What was there before is kept beside it under the returned folder; a database of PostgreSQL must be
-/// empty, because what it holds cannot be set aside.
+/// Restores a backup and moves the previous state to the returned folder. A PostgreSQL database must be empty, because
+/// its content cannot be moved aside.
 pub async fn restore(store: impl Into<Store>, source: &Path) -> anyhow::Result<Option<PathBuf>> {
     let store = store.into();
     let state_dir = store.state_dir.as_path();
@@ -173,7 +174,7 @@ pub async fn restore(store: impl Into<Store>, source: &Path) -> anyhow::Result<O
         remove_file_database(state_dir)?;
         return taken.map(|()| before);
     }
-    // Opening it brings the schema of an older release up to date, and shows now, not later, that it can be used.
+    // Opening the database migrates an older schema and verifies early that it is usable.
     let database = state_dir.join(DATABASE);
     let repo = Repo::open(&database).await.with_context(|| format!("opening {}", database.display()))?;
     repo.end_all_sessions().await?;
@@ -181,7 +182,7 @@ pub async fn restore(store: impl Into<Store>, source: &Path) -> anyhow::Result<O
     Ok(before)
 }
 
-/// Its rows are in another database now; two that differ must not both look like the console's.
+/// Removes the SQLite file after its rows were copied, so that it cannot be mistaken for the live database.
 fn remove_file_database(state_dir: &Path) -> anyhow::Result<()> {
     for name in std::iter::once(DATABASE).chain(SUFFIXES) {
         let path = state_dir.join(name);
@@ -192,10 +193,10 @@ fn remove_file_database(state_dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Begins the name of a folder with the data of before a restore; the time follows.
+/// Name prefix of a folder with the state before a restore; followed by the time.
 pub(crate) const SET_ASIDE: &str = "before-restore-";
 
-/// Moves the present state out of the way.
+/// Moves the current state aside.
 fn set_aside(state_dir: &Path) -> anyhow::Result<Option<PathBuf>> {
     let present: Vec<&str> =
         std::iter::once(DATABASE).chain(SUFFIXES).chain(KEYS).filter(|name| state_dir.join(name).exists()).collect();

@@ -29,7 +29,7 @@ pub async fn run(app: App, state_dir: PathBuf) {
     }
 }
 
-/// The time before which everything goes; `None` for 0 days, which keep everything.
+/// The retention cutoff; `None` for 0 days, which keeps everything.
 fn first_kept(days: u32) -> Option<i64> {
     (days > 0).then(|| clock::now_ms() - i64::from(days) * DAY_MS)
 }

@@ -11,7 +11,7 @@ pub fn now_ms() -> i64 {
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The next time after `after` at which clocks here show this minute of the day.
+/// The next occurrence of this minute of the day after `after`, in local time.
 pub fn next_at_minute(after: i64, minute: i64) -> i64 {
     let moment = OffsetDateTime::from_unix_timestamp(after / 1000).unwrap_or(OffsetDateTime::UNIX_EPOCH);
     let offset = UtcOffset::local_offset_at(moment).unwrap_or(UtcOffset::UTC);
@@ -25,7 +25,7 @@ fn next_with(after: i64, minute: i64, offset_ms: i64) -> i64 {
     (if today > here { today } else { today + DAY_MS }) - offset_ms
 }
 
-/// `2026-11-21 01:52:09 UTC`; empty for a time that cannot be.
+/// `2026-11-21 01:52:09 UTC`; empty for an invalid time.
 pub fn text(ms: i64) -> String {
     let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second] UTC");
     OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000)
@@ -34,7 +34,7 @@ pub fn text(ms: i64) -> String {
         .unwrap_or_default()
 }
 
-/// `2026-11-21T01:52:09.123Z`, for other programs; empty for a time that cannot be.
+/// `2026-11-21T01:52:09.123Z`, for other programs; empty for an invalid time.
 pub fn iso_text(ms: i64) -> String {
     let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z");
     OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000)
@@ -43,7 +43,7 @@ pub fn iso_text(ms: i64) -> String {
         .unwrap_or_default()
 }
 
-/// A duration as people say it: `4 s`, `3 min 5 s`, `2 h 10 min`, `3 days`.
+/// A human-readable duration: `4 s`, `3 min 5 s`, `2 h 10 min`, `3 days`.
 pub fn duration_text(ms: i64) -> String {
     let seconds = ms.max(0) / 1000;
     match seconds {
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_said_in_two_units_at_most() {
+    fn durations_use_at_most_two_units() {
         assert_eq!(duration_text(4_900), "4 s");
         assert_eq!(duration_text(185_000), "3 min 5 s");
         assert_eq!(duration_text(7_800_000), "2 h 10 min");

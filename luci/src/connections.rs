@@ -1,6 +1,6 @@
-//! Places for connections: a few for each address and a limited number in all, as long as nobody has logged in over them. So
-//! strangers can neither use up luci's files nor keep others out. Used by `server`; `http::door` frees the place of a connection
-//! whose user it knows.
+//! Limits unauthenticated connections per address and in total, so that they can neither exhaust luci's file
+//! descriptors nor lock out other clients. Used by `server`; `http::door` frees a connection's slot after
+//! authentication.
 
 use std::collections::HashMap;
 use std::io;
@@ -24,23 +24,23 @@ use crate::proxies::Proxies;
 /// Refused connections are logged at most this often.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 
-/// How many connections without a login there may be, and how long.
+/// Limits for unauthenticated connections.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     pub from_one_address: usize,
     pub in_all: usize,
-    /// Longest time without a byte from the client, or without it taking one.
+    /// Timeout for a client that sends or reads nothing.
     pub idle: Duration,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        // Each connection is an open file, of which a program may have 1,024 unless told otherwise.
+        // Each connection uses a file descriptor; the default limit is 1,024.
         Self { from_one_address: 128, in_all: 512, idle: Duration::from_secs(60) }
     }
 }
 
-/// Gives each connection its place.
+/// Allocates connection slots.
 #[derive(Debug, Clone)]
 pub struct Places {
     limits: Limits,
@@ -55,7 +55,7 @@ struct Taken {
     logged_at: Option<Instant>,
 }
 
-/// The place of one connection; free again when the connection ends or its user is known.
+/// The slot of one connection; freed when the connection closes or is authenticated.
 #[derive(Debug, Clone)]
 pub struct Place(Arc<Held>);
 
@@ -67,7 +67,7 @@ struct Held {
 }
 
 impl Places {
-    /// Connections of `proxies` count only in all: each of them can serve many clients.
+    /// Connections from `proxies` count only towards the total, because a proxy serves many clients.
     pub fn new(limits: Limits, proxies: Proxies) -> Self {
         Self { limits, proxies, taken: Arc::default() }
     }
@@ -76,7 +76,7 @@ impl Places {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A place for a connection from this address; `None` if there is none left.
+    /// A slot for a connection from this address; `None` if none is left.
     fn take(&self, address: IpAddr) -> Option<Place> {
         let mut taken = self.taken();
         let from_here = taken.by_address.get(&address).copied().unwrap_or_default();
@@ -96,7 +96,7 @@ impl Places {
 }
 
 impl Place {
-    /// Frees the place because the user of the connection is known.
+    /// Frees the slot after authentication.
     pub fn free(&self) {
         self.0.free();
     }
@@ -135,8 +135,7 @@ impl<S> Accept<TcpStream, S> for Places {
 
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {
         let place = stream.peer_addr().and_then(|address| {
-            // Without it the second half of an answer waits for the browser's acknowledgement of the first, which takes its
-            // time (40 ms).
+            // Otherwise the second half of a response waits for the browser's delayed ACK (40 ms).
             stream.set_nodelay(true)?;
             self.take(address.ip().to_canonical()).ok_or_else(|| io::Error::other("no place left"))
         });
@@ -147,7 +146,7 @@ impl<S> Accept<TcpStream, S> for Places {
     }
 }
 
-/// A connection that ends when a stranger sends nothing for too long, or anyone takes nothing.
+/// A connection that times out if an unauthenticated client stops sending or any client stops reading.
 #[derive(Debug)]
 pub struct Guarded<S> {
     inner: S,
@@ -220,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_few_places_until_its_users_are_known() {
+    fn unauthenticated_connections_are_limited_per_address() {
         let (places, here, there) = (places(), IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let first = places.take(here).expect("a place");
         let _second = places.take(here).expect("a place");
@@ -235,14 +234,14 @@ mod tests {
     }
 
     #[test]
-    fn a_trusted_proxy_has_more_places_than_an_address() {
+    fn trusted_proxy_is_exempt_from_per_address_limit() {
         let places = places();
         let taken: Vec<Option<Place>> = (0..4).map(|_| places.take(IpAddr::from([10, 0, 0, 9]))).collect();
         assert_eq!(taken.iter().flatten().count(), 3, "the limit in all applies to everybody");
     }
 
     #[tokio::test]
-    async fn a_silent_stranger_loses_the_connection_and_a_known_user_keeps_it() {
+    async fn idle_timeout_applies_only_to_unauthenticated_connections() {
         let places = places();
         for known in [false, true] {
             let (ours, mut theirs) = tokio::io::duplex(64);
@@ -253,7 +252,7 @@ mod tests {
             }
             let answer = tokio::spawn(async move { guarded.read_u8().await });
             sleep(IDLE * 4).await;
-            // A closed connection takes nothing.
+            // The write fails if the connection is closed.
             let _ = theirs.write_u8(7).await;
             let read = answer.await.expect("no panic");
             assert_eq!(read.ok(), known.then_some(7));

@@ -1,4 +1,5 @@
-//! Follows the incidents of all clusters: keeps what outlives the events, and writes notifications. Started by `server`.
+//! Tracks the incidents of all clusters: stores data that outlives the events, and queues notifications. Started by
+//! `server`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::repo::clusters::Cluster;
 
 /// Changes that follow each other are handled together.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Without a change, a cluster is looked at this often.
+/// Polling interval for a cluster without changes.
 const EVERY: Duration = Duration::from_secs(30);
 
 /// The revision of each cluster that was handled last, and when.
@@ -28,7 +29,7 @@ pub async fn run(app: App) {
             tracing::warn!(error = shared::chain(&error), "cannot read the clusters");
         }
         sleep(PAUSE).await;
-        // A timeout is no error: it is time to confirm what is known.
+        // A timeout is not an error; it triggers the periodic confirmation.
         let _ = timeout(EVERY, changes.changed()).await;
     }
 }
@@ -45,7 +46,7 @@ async fn pass(app: &App, handled: &mut Handled) -> Result<(), RepoError> {
         if before.is_some_and(|(same, at)| *same == revision && at.elapsed() < EVERY) {
             continue;
         }
-        // What fails for one cluster does not keep the others waiting.
+        // An error in one cluster does not block the others.
         if let Err(error) = follow(app, &cluster).await {
             tracing::warn!(cluster = cluster.name, error = shared::chain(&error), "cannot record the incidents");
         }

@@ -1,4 +1,4 @@
-//! The numbers that name rows of luci's own database.
+//! Row IDs of luci's database.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ row_id!(
     ClusterId(i64)
 );
 row_id!(
-    /// A node that luci knows; other than `shared::ids::NodeId`, which is the node's number in cluster.conf.
+    /// A node in luci's database. Not `shared::ids::NodeId`, which is the node's number in cluster.conf.
     NodeRow(i64)
 );
 row_id!(
@@ -35,11 +35,11 @@ row_id!(
     TokenId(i64)
 );
 row_id!(
-    /// A browser session, as the pages name it; other than its secret token.
+    /// The public ID of a browser session, not its secret token.
     SessionId(i64)
 );
 row_id!(
-    /// Where notifications go.
+    /// A notification channel.
     ChannelId(i64)
 );
 row_id!(

@@ -40,7 +40,7 @@ const GRACE_MS: i64 = 10_000;
 const CLOCKS_APART_MS: i64 = 1_000;
 /// A shorter part is counted with the next one.
 const PART_MS_MIN: i64 = 50;
-/// A shorter wait is counted with what it waited for.
+/// A shorter wait is counted with the phase that follows it.
 const WAIT_MS_MIN: i64 = 200;
 
 /// Times from cluster.conf that the events do not contain.
@@ -74,7 +74,7 @@ pub enum Phase {
     Returned,
     /// Quorum was regained.
     Quorum,
-    /// What was left of the service was stopped.
+    /// The remaining resources of the service were stopped.
     Stopped,
     /// A start that failed.
     Failed,
@@ -213,7 +213,7 @@ fn taken_from(text: &str) -> Option<(&str, &str)> {
     Some((state, owner.split(';').next().unwrap_or(owner)))
 }
 
-/// Whether a service is down because somebody wants it to be.
+/// Whether a service was stopped intentionally.
 fn is_wanted(event: &Event) -> bool {
     let wanted = ["requested by", "removed from the configuration", "autostart is off", "disabled earlier"];
     event.reason.as_ref().is_some_and(|reason| wanted.iter().any(|part| reason.contains(part)))
@@ -327,7 +327,7 @@ impl<'e> Scan<'e> {
         let loss = &mut self.losses[index];
         (loss.until, loss.ended_by) = (Some(at), ended_by);
         if ended_by == Phase::Returned {
-            // Whatever was not reported kept running. The rest was stopped by the node itself, when it noticed.
+            // Services without a report kept running. The node stopped the others when it detected the loss.
             (loss.from, loss.down_from) = (loss.noticed, loss.noticed);
             self.outages.retain(|outage| outage.cause != Some(index) || outage.reported || outage.until.is_some());
         }
@@ -426,14 +426,14 @@ impl<'e> Scan<'e> {
             self.begin(&event.subject, from, index);
         }
         let outage = self.fail(event);
-        // Nobody wants a service to run that was being disabled when its node failed.
+        // A service that was being disabled when its node failed is not expected to run.
         if matches!(state, "disabled" | "stopped") {
             outage.marks.push((Phase::Disabled, event.at));
             outage.until = Some(event.at);
         }
     }
 
-    /// Ends what the status shows to be over, and adds what it shows to be down.
+    /// Reconciles with the status: ends resolved outages and adds missing ones.
     fn compare(&mut self, status: &ClusterStatus) {
         let ms = |time: shared::ids::Time| i64::try_from(time.0).unwrap_or(i64::MAX);
         let status_at = ms(status.at);
@@ -487,7 +487,7 @@ impl<'e> Scan<'e> {
                 marks.extend(loss.decided.map(|at| (Phase::Waited, at)));
                 marks.extend(loss.until.map(|at| (loss.ended_by, at)));
             }
-            // After those of the loss: what happened in the same millisecond followed from it.
+            // Appended after the marks of the loss, which caused any events in the same millisecond.
             marks.append(&mut outage.marks);
             outage.until = outage.until.map(|until| until.max(outage.from));
             outage.parts = parts(outage.from, outage.until, now, marks);
@@ -507,7 +507,7 @@ impl<'e> Scan<'e> {
         let mut groups: Vec<(Vec<usize>, i64)> = Vec::new();
         for (index, loss) in losses.iter().enumerate().filter(|(_, loss)| !loss.planned) {
             let caused = outages.iter().filter(|outage| outage.cause == Some(index));
-            // What waits for an operator does not wait for the cluster: a later failure is another incident.
+            // An outage that waits for an operator does not extend the incident; a later failure starts a new one.
             let busy = caused.map(|outage| outage.until.or(outage.given_up).unwrap_or(i64::MAX));
             let busy = busy.chain(iter::once(loss.until.unwrap_or(i64::MAX))).max().unwrap_or_default();
             match groups.last_mut().filter(|(_, until)| *until >= loss.from) {

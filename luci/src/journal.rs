@@ -8,14 +8,14 @@ use std::os::unix::fs::MetadataExt as _;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-/// Whether standard error goes to the journal. The variable is inherited, so that it counts only while it names the very stream
-/// (systemd.exec(5), `JOURNAL_STREAM`).
+/// Whether standard error goes to the journal. The variable is inherited, so it counts only if it identifies this
+/// stream (systemd.exec(5), `JOURNAL_STREAM`).
 pub fn is_connected() -> bool {
     let stream = std::fs::metadata("/proc/self/fd/2").map(|stream| format!("{}:{}", stream.dev(), stream.ino()));
     stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM").is_ok_and(|named| named == stream))
 }
 
-/// Standard error, after the priority of the event.
+/// Writes to standard error, prefixed with the event's priority.
 #[derive(Debug, Clone, Copy)]
 pub struct Journal;
 
@@ -28,7 +28,7 @@ impl<'a> MakeWriter<'a> for Journal {
 
     fn make_writer_for(&'a self, event: &Metadata<'_>) -> Self::Writer {
         let mut stderr = io::stderr().lock();
-        // Where a log line cannot be written, nobody can be told.
+        // There is nowhere to report a failed log write.
         let _ = write!(stderr, "<{}>", priority(*event.level()));
         stderr
     }

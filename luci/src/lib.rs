@@ -5,8 +5,8 @@
 //! cluster's state). Beside `http`, `tasks` carries out work that outlives a request and `notify` delivers messages
 //! about incidents; `app` writes the row and wakes them.
 //!
-//! A page has the same name in `http`, `views`, `app` and `repo`, and its templates begin with it. Pages are drawn
-//! from luci's own copy; only why and what if ask a member, because only the engine knows.
+//! A page has the same name in `http`, `views`, `app` and `repo`, and its template names start with it. Pages are
+//! rendered from luci's own copy; only "why" and "what if" query a member, because they need the engine.
 
 // SPDX-License-Identifier: MIT OR Apache-2.0
 

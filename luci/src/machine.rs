@@ -61,7 +61,7 @@ fd000000000000000000000000000002 04 40 00 82     eth0\n";
     }
 
     #[test]
-    fn the_name_is_the_kernels() {
+    fn host_name_comes_from_kernel() {
         assert_eq!(name(), fs::read_to_string("/proc/sys/kernel/hostname").unwrap().trim());
     }
 }

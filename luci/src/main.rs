@@ -16,8 +16,7 @@ use luci::server;
 use luci::settings::{Cli, Store, UserVerb, Verb};
 use tracing_subscriber::EnvFilter;
 
-/// What blocks and does not end (PAM asking a directory that is down) is left behind after this long, so that stopping luci is not
-/// waiting for it.
+/// Shutdown timeout for blocking calls, such as PAM querying a directory that is down.
 const LEFT_BEHIND: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
@@ -31,7 +30,7 @@ fn main() -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // One line with its causes; who cannot be told on stderr still has the exit code.
+            // One line with all causes. If stderr is not writable, the exit code still reports the failure.
             let _ = writeln!(io::stderr(), "luci: {error:#}{}", what_to_do(&error));
             ExitCode::FAILURE
         }
@@ -46,7 +45,7 @@ fn what_to_do(error: &anyhow::Error) -> &'static str {
 
 async fn run(cli: Cli) -> anyhow::Result<()> {
     let filter = EnvFilter::try_from_env("LUCI_LOG").unwrap_or_else(|_| EnvFilter::new("info,tower_http=warn"));
-    // As no-color.org has it: set to anything but nothing.
+    // Any non-empty value counts, as no-color.org specifies.
     let is_plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let colours = io::stderr().is_terminal() && !is_plain;
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(colours);
@@ -80,7 +79,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
 }
 
 async fn user(store: &Store, command: UserVerb) -> anyhow::Result<()> {
-    // An account may be added before the first start; for the rest, a folder without a database is a folder mistyped.
+    // An account can be added before the first start. For other commands, a missing database indicates a mistyped path.
     let is_here = store.database_url.is_some() || store.state_dir.join(backup::DATABASE).exists();
     if !matches!(command, UserVerb::Add { .. }) && !is_here {
         bail!("{}", backup::no_database(&store.state_dir));

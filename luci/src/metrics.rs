@@ -76,7 +76,7 @@ impl Observed<'_> {
     }
 }
 
-/// The text so far, and the clusters that it is about.
+/// The output buffer and the clusters to report.
 struct Text<'a> {
     out: Metrics,
     clusters: &'a [Observed<'a>],
@@ -282,7 +282,7 @@ mod tests {
         </clusternodes><rm><service name="web&quot;"/></rm></cluster>"#;
 
     #[test]
-    fn families_and_objects_stay_while_nothing_is_known() {
+    fn metrics_are_present_while_status_is_unknown() {
         let conf = shared::conf::load(CONF).conf.expect("a configuration");
         let link = Link::Lost { since: 0, why: String::new() };
         let snapshot = Snapshot { status: None, status_at: None, link, nodes: Arc::default(), revision: 0 };

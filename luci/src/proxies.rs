@@ -1,5 +1,5 @@
-//! Reverse proxies in front of luci. Behind one, all connections come from the same address; the proxy names the client in a header.
-//! Only trusted proxies are believed: anyone else could name any address. Used by `http` and `connections`.
+//! Reverse proxies in front of luci. All their connections come from one address, and a header identifies the client.
+//! The header can be forged, so it is accepted only from trusted proxies. Used by `http` and `connections`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
@@ -47,7 +47,7 @@ impl FromStr for Network {
     }
 }
 
-/// Separated by commas or blanks; none in an empty text.
+/// Parses a list separated by commas or spaces; it can be empty.
 impl FromStr for Proxies {
     type Err = String;
 
@@ -71,14 +71,14 @@ impl Proxies {
         let simple = named(headers, &X_FORWARDED_FOR).map(|hops| self.last_untrusted(peer, hops.map(read_address)));
         let standard = named(headers, &header::FORWARDED).map(|hops| self.last_untrusted(peer, hops.map(read_hop)));
         match (simple, standard) {
-            // A proxy writes one of them and passes the other on as the client sent it; luci cannot know which.
+            // A proxy sets one header and forwards the other unchanged from the client; luci cannot determine which.
             (Some(simple), Some(standard)) if simple != standard => peer,
             (simple, standard) => simple.or(standard).unwrap_or(peer),
         }
     }
 
-    /// Each proxy adds the address from which it got the request to the end. So the last one that is no trusted proxy is the client;
-    /// what stands before it is the client's own word.
+    /// Each proxy appends its peer's address, so the last address that is not a trusted proxy is the client. Earlier
+    /// entries come from the client and cannot be trusted.
     fn last_untrusted(&self, peer: IpAddr, hops: impl DoubleEndedIterator<Item = Option<IpAddr>>) -> IpAddr {
         let mut client = peer;
         for hop in hops.rev() {
@@ -114,7 +114,7 @@ fn read_address(text: &str) -> Option<IpAddr> {
     bare.parse().or_else(|_| with_port()).ok().map(|address: IpAddr| address.to_canonical())
 }
 
-/// Puts the client's address in place of the proxy's, for all that follows.
+/// Replaces the proxy's address with the client's for all later handlers.
 pub(crate) async fn find_client(State(proxies): State<Proxies>, mut request: Request, next: Next) -> Response {
     if let Some(ConnectInfo(peer)) = request.extensions().get::<ConnectInfo<SocketAddr>>().copied() {
         let client = proxies.client(peer.ip(), request.headers());
@@ -152,7 +152,7 @@ mod tests {
             // Of these two, the client itself may have sent one.
             ("10.0.0.5", &[(SIMPLE, "192.0.2.1"), (STANDARD, "for=1.1.1.1")], "10.0.0.5"),
             ("10.0.0.5", &[(SIMPLE, "192.0.2.1"), (STANDARD, "for=192.0.2.1")], "192.0.2.1"),
-            // Nobody else is believed.
+            // Headers from other peers are ignored.
             ("10.0.0.6", &[(SIMPLE, "192.0.2.1")], "10.0.0.6"),
             ("10.2.0.1", &[(STANDARD, "for=192.0.2.1")], "10.2.0.1"),
         ] {

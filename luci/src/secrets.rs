@@ -1,8 +1,8 @@
-//! Secrets of a cluster.conf in the text editor: shown as marks, put back when the edited text comes home. Which
-//! attributes are secret is decided in `shared::conf::secret`, for all programs alike.
+//! Replaces the secrets of a cluster.conf with marks for the text editor, and restores them when the text is saved.
+//! `shared::conf::secret` defines the secret attributes for all programs.
 //!
-//! A mark names what it stands for (`[secret bmc1.passwd]`) and counts only as the whole value of such an attribute:
-//! elsewhere, the text would show the secret to people who may not see it.
+//! A mark names its secret (`[secret bmc1.passwd]`) and is valid only as the whole value of a secret attribute.
+//! Anywhere else, it would reveal the secret to unauthorized users.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -10,7 +10,7 @@ use std::ops::Range;
 use shared::conf::sealed::referred;
 pub use shared::conf::secret::{MASK, is_secret};
 
-/// How every mark begins.
+/// Prefix of every mark.
 const MARK: &str = "[secret ";
 /// Longest part of a mark that names an element.
 const OWNER_LENGTH_MAX: usize = 32;
@@ -104,7 +104,7 @@ fn owner(tag: &str) -> Option<&str> {
     found.map(|(_, value)| value)
 }
 
-/// The values of all secret attributes, also in comments and in what is not well-formed.
+/// The values of all secret attributes, including those in comments and malformed XML.
 fn find(text: &str) -> Vec<Found> {
     let bytes = text.as_bytes();
     let mut tags = Tags::new(text);
@@ -123,7 +123,7 @@ fn find(text: &str) -> Vec<Found> {
         }
         let start = value_at + 1;
         let end = text[start..].find(char::from(quote)).map_or(text.len(), |length| start + length);
-        // A reference says where the secret lies; people may see and move it.
+        // A reference is not itself secret; users may see and move it.
         if end > start && referred(&text[start..end]).is_none() {
             let loose = !tags.read_to(value_at);
             let spot = Spot { tag: tags.tag.clone(), attribute: name.to_owned(), loose };
@@ -169,8 +169,8 @@ pub fn mark(text: &str) -> String {
     out
 }
 
-/// Puts the secrets of `base` back where an edited text still has their marks. The error names the first mark that
-/// stands for nothing in `base`, or is not in its place.
+/// Restores the secrets of `base` for the marks in an edited text. The error names the first mark that is unknown or
+/// misplaced.
 pub fn put_back(edited: &str, base: &str) -> Result<String, String> {
     let secrets = find(base);
     let mut known: HashMap<String, &Found> = HashMap::new();
@@ -203,7 +203,7 @@ fn is_mark(value: &str) -> bool {
     value.starts_with(MARK) && value.ends_with(']')
 }
 
-/// Refuses marks between secret attributes. A text that merely looks like one is no mark.
+/// Rejects marks outside secret attributes. Text that only resembles a mark is accepted.
 fn check_rest(edited: &str, part: Range<usize>, base: &str, known: &HashMap<String, &Found>) -> Result<(), String> {
     for (at, _) in edited[part.clone()].match_indices(MARK) {
         let at = part.start + at;
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_not_quite_xml_does_no_harm() {
+    fn malformed_xml_is_handled_safely() {
         for text in [
             "=",
             "passwd=",
@@ -274,7 +274,7 @@ mod tests {
         assert!(put_back(&marked, &newer).is_err_and(|error| error.contains("[secret bmc1.passwd]")));
         // Earlier releases numbered the marks.
         assert_eq!(put_back("<fencedevice passwd='[secret 2]'/>", TWO).as_deref(), Ok("<fencedevice passwd='two'/>"));
-        // Of several with the same name, none takes the place of a deleted one.
+        // An element does not inherit the secret of a deleted element with the same name.
         let same = TWO.replace("bmc2", "bmc1");
         let marked = mark(&same);
         assert!(marked.contains("[secret bmc1.passwd 2 of 2]"), "{marked}");

@@ -20,13 +20,13 @@ use crate::ricci_client::RicciClients;
 use crate::settings::{Serving, Store};
 use crate::tls::{self, Identity, Purpose};
 
-/// Longest time in which the head of a request arrives, and for which HTTP/1 connections wait for the next one.
+/// Timeout for receiving request headers, and idle timeout of HTTP/1 connections.
 const HEAD_WAIT: Duration = Duration::from_secs(30);
-/// Largest head of a request.
+/// Maximum size of request headers.
 const HEAD_MAX_BYTES: usize = 64 * 1024;
 const HEAD_MAX_BYTES_HTTP2: u32 = 64 * 1024;
 
-/// Opens the state folder, making what is missing.
+/// Opens the state folder and creates missing files.
 pub async fn open(store: impl Into<Store>, host_name: &str) -> anyhow::Result<App> {
     let store = store.into();
     backup::make_folder(&store.state_dir)?;
@@ -50,13 +50,13 @@ pub async fn open_repo(store: &Store) -> anyhow::Result<Repo> {
 pub async fn serve(store: Store, serving: Serving) -> anyhow::Result<()> {
     let Serving { listen, host_name, pam_service, keep_days, keep_audit_days, check_hour, trusted_proxies } = serving;
     let state_dir = store.state_dir.as_path();
-    // A name that an administrator chose is the only one to print.
+    // If a host name is configured, only that name is printed.
     let others = if host_name.is_some() { Vec::new() } else { reachable_at(listen.ip()) };
     let host_name = host_name.unwrap_or_else(machine::name);
     backup::make_folder(state_dir)?;
     let _lock = StateLock::take(state_dir)?;
     let mut app = open(store.clone(), &host_name).await?;
-    // Set to nothing is not set.
+    // An empty value counts as unset.
     if let Some(service) = pam_service.filter(|service| !service.is_empty()) {
         app.log_in_by_pam(&service);
     }
@@ -80,7 +80,7 @@ pub async fn serve(store: Store, serving: Serving) -> anyhow::Result<()> {
         stop_signal().await;
         tracing::info!("luci stops");
         stopping.graceful_shutdown(Some(http::GRACE));
-        // Ends the event streams of open pages, which would otherwise hold the connections to the last.
+        // Closes the event streams of open pages, which would otherwise keep their connections open.
         background.stop().await;
     });
     answer(app, listener, &identity, handle, Limits::default()).await?;
@@ -88,7 +88,7 @@ pub async fn serve(store: Store, serving: Serving) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts to watch all clusters, and takes up requests and tasks that were under way.
+/// Starts watching all clusters, and resumes unfinished requests and tasks.
 pub async fn resume(app: &App) -> Result<(), RepoError> {
     for cluster in app.repo.clusters().await? {
         app.watchers.start(cluster.id).await?;
@@ -106,7 +106,7 @@ pub async fn resume(app: &App) -> Result<(), RepoError> {
     Ok(())
 }
 
-/// Answers requests until the handle ends it.
+/// Serves requests until shut down through the handle.
 pub async fn answer(
     app: App,
     listener: TcpListener,
@@ -123,10 +123,10 @@ pub async fn answer(
     server.serve(service).await.context("serving")
 }
 
-/// The addresses on which browsers elsewhere find this luci.
+/// The addresses at which remote browsers can reach luci.
 fn reachable_at(listening: IpAddr) -> Vec<IpAddr> {
     let mut addresses = if listening.is_unspecified() { machine::addresses() } else { vec![listening] };
-    // A host of containers has hundreds.
+    // A container host can have hundreds of addresses.
     addresses.truncate(8);
     addresses
 }

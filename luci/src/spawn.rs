@@ -1,5 +1,4 @@
-//! Starts the work that runs beside requests, and ends it: everything started here is named, counted and stopped
-//! when luci stops.
+//! Background tasks. Every task started here is named, counted, and stopped when luci stops.
 
 use std::future::Future;
 
@@ -15,7 +14,8 @@ pub struct Background {
 }
 
 impl Background {
-    /// Runs `work` until it ends or luci stops. It may be dropped at any await: whatever must survive is in the database.
+    /// Runs `work` until it ends or luci stops. It can be dropped at any await, so persistent state belongs in the
+    /// database.
     pub fn spawn(&self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
         self.spawn_until(name, &self.stop, work);
     }
@@ -40,7 +40,7 @@ impl Background {
         );
     }
 
-    /// Ends with luci.
+    /// A token that is cancelled when luci stops.
     pub fn stopping(&self) -> CancellationToken {
         self.stop.clone()
     }

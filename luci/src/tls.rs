@@ -1,5 +1,5 @@
-//! Certificates: luci's own (server and client), made once, and the verifier that trusts exactly one certificate of a
-//! node. The only room that names the cryptography provider.
+//! luci's server and client certificates, generated once, and the verifier that pins a node's certificate. Only this
+//! module names the cryptography provider.
 
 use std::fs;
 use std::io;
@@ -49,7 +49,7 @@ impl Clone for Identity {
 }
 
 impl Identity {
-    /// A key for another purpose, the same at every start. Only who has the private key can compute it.
+    /// Derives a key for another purpose from the private key; stable across restarts.
     pub fn derive_key(&self, purpose: &str) -> [u8; 32] {
         Sha256::new().chain_update(purpose).chain_update(self.key.secret_der()).finalize().into()
     }
@@ -58,13 +58,13 @@ impl Identity {
 /// What a certificate is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Browsers see it.
+    /// Presented to browsers.
     Server,
-    /// Nodes pin it.
+    /// Pinned by nodes.
     Client,
 }
 
-/// One for all: each node's connection would hold its own otherwise.
+/// A shared provider, to avoid one copy per node connection.
 fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> =
         LazyLock::new(|| Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
@@ -82,7 +82,7 @@ pub fn ends_at(certificate: &CertificateDer<'_>) -> Option<i64> {
     certificate.validity().not_after.timestamp().checked_mul(1000)
 }
 
-/// A fingerprint as people compare it: `AB:CD:…`.
+/// Formats a fingerprint for display: `AB:CD:…`.
 pub fn spoken_fingerprint(fingerprint: &str) -> String {
     let pairs: Vec<String> =
         fingerprint.as_bytes().chunks(2).map(|pair| String::from_utf8_lossy(pair).to_uppercase()).collect();
@@ -93,7 +93,7 @@ pub fn spoken_fingerprint(fingerprint: &str) -> String {
 pub fn load_or_make(dir: &Path, stem: &str, host_name: &str, purpose: Purpose) -> Result<Identity, TlsError> {
     let certificate_path = dir.join(format!("{stem}.crt"));
     let key_path = dir.join(format!("{stem}.key"));
-    // The certificate is written last, so its presence says that both are whole.
+    // The certificate is written last, so both files are complete if it exists.
     if !certificate_path.exists() {
         make(&certificate_path, &key_path, host_name, purpose)?;
     }
@@ -169,14 +169,14 @@ pub fn pinned_config(identity: &Identity, fingerprint: &str) -> Result<ClientCon
     client_config(identity, Arc::new(Pinned { fingerprint: fingerprint.to_owned(), provider: provider() }))
 }
 
-/// For the first look at a node: accepts any certificate and keeps its fingerprint. Nothing secret may be sent over it.
+/// For first contact with a node: accepts any certificate and records its fingerprint. Never send secrets over it.
 pub fn looking_config(identity: &Identity) -> Result<(ClientConfig, Seen), TlsError> {
     let seen = Seen::default();
     let config = client_config(identity, Arc::new(Looking { seen: seen.clone(), provider: provider() }))?;
     Ok((config, seen))
 }
 
-/// For servers outside of the clusters: trusts what the system trusts, and the certificates in this text.
+/// For servers outside the clusters: trusts the system's roots and the certificates in `authority`.
 pub fn public_config(authority: &str) -> Result<ClientConfig, TlsError> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(authority.as_bytes()).collect();
     let certificates = certificates.map_err(|source| TlsError::Authority { source: Some(source) })?;
@@ -196,12 +196,12 @@ fn client_config(identity: &Identity, verifier: Arc<dyn ServerCertVerifier>) -> 
         .with_client_auth_cert(vec![identity.certificate.clone()], identity.key.clone_key())?;
     // One HTTP/2 connection per node carries everything, and its pings notice a node that lost its power.
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    // Each node has settings of its own and is one server; room for 256 is what rustls sets aside.
+    // Each configuration serves one node; by default rustls would allocate space for 256 sessions.
     config.resumption = Resumption::in_memory_sessions(1);
     Ok(config)
 }
 
-/// The fingerprint that a looking connection has seen.
+/// The fingerprint recorded at first contact.
 #[derive(Debug, Clone, Default)]
 pub struct Seen(Arc<Mutex<Option<String>>>);
 

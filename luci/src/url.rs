@@ -1,4 +1,4 @@
-//! Names in addresses, percent-encoded.
+//! Percent-encoding of names in URLs.
 
 /// Encodes text for a query string.
 pub(crate) fn encode(text: &str) -> String {

@@ -36,7 +36,7 @@ impl Access {
         self.limit.is_none_or(|own| role <= own.role && (own.cluster.is_none() || own.cluster == cluster))
     }
 
-    /// Whether nothing that the account may do is denied to the token in use.
+    /// Whether the token in use has all rights of the account.
     pub fn is_whole(&self) -> bool {
         let own = self.everywhere.max(self.clusters.values().copied().max());
         self.limit.is_none_or(|limit| limit.cluster.is_none() && Some(limit.role) >= own)
@@ -226,7 +226,7 @@ mod tests {
     const BETA: ClusterId = ClusterId(2);
 
     #[test]
-    fn the_higher_role_counts_and_a_token_only_takes_away() {
+    fn higher_role_applies_and_token_only_restricts() {
         let grants = BTreeMap::from([(ALPHA, Role::Administrator)]);
         let account = Access::new(Some(Role::Viewer), grants.clone(), None);
         assert_eq!(account.on(ALPHA), Some(Role::Administrator));
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_role_everywhere_only_the_granted_clusters_exist() {
+    fn only_granted_clusters_are_visible_without_global_role() {
         let account = Access::new(None, BTreeMap::from([(ALPHA, Role::Operator)]), None);
         assert_eq!((account.on(ALPHA), account.on(BETA)), (Some(Role::Operator), None));
         assert!(check_role(account.on(BETA), Role::Viewer).is_err());

@@ -15,7 +15,7 @@ use crate::repo::clusters::Cluster;
 /// Maximum time that a form waits for an agent's metadata from a node.
 const FIRST_WAIT: Duration = Duration::from_secs(3);
 
-/// Files that are checked at the same time: a large one takes a processor for a second.
+/// Limits concurrent checks: a large file takes a second of CPU time.
 static CHECKS: Semaphore = Semaphore::const_new(1);
 
 /// An agent in a list.

@@ -1,4 +1,4 @@
-//! Availability of a cluster and its services: keeps what was observed, for pages and the API.
+//! Availability of a cluster and its services: stores observations for pages and the API.
 
 use super::{App, AppError};
 use crate::availability::{Known, Record, changes};
@@ -7,7 +7,7 @@ use crate::repo::availability::{Changes, DOWNTIMES_MAX, Followed};
 use crate::repo::clusters::Cluster;
 
 impl App {
-    /// Writes what is known of the downtimes of a cluster.
+    /// Stores the known downtimes of a cluster.
     pub(crate) async fn record_downtimes(&self, cluster: &Cluster) -> Result<(), AppError> {
         let Some(snapshot) = self.watchers.snapshot(cluster.id) else { return Ok(()) };
         let Some(at) = snapshot.status_at else { return Ok(()) };
@@ -24,7 +24,7 @@ impl App {
         let events = self.latest_events(cluster).await?;
         let incidents = self.recent_incidents(cluster).await?;
         let known = Known { status, at, events: &events, incidents: &incidents };
-        // Older ones do not change any more, except those that still last.
+        // Older downtimes no longer change unless they are ongoing.
         let since = events.last().map_or(i64::MAX, |event| event.at);
         let stored = self.repo.downtimes(cluster.id, since).await?;
         let changes = changes(known, &followed, &stored);
@@ -37,7 +37,7 @@ impl App {
         Ok(())
     }
 
-    /// What is stored about the time after `since`.
+    /// The stored availability after `since`.
     pub async fn availability(&self, cluster: &Cluster, since: i64) -> Result<Record, AppError> {
         let followed = self.repo.followed(cluster.id).await?;
         let confirmed = followed.iter().find(|one| one.service.is_empty()).and_then(|one| one.until_at);

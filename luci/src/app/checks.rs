@@ -1,4 +1,4 @@
-//! Checks of a cluster: requests them, and keeps what they found. `tasks::checks` carries them out.
+//! Checks of a cluster: requests them and stores their findings. `tasks::checks` runs them.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +11,13 @@ use crate::repo::checks::{Message, Schedule, StoredFinding, Told};
 use crate::repo::clusters::Cluster;
 use crate::repo::notifications;
 
-/// Results of two nights ago say nothing about today.
+/// Results expire after two nights.
 const OLD_MS: i64 = 48 * 3600 * 1000;
-/// Nightly checks are spread over this time, so that clusters with a common fence device or disk do not meet.
+/// Nightly checks are spread over this time, so that clusters that share a fence device or disk do not collide.
 const SPREAD_MINUTES: i64 = 120;
-/// Without a common divisor with the time above: clusters that were added one after the other are far apart.
+/// Coprime with the spread, so that consecutively added clusters are checked far apart.
 const STEP_MINUTES: i64 = 37;
-/// A cluster that was checked or added shortly before is checked in the night after the next.
+/// A cluster that was checked or added this recently skips one night.
 const PAUSE_MS: i64 = 6 * 3600 * 1000;
 /// First hour of the nightly checks unless `LUCI_CHECK_HOUR` says otherwise.
 pub const CHECK_HOUR: u8 = 2;
@@ -34,11 +34,11 @@ pub enum State {
     Unknown,
 }
 
-/// What is known from the checks of a cluster.
+/// The check results of a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Checks {
     pub schedule: Option<Schedule>,
-    /// Also those that are over; the newest first.
+    /// Newest first, including resolved findings.
     pub findings: Vec<StoredFinding>,
 }
 
@@ -48,7 +48,7 @@ impl Checks {
         self.schedule.as_ref().is_some_and(|schedule| schedule.due_at <= now)
     }
 
-    /// What the last check found, the worst first.
+    /// Findings of the last check, worst first.
     pub fn present(&self, check: Check) -> Vec<&StoredFinding> {
         let mut present: Vec<&StoredFinding> =
             self.findings.iter().filter(|one| one.ended_at.is_none() && one.finding.check == check).collect();
@@ -76,7 +76,7 @@ impl Checks {
     }
 }
 
-/// The present findings after another check: what was found before keeps its time, what is gone ends.
+/// Merges the findings of a new check: known findings keep their time, and missing ones are resolved.
 fn merge(before: Vec<StoredFinding>, found: Vec<Finding>, now: i64) -> Vec<StoredFinding> {
     let mut found: BTreeMap<String, Finding> = found.into_iter().map(|finding| (finding.key(), finding)).collect();
     let unknown: Vec<Finding> = found.values().filter(|one| one.severity == Severity::Unknown).cloned().collect();
@@ -110,7 +110,7 @@ fn take_news(findings: &mut [StoredFinding], told: Told) -> Vec<Finding> {
 }
 
 impl App {
-    /// What is known from the checks of a cluster.
+    /// The check results of a cluster.
     pub async fn checks(&self, cluster: &Cluster) -> Result<Checks, AppError> {
         let schedule = self.repo.check_schedule(cluster.id).await?;
         Ok(Checks { schedule, findings: self.repo.check_findings(cluster.id).await? })
@@ -131,13 +131,13 @@ impl App {
         clock::next_at_minute(now + PAUSE_MS, minute)
     }
 
-    /// Keeps what a check found, and writes a message about what is new and one about what is over.
+    /// Stores the findings of a check, and queues one notification for new findings and one for resolved findings.
     pub(crate) async fn end_check(&self, cluster: &Cluster, found: Vec<Finding>) -> Result<(), AppError> {
         let now = clock::now_ms();
         let mut findings = merge(self.repo.check_findings(cluster.id).await?, found, now);
         let work = self.repo.planned_work(cluster.id).await?;
         let mut messages: Vec<Message> = Vec::new();
-        // What is still there after planned work is told by the next check.
+        // Findings that outlast planned work are reported by the next check.
         if !work.is_some_and(|work| (work.from_at..=work.until_at).contains(&now)) {
             let mut channels = self.repo.channels().await?;
             channels.retain(|channel| {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn problem_is_told_once_and_its_end_only_when_it_was_seen_to_be_over() {
+    fn problem_is_reported_once_and_resolved_only_when_verified() {
         let (disk, unknown) =
             (finding(Check::Disk, "n1", Severity::Error), finding(Check::Disk, "n1", Severity::Unknown));
         let mut stored = Vec::new();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_checked_lately_is_unknown() {
+    fn outdated_check_result_is_unknown() {
         let at = |ended_at| Some(Schedule { due_at: i64::MAX, ended_at });
         let mut checks = Checks { schedule: at(Some(OLD_MS)), findings: Vec::new() };
         assert_eq!((checks.state(Check::Disk, OLD_MS), checks.problems(Check::Disk, OLD_MS)), (State::Ok, Some(0)));

@@ -87,7 +87,7 @@ pub struct Current {
 pub struct Change<'a> {
     pub cluster: &'a Cluster,
     pub user: &'a str,
-    /// Who asked for this change; `None` for a step of a task, whose start is in the audit log.
+    /// The requesting user; `None` for a step of a task, whose start is in the audit log.
     pub who: Option<&'a Who>,
     /// Message for the list of versions.
     pub message: String,
@@ -147,7 +147,7 @@ impl Change<'_> {
             at: clock::now_ms(),
             accepted: false,
         };
-        // Before the version is sent: nothing comes into force without an entry.
+        // Audit before sending, so that no version takes effect without an entry.
         if let Some(who) = self.who {
             let (name, result) = (&self.cluster.name, format!("version {}", stored.version));
             app.audit(who, Some(name), CHANGE, name, &stored.message, &result).await?;
@@ -158,7 +158,7 @@ impl Change<'_> {
         let wait = if self.who.is_some() { STORE } else { STORE_OF_TASK };
         let handed = app.hand_over(self.cluster, &stored, &origin, wait).await;
         match &handed {
-            // The cluster has the version: an error now would say that it has not. The status will show it, too.
+            // The cluster has accepted the version, so an error would be misleading. The status will show it, too.
             Ok(_) => {
                 if let Err(error) = app.repo.accept_conf(self.cluster.id, &stored.digest).await {
                     tracing::error!(error = shared::chain(&error), "cannot record that a version was accepted");
@@ -327,7 +327,7 @@ impl App {
         self.put_text(who, cluster, base, &format!("version {version} restored"), old.text).await
     }
 
-    /// Notes why a change failed. Its success is noted before it is carried out.
+    /// Audits why a change failed. Success is audited before the change is applied.
     pub(crate) async fn audit_failure(
         &self,
         who: &Who,

@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_codes_are_those_of_the_standard() {
+    fn totp_codes_match_rfc_6238() {
         // RFC 6238, appendix B: secret 12345678901234567890, SHA-1, last six of the eight digits.
         let secret = Secret::new(Box::from(*b"12345678901234567890")).to_base32();
         let totp = totp(&secret).expect("a secret");
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recovery_code_is_known_however_it_is_typed() {
+    fn recovery_code_input_is_normalized() {
         let code = recovery_code();
         assert_eq!(code.len(), 11);
         assert_ne!(code, recovery_code());
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_under_way_ends_after_a_few_wrong_codes() {
+    fn pending_login_ends_after_too_many_wrong_codes() {
         let pending = Pending::default();
         let token = pending.begin(UserId(1), "browser");
         for _ in 0..TRIES {

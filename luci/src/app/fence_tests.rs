@@ -15,7 +15,7 @@ use crate::repo::tasks::{Task, TaskKind, TaskState};
 /// How long a successful test is valid.
 pub const PROOF_LIFE_MS: i64 = shared::status::FENCE_PROOF_LIFE_MS.cast_signed();
 
-/// Tells one state of a node's fence methods from another, without holding a secret.
+/// A fingerprint of a node's fence methods; contains no secrets.
 pub fn fingerprint(node: &ConfNode) -> String {
     let mut methods = node.methods.clone();
     for (name, value) in methods.iter_mut().flat_map(|method| &mut method.devices).flat_map(|one| &mut one.arguments) {
@@ -24,7 +24,7 @@ pub fn fingerprint(node: &ConfNode) -> String {
     shared::conf::digest(&serde_json::to_string(&methods).unwrap_or_default()).to_string()
 }
 
-/// Whether the methods are those that a card is about.
+/// Whether a test record refers to the current methods.
 pub fn is_current(card_methods: &str, node: &ConfNode) -> bool {
     card_methods == fingerprint(node)
 }
@@ -217,7 +217,7 @@ impl App {
         Ok(then.is_some_and(|then| then.node(node).is_none_or(|node| !node.methods.contains(method))))
     }
 
-    /// The node takes services again, if luci had put it in standby.
+    /// Ends the node's standby if luci started it.
     pub(crate) async fn end_standby(&self, task: &Task, card: &ProofCard) -> Result<(), AppError> {
         if card.standby {
             let node = NodeName(card.node.clone());
@@ -252,7 +252,7 @@ impl App {
         if testers.is_empty() {
             return Err(AppError::Conflict(format!("no other paired cluster member can fence {name}")));
         }
-        // A test that has failed is not tried again beside this one.
+        // Prevents a retry of a failed test while this one runs.
         for task in self.repo.open_tasks().await?.iter().filter(|task| task.state == TaskState::Failed) {
             let is_of_node = matches!(input(task), Ok(Input::ProveFencing { node: tested, .. }) if tested == node.id);
             if is_of_node && task.cluster_id == Some(cluster.id) {
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_is_believed_until_it_is_old_or_the_method_is_another_one() {
+    fn fence_proof_is_valid_until_it_expires_or_method_changes() {
         use Standing::{Changed, Claimed, Disproved, Expired, Proven, Untried};
         let proven = card(ProofVerdict::Proven, NOW - DAY);
         let old = card(ProofVerdict::Proven, NOW - 91 * DAY);

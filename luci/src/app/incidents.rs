@@ -12,7 +12,7 @@ use crate::repo::events::Event;
 
 /// Events that are searched for incidents: some days of a busy cluster.
 const EVENTS_MAX: usize = 600;
-/// An incident that a page of older events shows only in part is completed from this time after it.
+/// How far to look ahead to complete an incident that a page of older events shows only in part.
 const AFTER_MS: i64 = 6 * 3600 * 1000;
 
 /// The latest events of each cluster with the highest event ID at that time, because every open page needs them.

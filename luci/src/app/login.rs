@@ -37,9 +37,9 @@ static HASHER: LazyLock<Sender<Hashing>> = LazyLock::new(|| {
     std::thread::spawn(move || hashings.into_iter().for_each(|hashing| drop(catch_unwind(AssertUnwindSafe(hashing)))));
     sender
 });
-/// Work with a password.
+/// A hashing job.
 type Hashing = Box<dyn FnOnce() + Send>;
-/// Held by who hashes.
+/// Held while hashing.
 static HASHES: Semaphore = Semaphore::const_new(1);
 /// Maximum time that a password waits for its turn.
 const HASH_WAIT: Duration = Duration::from_secs(10);
@@ -75,7 +75,8 @@ const CODES_AT_ONCE: NonZeroU32 = NonZeroU32::new(10).expect("10 is not 0");
 /// Names and addresses whose attempts are counted, before unused ones are removed.
 const KEYS_MAX: usize = 10_000;
 
-/// Password attempts that are counted together. Strangers cannot use up the attempts of people who have logged in before.
+/// Rate limit buckets for password attempts. Unknown clients cannot exhaust the attempts of users who have logged in
+/// before.
 enum Attempts<'a> {
     /// From all addresses that have not logged in to the account before.
     OfStrangers {
@@ -161,7 +162,7 @@ async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> 
     let (sender, answer) = oneshot::channel();
     let hashing: Hashing = Box::new(move || {
         let result = work();
-        // Not before: a client that is gone must not make room for the next one.
+        // Released only now, so that a disconnected client does not free its slot early.
         drop(place);
         drop(sender.send(result));
     });
@@ -400,7 +401,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_account_has_a_name_that_its_page_can_have() {
+    fn account_name_must_be_usable_in_url() {
         for name in ["..", ".", "", "a b", "a\u{200b}", "a/b"] {
             assert!(check_user_name(name).is_err(), "{name:?}");
         }

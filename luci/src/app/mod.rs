@@ -63,11 +63,11 @@ pub struct App {
     pub(crate) check_requested: Arc<tokio::sync::Notify>,
     /// Hour of the day, in local time, at which nightly checks begin.
     pub check_hour: u8,
-    /// End of the certificate that browsers get.
+    /// Expiry time of the certificate for browsers.
     pub certificate_ends_at: Option<i64>,
     /// Days for which audit entries stay in the database; 0: for ever.
     pub keep_audit_days: u32,
-    /// Reverse proxies that name the clients behind them.
+    /// Reverse proxies that are trusted to report client addresses.
     pub proxies: Proxies,
     pub(crate) secrets: Secrets,
     /// Wakes `tasks`.
@@ -81,7 +81,7 @@ pub struct App {
     pub(crate) conf_lock: Arc<conf::ConfLocks>,
     pub(crate) conf_cache: Arc<conf::ConfCache>,
     pub(crate) known_storage: Arc<known_storage::KnownStorage>,
-    /// For the hashes by which repeated requests are recognised.
+    /// Key for the hashes that identify repeated requests.
     pub(crate) repeat_key: [u8; 32],
     pub(crate) recent_events: Arc<incidents::RecentEvents>,
 }

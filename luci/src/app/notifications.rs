@@ -20,9 +20,9 @@ use crate::views::trouble::troubles;
 
 /// An incident that is over within this time causes one message instead of two.
 const HOLD_MS: i64 = 20_000;
-/// Older incidents are no news.
+/// Older incidents cause no notification.
 const NEWS_MS: i64 = 24 * 3600 * 1000;
-/// Longest planned work in hours.
+/// Maximum duration of planned work in hours.
 pub const WORK_HOURS_MAX: i64 = 7 * 24;
 const NAME_MAX: usize = 64;
 
@@ -36,7 +36,7 @@ pub struct NewChannel {
     pub severity: Severity,
 }
 
-/// What is wrong with the fields of a channel.
+/// Validation errors of a channel's fields.
 fn wrong_fields(new: &NewChannel) -> Vec<FieldError> {
     let mut wrong = Vec::new();
     let mut refuse = |is_wrong: bool, field: &str, text: &str| {
@@ -69,7 +69,7 @@ fn wrong_fields(new: &NewChannel) -> Vec<FieldError> {
     wrong
 }
 
-/// Secrets that were left empty stay as they are.
+/// Keeps the stored secrets for fields that were left empty.
 fn keep_secrets(new: &mut Target, old: Target) {
     let keep = |new: &mut String, old: String| {
         if new.is_empty() {
@@ -89,7 +89,7 @@ fn keep_secrets(new: &mut Target, old: Target) {
     }
 }
 
-/// What was written about an incident: channel, incident, kind.
+/// Notifications already queued: channel, incident, kind.
 type Written = BTreeSet<(ChannelId, i64, NoticeKind)>;
 
 /// Whether an incident causes a message on this channel now.
@@ -150,7 +150,7 @@ impl App {
         Ok(channel.name)
     }
 
-    /// Writes a test message; its result appears with the other messages.
+    /// Queues a test message; its result appears with the other messages.
     pub async fn test_channel(&self, who: &Who, id: ChannelId) -> Result<(), AppError> {
         let channel = self.channel(id).await?;
         self.audit(who, None, "test-notifications", &channel.name, "", "requested").await?;
@@ -173,7 +173,7 @@ impl App {
         Ok(())
     }
 
-    /// Sends a message once more that was given up.
+    /// Retries a message whose delivery was abandoned.
     pub async fn resend_notice(&self, who: &Who, id: NoticeId) -> Result<(), AppError> {
         if !self.repo.resend_notice(id).await? {
             return Err(AppError::Conflict("this message was already sent, or is being sent".into()));
@@ -184,7 +184,7 @@ impl App {
         Ok(())
     }
 
-    /// Begins planned work on a cluster; with 0 hours it ends.
+    /// Starts planned work on a cluster; 0 hours ends it.
     pub async fn set_planned_work(&self, who: &Who, cluster: &Cluster, hours: i64) -> Result<(), AppError> {
         if !(0..=WORK_HOURS_MAX).contains(&hours) {
             return Err(AppError::field("hours", format!("hours must be a number from 0 to {WORK_HOURS_MAX}")));
@@ -203,7 +203,7 @@ impl App {
         Ok(())
     }
 
-    /// Writes the messages that the incidents of a cluster cause, each once.
+    /// Queues the notifications for a cluster's incidents, each once.
     pub(crate) async fn notice_incidents(&self, cluster: &Cluster) -> Result<(), AppError> {
         let mut channels = self.repo.channels().await?;
         channels.retain(|channel| channel.cluster.is_none_or(|of| of == cluster.id));
@@ -295,7 +295,7 @@ mod tests {
         let none = Written::new();
         assert!(!due(&incident(None), &none, 15 * MINUTE) && !due(&incident(Some(12 * MINUTE)), &none, 21 * MINUTE));
         assert!(due(&incident(None), &none, 21 * MINUTE));
-        // Whoever was told of an outage is told of its end.
+        // A channel that was notified of an outage is also notified of its end.
         let told = Written::from([(ChannelId(1), 7, NoticeKind::Begun)]);
         assert!(due(&incident(Some(12 * MINUTE)), &told, 13 * MINUTE));
     }

@@ -193,7 +193,7 @@ impl App {
         Ok(())
     }
 
-    /// The first entry only says that the request was sent. Entries are never altered, so the result is another one.
+    /// The first entry only records that the request was sent. Entries are immutable, so the result gets its own.
     async fn audit_end(&self, request: &StoredRequest, result: &str) -> Result<(), AppError> {
         let cluster = self.repo.cluster(request.cluster).await?.map(|cluster| cluster.name);
         let entry = NewAudit {

@@ -1,5 +1,5 @@
-//! Secrets are kept out of the configuration: what a person enters goes to the nodes under a new name, and only the name into
-//! cluster.conf, drafts and versions. luci keeps no value; a node that lacks one gets it from another node through luci
+//! Keeps secrets out of the configuration. An entered value is stored on the nodes under a new name; cluster.conf,
+//! drafts and versions contain only the name. luci stores no values; it copies missing ones from node to node
 //! (decisions.md#secrets).
 
 use std::collections::BTreeMap;

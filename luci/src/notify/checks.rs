@@ -1,4 +1,4 @@
-//! Messages about what the checks of a cluster found.
+//! Notifications about the findings of cluster checks.
 
 use shared::checks::Finding;
 
@@ -7,7 +7,7 @@ use crate::repo::notifications::{NewNotice, NoticeKind, Severity};
 use crate::url::part;
 
 impl Subject<'_> {
-    /// One message for all problems that a check found, or that are over.
+    /// One message for all new problems of a check, or for all resolved ones.
     pub fn of_findings(self, findings: &[Finding], over: bool) -> NewNotice {
         let title = match (findings, over) {
             ([only], true) => format!("solved: {}", only.text),

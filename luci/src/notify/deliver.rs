@@ -1,4 +1,4 @@
-//! Sends the messages that are written in the database. It can be interrupted at any time: what was not sent is sent again.
+//! Delivers the messages queued in the database. Safe to interrupt: unsent messages are retried.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use crate::repo::notifications::{Notice, NoticeKind};
 
 /// Attempts over about two hours.
 const TRIES_MAX: i64 = 9;
-/// Before the second attempt; doubled each time.
+/// Delay before the second attempt; doubles with each retry.
 const PAUSE_MS: i64 = 30_000;
-/// After an error of the database.
+/// Retry delay after a database error.
 const RETRY: Duration = Duration::from_secs(30);
 
 /// Runs until luci stops.
@@ -36,7 +36,7 @@ pub async fn run(app: App) {
     }
 }
 
-/// Sends one message of each channel that is due; when the next one is.
+/// Sends one due message per channel; returns when the next one is due.
 async fn pass(app: &App) -> Result<Option<i64>, RepoError> {
     let waiting = app.repo.next_notices().await?;
     let now = clock::now_ms();
@@ -62,7 +62,7 @@ async fn pass(app: &App) -> Result<Option<i64>, RepoError> {
     Ok(Some(now))
 }
 
-/// A test is not repeated: somebody waits for its result.
+/// Test messages are not retried, because a user is waiting for the result.
 fn next_try(notice: &Notice, error: &str) -> Option<i64> {
     let is_last = notice.kind == NoticeKind::Test || notice.tries + 1 >= TRIES_MAX;
     (!error.is_empty() && !is_last).then(|| clock::now_ms() + (PAUSE_MS << notice.tries))

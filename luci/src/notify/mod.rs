@@ -1,5 +1,5 @@
-//! Notifications: composes messages about incidents, and delivers what is written in the database. `app` writes the messages,
-//! `deliver` sends them.
+//! Notifications: composes and delivers messages about incidents. `app` queues them in the database, and `deliver`
+//! sends them.
 
 mod checks;
 pub mod deliver;
@@ -32,7 +32,7 @@ impl Subject<'_> {
         if self.console.is_empty() { String::new() } else { format!("{}{path}", self.console) }
     }
 
-    /// What happened, what it cost and what to do.
+    /// The message for an incident: cause, impact and remedy.
     pub fn of_incident(self, incident: &Incident, troubles: &[Trouble], now: i64) -> NewNotice {
         let view = IncidentView::new(incident, now);
         let cause = if incident.losses.is_empty() { "" } else { view.name.as_str() };
@@ -106,7 +106,7 @@ mod tests {
     use crate::views::trouble::Remedy;
 
     #[test]
-    fn message_says_what_happened_what_it_cost_and_what_to_do() {
+    fn incident_message_has_cause_impact_and_remedy() {
         let events = [
             event(4, 905_100, "service:web", "service-started", "Service service:web is now running on node1"),
             event(3, 904_200, "service:web", "service-recovering", "Service service:web is recovering, was on node2"),

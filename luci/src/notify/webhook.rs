@@ -1,4 +1,4 @@
-//! Messages over HTTP, in the forms that other programs take.
+//! Delivers messages over HTTP, in the formats that other programs accept.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use crate::repo::notifications::{Format, Notice, Webhook};
 use crate::tls;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Part of an answer that is shown as the reason.
+/// Maximum length of the response excerpt shown as the reason.
 const REASON_MAX: usize = 200;
 
 pub(super) async fn send(webhook: &Webhook, notice: &Notice) -> Result<(), String> {
     let client = client(webhook).map_err(|error| shared::chain(&*error))?;
     let (method, url) = match webhook.format {
-        // The last part tells an attempt from another message.
+        // The last path segment distinguishes a retry from a new message.
         Format::Matrix => {
             (Method::PUT, format!("{}/luci-{}-{}", webhook.url.trim_end_matches('/'), notice.id, notice.at))
         }

@@ -1,5 +1,5 @@
-//! Checks every cluster in the night and on request: asks all nodes, queries their fence devices, and lets `shared::checks`
-//! judge. When a cluster is due is stored, so that a check that was interrupted is repeated. Started by `app`.
+//! Checks every cluster nightly and on request: queries all nodes and their fence devices, and evaluates the results
+//! with `shared::checks`. The due time is stored, so an interrupted check is repeated. Started by `app`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -26,9 +26,9 @@ use crate::repo::fence_tests::{Rung, RungVerdict};
 use crate::repo::nodes::Node;
 use crate::ricci_client::{Ricci, RicciError};
 
-/// Clusters that were added meanwhile get their time.
+/// Polling interval, so that newly added clusters get scheduled.
 const LOOK_EVERY: Duration = Duration::from_secs(600);
-/// After an error of the database.
+/// Retry delay after a database error.
 const RETRY: Duration = Duration::from_secs(60);
 
 /// The clusters that are being checked.
@@ -55,7 +55,7 @@ pub async fn run(app: App) {
     }
 }
 
-/// Begins to check the clusters that are due; when the next one is.
+/// Starts the checks that are due; returns when the next one is due.
 async fn begin(app: &App, checks: &mut JoinSet<()>, busy: &mut Busy) -> Result<i64, RepoError> {
     let mut next_at = i64::MAX;
     for cluster in app.repo.clusters().await? {
@@ -97,7 +97,7 @@ async fn check(app: &App, cluster: &Cluster) -> Result<(), AppError> {
 async fn collect(app: &App, cluster: &Cluster) -> Result<Facts, AppError> {
     let mut nodes = app.repo.nodes_of(cluster.id).await?;
     let conf = app.known_conf(cluster.id).await?;
-    // A node that is being added has nothing yet.
+    // A node that is still being added has nothing to check.
     nodes.retain(|node| conf.as_ref().is_none_or(|conf| conf.node(&node.name).is_some()));
     let listed = app.repo.agents(cluster.id, AgentClass::Resource).await?;
     let asked = join_all(nodes.iter().map(|node| ask(app, node, conf.as_deref()))).await;
@@ -119,10 +119,10 @@ async fn collect(app: &App, cluster: &Cluster) -> Result<Facts, AppError> {
     })
 }
 
-/// What a node reports of itself.
+/// Queries a node's report.
 async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
     let report = async { app.clients.paired(node)?.node_report().await };
-    // Afterwards there is a connection, and the time of the next answer is that of the messages.
+    // This opens the connection, so the next response time excludes connection setup.
     let report = report.await.map_err(|error: RicciError| error.to_string());
     let health = async {
         let ricci = app.clients.paired(node)?;
@@ -150,13 +150,14 @@ async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
 /// Agents that the configuration requires and that are missing or different on a node.
 async fn agent_differences(app: &App, cluster: &Cluster) -> Result<Vec<Finding>, AppError> {
     let Some(newest) = app.repo.newest_conf(cluster.id).await? else { return Ok(Vec::new()) };
-    // A large configuration takes a processor for a second.
+    // A large configuration takes a second of CPU time.
     let loaded = tokio::task::spawn_blocking(move || conf::load(&newest.text)).await;
     let loaded = loaded.map_err(|error| AppError::Internal(error.to_string()))?;
     app.agent_differences(cluster, &loaded).await
 }
 
-/// Queries each fence device of each node once, from the next node that responds: so every node has to reach devices.
+/// Queries each fence device of each node once from the next responding node, so that every node's access to devices is
+/// tested.
 async fn query_devices(
     app: &App,
     cluster: &Cluster,
@@ -165,7 +166,7 @@ async fn query_devices(
 ) -> Result<Vec<DeviceQuery>, AppError> {
     let mut queries = Vec::new();
     if nodes.len() == 1 {
-        // Nobody fences a single node.
+        // A single node has no peer to fence it.
         return Ok(queries);
     }
     for (place, (facts, _)) in nodes.iter().enumerate() {
@@ -190,7 +191,7 @@ async fn query_devices(
     Ok(queries)
 }
 
-/// Asks a fence device for the state of a node's outlet, which switches nothing.
+/// Queries the state of a node's outlet without switching it.
 async fn query(app: &App, cluster: &Cluster, tester: &Node, device: &FenceInstance) -> Result<DeviceAnswer, AppError> {
     let schema = app.agent_schema(cluster, AgentClass::Fence, &device.agent).await?;
     if schema.is_some_and(|schema| !schema.has_action("status")) {

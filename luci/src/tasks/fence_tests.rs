@@ -1,6 +1,6 @@
-//! The test ladder of a node's fence methods: from every node that may have to fence, the harmless rungs; then, if asked for, a
-//! real power cycle of the drained node. What is seen is written down as it happens, so that the work goes on after luci was
-//! killed. Believes the node, not the agent: proven is what came back with another boot id.
+//! Tests a node's fence methods: non-disruptive checks from every node that may have to fence it, then optionally a
+//! real power cycle of the drained node. Results are stored immediately, so the test resumes after luci is killed. Only
+//! a new boot ID proves a method; the agent's report is not enough.
 
 use std::time::Duration;
 
@@ -22,20 +22,20 @@ use crate::repo::tasks::Task;
 use crate::ricci_client::Ricci;
 use crate::watcher::Snapshot;
 
-/// Services are moved away; a database may take its time.
+/// Timeout for moving services away; a database can be slow to stop.
 const DRAIN_WAIT: Duration = Duration::from_secs(600);
-/// Methods with devices that hang are given up before this.
+/// Longer than the timeout of methods whose devices hang.
 const FENCE_WAIT: Duration = Duration::from_secs(900);
-/// Servers with much memory test it when they boot.
+/// Allows for the memory test of large servers at boot.
 const RETURN_WAIT: Duration = Duration::from_secs(1800);
-/// Some devices answer before the power is off. A node that still answers after this never lost it.
+/// Some devices respond before the power is off. A node that still responds after this time was not powered off.
 const STILL_UP_MS: i64 = 30_000;
-/// How often luci looks at its own copy while nothing changes.
+/// Polling interval of the cached status while nothing changes.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// A plug that no device has.
 const WRONG_PLUG: &str = "no-such-plug-7f3a";
-/// Words of what fence_xvm says ("Timed out waiting for response") when no host of virtual machines answers; one that does not
-/// know its key is silent (fencing.md#fence_xvm).
+/// Words from fence_xvm's "Timed out waiting for response", printed when no virtual machine host responds. A host with
+/// a different key does not respond either (fencing.md#fence_xvm).
 const NO_HOST: [&str; 2] = ["Timed", "response"];
 const NO_HOST_ADVICE: &str = "fence_virtd did not respond or uses a different key; compare the host's key with the \
     SHA-256 on the device's page";
@@ -63,7 +63,7 @@ async fn target(app: &App, task: &Task) -> Result<Target, AppError> {
     Ok(Target { cluster, node })
 }
 
-/// The harmless rungs, from one node.
+/// Runs the non-disruptive checks from one node.
 pub(super) async fn test_from(app: &App, task: &Task, tester: &Node) -> Result<String, AppError> {
     let target = target(app, task).await?;
     // Devices that accept one session only would make tests from two nodes fail each other.
@@ -114,7 +114,7 @@ fn failure(result: &RungResult) -> String {
     if NO_HOST.iter().all(|word| said.contains(word)) { format!("{failed}; {NO_HOST_ADVICE}") } else { failed }
 }
 
-/// All rungs of one device from one node, lowest first. A rung above one that failed is still tried: it tells more.
+/// Runs all checks of one device from one node, in order. Continues after a failure to collect more information.
 async fn climb(app: &App, target: &Target, ricci: &Ricci, device: &FenceInstance) -> Result<Vec<RungResult>, AppError> {
     let schema = app.agent_schema(&target.cluster, AgentClass::Fence, &device.agent).await?;
     let offers = |action: &str| schema.as_ref().is_none_or(|schema| schema.has_action(action));
@@ -123,7 +123,7 @@ async fn climb(app: &App, target: &Target, ricci: &Ricci, device: &FenceInstance
     let mut results = Vec::new();
     for rung in [Rung::Validate, Rung::Status, Rung::List, Rung::WrongPlug] {
         let (action, given) = match rung {
-            // Without metadata nobody says that the agent knows it.
+            // Without metadata, the agent may not support this action.
             Rung::Validate => (FenceTestAction::ValidateAll, schema.is_some() && offers("validate-all")),
             Rung::Status => (FenceTestAction::Status, offers("status")),
             Rung::List => (FenceTestAction::List, offers("list") && plug.is_some()),
@@ -157,7 +157,7 @@ async fn climb(app: &App, target: &Target, ricci: &Ricci, device: &FenceInstance
         let test = FenceTest { agent: device.agent.clone(), arguments, action };
         let tested = match ricci.test_fence(&test).await {
             Ok(tested) => tested,
-            // A device that hangs, or a secret that is missing there, is a result; a node that does not answer is not.
+            // A hanging device or a missing secret is a test result; an unresponsive node is not.
             Err(error) if error.problem().is_some() => {
                 FenceTested { succeeded: false, code: None, output: error.to_string(), duration_ms: 0 }
             }
@@ -188,15 +188,15 @@ pub(super) fn judge(rung: Rung, tested: &FenceTested, plug: Option<&str>) -> Run
         Rung::List => match (tested.code, plug) {
             (Some(0), Some(plug)) => {
                 let words = |line: &str| line.split([',', ' ', '\t']).any(|word| word == plug);
-                // Lists are spelt in many ways; one without the plug's name may still have it.
+                // List formats vary, so the plug may exist even if its name is not found.
                 if tested.output.lines().any(words) { RungVerdict::Passed } else { RungVerdict::Doubtful }
             }
             _ => RungVerdict::Failed,
         },
         Rung::WrongPlug => match tested.code {
-            // "On": the agent says so of anything.
+            // The agent reports "on" for any plug.
             Some(0) => RungVerdict::Failed,
-            // Some agents call what they do not know "off" (fence_xvm): their status proves nothing of a plug.
+            // Some agents (fence_xvm) report unknown plugs as "off", so their status does not prove that a plug exists.
             Some(2) => RungVerdict::Doubtful,
             _ => RungVerdict::Passed,
         },
@@ -212,7 +212,7 @@ fn owned(snapshot: &Snapshot, name: &NodeName) -> Vec<String> {
     services.filter(|service| service.owner.as_ref() == Some(name)).map(|service| service.name.to_string()).collect()
 }
 
-/// The node gives its services away, and gets none until the proof is done.
+/// Moves the node's services away and keeps them off until the test ends.
 pub(super) async fn drain(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let target = target(app, task).await?;
     let name = &node.name;
@@ -268,7 +268,7 @@ pub(super) async fn drain(app: &App, task: &Task, node: &Node) -> Result<String,
     }
 }
 
-/// The last fencing of the node that the members know of, as one word to compare.
+/// The node's last fencing as reported by the members, as a string for comparison.
 fn fenced_mark(node: &NodeStatus) -> Option<String> {
     let outcome = node.last_fenced.as_ref()?;
     serde_json::to_string(&(outcome.at, &outcome.how)).ok()
@@ -278,7 +278,7 @@ async fn card(app: &App, task: &Task) -> Result<ProofCard, AppError> {
     app.repo.proof(&task.id).await?.ok_or_else(|| AppError::Internal("the power cycle has no record".into()))
 }
 
-/// The real thing: the cluster fences the node by its methods.
+/// Has the cluster fence the node with its configured methods.
 pub(super) async fn power_cycle(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let name = &node.name;
     let mut card = card(app, task).await?;
@@ -338,7 +338,7 @@ pub(super) async fn power_cycle(app: &App, task: &Task, node: &Node) -> Result<S
     )))
 }
 
-/// What the node's own ricci or the members say of its boot, if it was said after the fencing.
+/// The node's boot ID from its ricci or the members, if reported after the fencing.
 fn boot_seen(snapshot: &Snapshot, name: &NodeName, after: i64) -> Option<String> {
     let report = snapshot
         .nodes
@@ -351,7 +351,7 @@ fn boot_seen(snapshot: &Snapshot, name: &NodeName, after: i64) -> Option<String>
     })
 }
 
-/// What a boot id that was seen after the fencing proves; nothing yet, if the power may still be about to go.
+/// The verdict for a boot ID seen after the fencing; `None` while the power-off may still be pending.
 fn judge_boot(before: &str, seen: &str, since_fenced_ms: i64) -> Option<ProofVerdict> {
     match (seen == before, since_fenced_ms > STILL_UP_MS) {
         (false, _) => Some(ProofVerdict::Proven),
@@ -360,7 +360,7 @@ fn judge_boot(before: &str, seen: &str, since_fenced_ms: i64) -> Option<ProofVer
     }
 }
 
-/// Waits for the node to be seen again, and judges.
+/// Waits for the node to return and determines the verdict.
 pub(super) async fn come_back(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let mut card = card(app, task).await?;
     let (id, name) = (card.cluster_id, &node.name);
@@ -368,7 +368,7 @@ pub(super) async fn come_back(app: &App, task: &Task, node: &Node) -> Result<Str
     let until = tokio::time::Instant::now() + RETURN_WAIT;
     let (boot, verdict) = loop {
         let fresh = |snapshot: &Snapshot| boot_seen(snapshot, name, fenced_at);
-        // In pieces: that a node is still the same is told by nothing that changes.
+        // Waits in short intervals, because no change signals that a node has not rebooted.
         let changed = |snapshot: &Snapshot| fresh(snapshot).is_some_and(|boot| boot != card.boot_before);
         wait_for(app, id, LOOK_EVERY, changed).await;
         let boot = app.watchers.snapshot(id).as_ref().and_then(fresh);
@@ -401,7 +401,7 @@ pub(super) async fn come_back(app: &App, task: &Task, node: &Node) -> Result<Str
     }
 }
 
-/// From the order to the return, in seconds.
+/// Seconds from the fence request to the node's return.
 pub fn seconds(card: &ProofCard) -> i64 {
     card.back_at.map_or(0, |back| (back - card.asked_at) / 1000)
 }
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rung_is_judged_by_what_its_answer_proves() {
+    fn fence_check_verdict_depends_on_agent_result() {
         use RungVerdict::{Doubtful, Failed, Passed};
         for (rung, code, output, verdict) in [
             (Rung::Validate, Some(0), "", Passed),
@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn only_another_boot_id_proves_and_only_a_node_that_stays_up_disproves() {
+    fn new_boot_id_proves_fencing_and_unchanged_one_disproves_it() {
         assert_eq!(judge_boot("a", "b", 0), Some(ProofVerdict::Proven));
         assert_eq!(judge_boot("a", "a", STILL_UP_MS), None);
         assert_eq!(judge_boot("a", "a", STILL_UP_MS + 1), Some(ProofVerdict::Disproved));

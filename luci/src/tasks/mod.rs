@@ -1,7 +1,6 @@
-//! Carries out the tasks that `app` writes: creating a cluster, taking one in, adding, pairing and deleting nodes. What is
-//! to be done and how far it is stands in rows. A driver with no other memory carries it out stage by stage, may repeat any
-//! step, and goes on after luci was killed. Only passwords are kept in memory alone: after a restart a step that needs one
-//! asks for it again.
+//! Runs the tasks that `app` stores: creating and importing clusters, and adding, pairing and deleting nodes. Steps and
+//! progress are in the database. A stateless driver runs them stage by stage, can repeat any step, and resumes after
+//! luci is killed. Passwords are kept only in memory, so a step prompts for them again after a restart.
 
 pub mod checks;
 pub mod fence_tests;
@@ -13,7 +12,7 @@ use crate::app::{App, AppError, errors_of};
 use crate::repo::clusters::ClusterState;
 use crate::repo::tasks::{Step, StepKind, StepState, Task, TaskKind, TaskState};
 
-/// Carries on the tasks that `app` wakes, until luci stops.
+/// Runs the tasks that `app` wakes, until luci stops.
 pub async fn drive_woken(app: App) {
     loop {
         for task in app.woken.take().await {
@@ -22,7 +21,7 @@ pub async fn drive_woken(app: App) {
     }
 }
 
-/// Carries a task on until it ends, fails, or needs an answer.
+/// Runs a task until it finishes, fails or needs user input.
 fn drive(app: &App, task: String) {
     let app = app.clone();
     app.background.clone().spawn("task", async move {
@@ -44,7 +43,7 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
         };
         let now: Vec<Step> =
             steps.into_iter().filter(|step| step.stage == stage && step.state != StepState::Done).collect();
-        // Before luci proves anything to a node, a person has compared the fingerprints.
+        // A user must confirm the fingerprints before luci sends credentials to a node.
         if task.confirmed_at.is_none() && now.iter().any(|step| step.step == StepKind::Pair) {
             app.repo.set_task_state(id, TaskState::Confirm).await?;
             app.watchers.touch(task.cluster_id);
@@ -58,7 +57,7 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
     }
 }
 
-/// Runs the steps of a stage side by side; whether all succeeded.
+/// Runs the steps of a stage concurrently; returns whether all succeeded.
 async fn run_stage(app: &App, task: &Task, steps: Vec<Step>) -> Result<bool, AppError> {
     let results = futures_util::future::join_all(steps.into_iter().map(|step| async move {
         app.repo.set_step(&task.id, step.stage, step.node, StepState::Running, "").await?;
@@ -71,7 +70,7 @@ async fn run_stage(app: &App, task: &Task, steps: Vec<Step>) -> Result<bool, App
             }
         };
         app.repo.set_step(&task.id, step.stage, step.node, state, &text).await?;
-        // An adopted cluster is known only now; the next page wants it.
+        // An imported cluster has only just become known, and the next page needs it.
         app.watchers.touch(task.cluster_id);
         Ok::<bool, AppError>(state == StepState::Done)
     }))
@@ -83,7 +82,7 @@ async fn run_stage(app: &App, task: &Task, steps: Vec<Step>) -> Result<bool, App
     Ok(all)
 }
 
-/// What the page says about a failed step; nothing of luci's inside.
+/// The user-visible error of a failed step, without internal details.
 fn step_error(error: &AppError) -> String {
     match error {
         AppError::Repo(_) | AppError::Internal(_) => "internal error; see luci's log for details".into(),

@@ -1,5 +1,5 @@
-//! The steps of tasks. Each looks first whether it is done already, so that it may be repeated after a crash at any
-//! point, and returns a sentence for the page.
+//! Task steps. Each first checks whether it is already done, so it can be repeated after a crash at any point, and
+//! returns a sentence for the page.
 
 use std::time::Duration;
 
@@ -23,9 +23,9 @@ use crate::watcher::Snapshot;
 
 /// How long a node may take to become a member: its daemons start, and a node that must first stop something takes longer.
 const MEMBER_WAIT: Duration = Duration::from_secs(180);
-/// How long a node may take to give its services away and stop.
+/// Timeout for a node to move its services away and stop.
 const LEAVE_WAIT: Duration = Duration::from_secs(300);
-/// How often a node is asked whether it has stopped.
+/// Polling interval while a node stops.
 const LEAVE_LOOK: Duration = Duration::from_secs(2);
 
 pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<String, AppError> {
@@ -78,7 +78,7 @@ async fn contact(app: &App, node: &Node) -> Result<String, AppError> {
 
 async fn pair(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let ricci = app.clients.of(node)?;
-    // The proof may have been used up just before luci was killed.
+    // The credential may have been consumed just before luci was killed.
     let report = match ricci.node_report().await {
         Ok(report) => report,
         Err(RicciError::Problem { .. }) => {
@@ -108,7 +108,7 @@ async fn pair(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     Ok(format!("paired with {}", report.hostname))
 }
 
-/// A node that runs in one cluster is not taken into another.
+/// Rejects a node that is running in another cluster.
 async fn refuse_other_cluster(app: &App, task: &Task, node: &Node, report: &NodeReport) -> Result<(), AppError> {
     let Some(cluster) = task.cluster_id else { return Ok(()) };
     let own = app.repo.cluster(cluster).await?.map(|cluster| cluster.name);
@@ -131,7 +131,7 @@ async fn refuse_other_cluster(app: &App, task: &Task, node: &Node, report: &Node
     }
 }
 
-/// Takes the key from a paired node that has it, and hands it to this one.
+/// Copies the key from a paired node to this node.
 async fn key(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let cluster = cluster_of(task)?;
     let mut why = None;
@@ -172,7 +172,7 @@ async fn offline_conf(app: &App, task: &Task, node: &Node) -> Result<String, App
     }
 }
 
-/// A node has the secrets before it has the configuration that refers to them.
+/// Copies secrets to a node before the configuration that refers to them.
 async fn give_secrets(app: &App, cluster: ClusterId, node: &Node, text: &str) -> Result<(), AppError> {
     let references = sealed::references(&Document::parse(text).0);
     if references.is_empty() {
@@ -182,7 +182,7 @@ async fn give_secrets(app: &App, cluster: ClusterId, node: &Node, text: &str) ->
         references.iter().filter_map(|found| sealed::referred(&found.value)).map(str::to_owned).collect();
     let left = app.hand_on_secrets(cluster, &node.name, &names).await?;
     if !left.is_empty() {
-        // Not a reason to stop: the node can do all else, its report names them, and fencing goes on from others.
+        // Not fatal: the node works otherwise, its report lists the missing secrets, and other nodes can still fence.
         let left = left.join(", ");
         tracing::warn!(node = %node.name, left, "nobody has these secrets");
     }
@@ -198,7 +198,7 @@ async fn member(app: &App, task: &Task, node: &Node) -> Result<String, AppError>
         let status = snapshot.live().and_then(|status| status.node(&name));
         status.is_some_and(|node| node.online && node.member == Membership::Member)
     };
-    // The start was accepted at once; that it failed is told by the node's report.
+    // The start is accepted immediately; a failure appears in the node's report.
     let failure = |snapshot: &Snapshot| {
         let operation = snapshot.nodes.get(&name)?.report.as_ref()?.operation.as_ref()?;
         let ours = operation.kind == HostOperationKind::Start && operation.since_ms >= since;
@@ -262,7 +262,7 @@ async fn forget(app: &App, node: &Node) -> Result<String, AppError> {
     Ok("key and configuration deleted".into())
 }
 
-/// The new version that names the node, or no longer names it.
+/// Creates the version that adds or removes the node.
 async fn cluster_conf(app: &App, task: &Task) -> Result<String, AppError> {
     let id = cluster_of(task)?;
     let cluster = app.repo.cluster(id).await?;
@@ -282,7 +282,7 @@ async fn cluster_conf(app: &App, task: &Task) -> Result<String, AppError> {
     })
 }
 
-/// Learns the cluster that a node belongs to.
+/// Imports the cluster that a node belongs to.
 async fn adopt(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let ricci = app.clients.paired(node)?;
     let document = ricci.conf().await?;
@@ -300,7 +300,7 @@ async fn adopt(app: &App, task: &Task, node: &Node) -> Result<String, AppError> 
     app.repo.set_node_cluster(node.id, id, &own).await?;
     for name in names.iter().filter(|name| **name != own) {
         let other = NewNode { name: name.clone(), host: name.to_string(), port: shared::api::PORT };
-        // Known from an attempt before: nothing to do.
+        // No effect if an earlier attempt added the node.
         app.repo.add_node(Some(id), &other).await?;
     }
     let conf = StoredConf {
@@ -337,7 +337,7 @@ fn own_name(report: &NodeReport, node: &Node, names: &[NodeName]) -> NodeName {
         .unwrap_or_else(|| node.name.clone())
 }
 
-/// Waits until what is known of the cluster satisfies `wish`; `None` if it does not within the time.
+/// Waits until the cluster's snapshot satisfies `wish`; `None` on timeout.
 pub(super) async fn wait_for(
     app: &App,
     cluster: ClusterId,

@@ -1,5 +1,5 @@
-//! Learns what the agents on a cluster's nodes say of themselves, in the background: lists from every node, and each schema once
-//! per version. Forms are drawn from what is stored, so no page waits for an agent.
+//! Fetches agent metadata in the background: lists from every node, and each schema once per version. Forms use the
+//! stored metadata, so no page waits for an agent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use shared::agents::metadata::AgentClass;
 use super::Watcher;
 use crate::ricci_client::{Ricci, RicciError};
 
-/// Agents change when packages do.
+/// Polling interval; agents change only with package updates.
 const EVERY: Duration = Duration::from_secs(600);
-/// A node that was asked for the first time has asked all its agents by then, and its list is complete.
+/// Time that a node needs after the first query to complete its agent list.
 const UNTIL_COMPLETE: Duration = Duration::from_secs(15);
 /// Nudges come in bursts, and most are not about agents.
 const NOT_SOONER_THAN: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
     loop {
-        // Heard from here on: a node that is paired during the look or the pause after it would else wait for the next one.
+        // Subscribes now; otherwise a node paired during the poll or the following pause would wait for the next poll.
         let mut nudged = std::pin::pin!(watcher.nudge.notified());
         nudged.as_mut().enable();
         let complete = look(&watcher).await;
@@ -33,7 +33,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
     }
 }
 
-/// Asks every paired node; whether all of them have told everything.
+/// Queries every paired node; returns whether all results are complete.
 async fn look(watcher: &Watcher) -> bool {
     let Ok(nodes) = watcher.repo.nodes_of(watcher.cluster).await else { return false };
     let mut complete = true;
@@ -73,7 +73,7 @@ async fn learn(
     let mut asked = BTreeSet::new();
     for agent in &agents {
         let Some(digest) = &agent.digest else { continue };
-        // Nodes may differ; the version that luci learnt first stays until no node is asked for it any more.
+        // Skips schemas that are up to date or were just fetched. If nodes differ, one version is stored.
         if known.contains_key(&agent.name) && known.get(&agent.name) == Some(digest) || !asked.insert(&agent.name) {
             continue;
         }

@@ -1,5 +1,5 @@
-//! Follows a cluster through the status stream of one member, falls over to another when it breaks, and looks for a
-//! better view when the member at hand is not in the quorate part.
+//! Follows a cluster through one member's status stream. Switches to another member when the stream breaks or the
+//! member is outside the quorate partition.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use crate::repo::nodes::Node;
 use crate::repo::versions::{Origin, StoredConf};
 use crate::ricci_client::{Ricci, RicciError, StatusStream};
 
-/// The next member is tried after this time although the one before has not answered.
+/// Delay before the next member is tried in parallel.
 const STAGGER: Duration = Duration::from_millis(400);
-/// How long a member outside the quorate part waits for a better one to answer.
+/// How long to wait for a quorate member after an inquorate one has responded.
 const BETTER_WAIT: Duration = Duration::from_millis(1500);
-/// How long to follow a member outside the quorate part before looking around again.
+/// How long to follow an inquorate member before trying the others again.
 const POOR_VIEW: Duration = Duration::from_secs(10);
-/// A stream that was opened begins within this time; a resumed one may have nothing to say for five seconds.
+/// Timeout for the first item of a stream; a resumed stream can be idle for five seconds.
 const FIRST_ITEM: Duration = Duration::from_secs(7);
-/// Pause between rounds in which nobody answered.
+/// Retry delay after no member responded.
 const RETRY: Duration = Duration::from_secs(2);
 /// The status is written to the disk at most this often.
 const STORE_EVERY: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ struct Opened {
 }
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
-    // The first stream of luci's life begins with everything: a resumed one tells nothing before something happens.
+    // The first stream after startup requests the full status; a resumed stream sends only changes.
     let mut follower = Follower {
         watcher,
         position: None,
@@ -75,13 +75,13 @@ struct Follower {
     last: Option<NodeName>,
     /// Configurations that are stored already.
     learned: HashSet<ConfDigest>,
-    /// Events of the present stream.
+    /// Events of the current stream.
     told: Told,
     unstored: bool,
 }
 
 impl Follower {
-    /// The best stream that can be had now, or why there is none.
+    /// Opens the best available stream, or returns why there is none.
     async fn open(&mut self) -> Result<Opened, Link> {
         let now = clock::now_ms();
         let mut nodes = self.watcher.repo.nodes_of(self.watcher.cluster).await.map_err(|error| {
@@ -147,7 +147,7 @@ impl Follower {
         Ok(Opened { ricci, stream, first })
     }
 
-    /// Whether this member sees the quorate part from inside.
+    /// Whether this member is in the quorate partition.
     fn is_good(&self, item: &StreamItem) -> bool {
         match item {
             StreamItem::Whole { status, .. } => is_good_view(status),
@@ -156,7 +156,7 @@ impl Follower {
         }
     }
 
-    /// Follows until the stream ends or another member may see more; says why it ended.
+    /// Reads until the stream ends or another member may have a better view; returns the reason.
     async fn read(&mut self, opened: Opened) -> String {
         let Opened { ricci, mut stream, first } = opened;
         let node = ricci.node().clone();
@@ -238,7 +238,7 @@ impl Follower {
         matches!(&self.watcher.snapshot.borrow().link, Link::Live { from: now } if now == from)
     }
 
-    /// Keeps the configuration in force when it was not made here.
+    /// Stores the active configuration if it was created outside luci.
     async fn learn_conf(&mut self, ricci: &Ricci) {
         let conf = self.watcher.snapshot.borrow().status.as_ref().and_then(|status| status.conf.clone());
         let Some(in_force) = conf.filter(|conf| !self.learned.contains(&conf.digest)) else { return };
@@ -277,7 +277,7 @@ impl Follower {
                 self.learned.insert(in_force.digest);
                 self.watcher.update(|_| {});
             }
-            // Asked again with the next item.
+            // Retried with the next item.
             Ok(false) => {}
             Err(error) => tracing::error!(error = shared::chain(&error), "a configuration cannot be stored"),
         }
@@ -301,7 +301,7 @@ impl Follower {
         self.unstored = false;
     }
 
-    /// Notes that nobody feeds the copy, keeping since when.
+    /// Marks the status as stale, keeping the time of the first loss.
     fn lost(&self, link: Link) {
         let before = self.watcher.snapshot.borrow().clone();
         let link = match (link, before.link) {

@@ -1,6 +1,6 @@
-//! luci's own copy of each cluster's state: one watcher per cluster keeps it through one status stream from any member
-//! that answers, and asks each node's ricci for itself on a slow schedule of its own. Pages and live updates read the
-//! copy; nobody who reads waits for a node. The last knowledge is stored, with its age, for the next start of luci.
+//! luci's cached copy of each cluster's state. One watcher per cluster reads the status stream of any responding
+//! member, and separately polls each node's ricci at a slow rate. Pages and live updates read the cache and never wait
+//! for a node. The last known state is stored with its age for the next start of luci.
 
 mod agents;
 mod follow;
@@ -24,7 +24,7 @@ use crate::repo::nodes::Node;
 use crate::ricci_client::RicciClients;
 use crate::spawn::Background;
 
-/// What luci knows of a cluster, and how fresh it is.
+/// The cached state of a cluster and its age.
 #[derive(Debug, Clone)]
 pub struct Snapshot {
     pub status: Option<Arc<ClusterStatus>>,
@@ -33,22 +33,22 @@ pub struct Snapshot {
     pub link: Link,
     /// Shared, because every page takes a copy of all this.
     pub nodes: Arc<BTreeMap<NodeName, NodeSeen>>,
-    /// Grows with every change of anything that a page of this cluster shows.
+    /// Incremented on every change that affects a page of this cluster.
     pub revision: u64,
 }
 
-/// Whether the copy is fed.
+/// The state of the status stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Link {
-    /// A member feeds it.
+    /// A member is sending updates.
     Live { from: NodeName },
-    /// Every node answered that the cluster does not run there: the status is history.
+    /// Every node reported that the cluster is not running; the status is outdated.
     NotRunning { since: i64 },
-    /// Nobody feeds it: the status is what was last known.
+    /// No member is sending updates; the status is the last known one.
     Lost { since: i64, why: String },
 }
 
-/// What one node's ricci said of itself.
+/// The last report of a node's ricci.
 #[derive(Debug, Clone, Default)]
 pub struct NodeSeen {
     pub paired: bool,
@@ -87,14 +87,14 @@ pub(crate) struct Watcher {
     pub(crate) repo: Repo,
     pub(crate) clients: RicciClients,
     pub(crate) snapshot: watch::Sender<Snapshot>,
-    /// Asks for another look at once: nodes were added, or a cluster was started.
+    /// Triggers an immediate poll after nodes were added or a cluster was started.
     pub(crate) nudge: Notify,
     pub(crate) stop: CancellationToken,
     any: watch::Sender<u64>,
 }
 
 impl Watcher {
-    /// Changes the copy and tells everyone who reads it.
+    /// Updates the snapshot and notifies subscribers.
     pub(crate) fn update(&self, change: impl FnOnce(&mut Snapshot)) {
         self.snapshot.send_modify(|snapshot| {
             change(snapshot);
@@ -178,33 +178,33 @@ impl Watchers {
         self.any.send_modify(|count| *count += 1);
     }
 
-    /// What is known of a cluster; `None` if it is not watched.
+    /// The cached state of a cluster; `None` if it is not watched.
     pub fn snapshot(&self, cluster: ClusterId) -> Option<Snapshot> {
         self.lock().get(&cluster).map(|watcher| watcher.snapshot.borrow().clone())
     }
 
-    /// The changes of one cluster.
+    /// Subscribes to changes of one cluster.
     pub fn subscribe(&self, cluster: ClusterId) -> Option<watch::Receiver<Snapshot>> {
         self.lock().get(&cluster).map(|watcher| watcher.snapshot.subscribe())
     }
 
-    /// That anything changed anywhere.
+    /// Subscribes to all changes.
     pub fn subscribe_any(&self) -> watch::Receiver<u64> {
         self.any.subscribe()
     }
 
-    /// That somebody's session, token or role may be another now.
+    /// Subscribes to changes of sessions, tokens and roles.
     pub fn subscribe_rights(&self) -> watch::Receiver<u64> {
         self.rights.subscribe()
     }
 
-    /// Says that sessions, tokens or roles were changed: open pages ask again who reads them.
+    /// Signals a change of sessions, tokens or roles, so that open pages recheck access.
     pub fn touch_rights(&self) {
         self.rights.send_modify(|count| *count += 1);
         self.any.send_modify(|count| *count += 1);
     }
 
-    /// Says that something else a page of this cluster shows has changed: a request, a task, a version.
+    /// Signals another change that affects this cluster's pages: a request, task or version.
     pub fn touch(&self, cluster: Option<ClusterId>) {
         let watcher = cluster.and_then(|cluster| self.lock().get(&cluster).cloned());
         match watcher {
@@ -213,7 +213,7 @@ impl Watchers {
         }
     }
 
-    /// Looks again at once: nodes of the cluster were added, paired, started or removed.
+    /// Polls immediately, after nodes of the cluster were added, paired, started or removed.
     pub fn nudge(&self, cluster: ClusterId) {
         if let Some(watcher) = self.lock().get(&cluster) {
             watcher.nudge.notify_waiters();

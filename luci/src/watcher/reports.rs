@@ -1,4 +1,4 @@
-//! Asks each node's ricci for its own state, each node on its own: one that hangs delays no other.
+//! Polls each node's ricci independently, so that a hanging node does not delay the others.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::ids::NodeRow;
 use crate::repo::nodes::Node;
 use crate::ricci_client::RicciError;
 
-/// How often a node is asked.
+/// Polling interval.
 const EVERY: Duration = Duration::from_secs(5);
 /// Reports change slowly; the stored one may be this old.
 const STORE_EVERY_MS: i64 = 60_000;
@@ -63,7 +63,7 @@ async fn ask_all(watcher: &Watcher, asking: &mut HashSet<NodeRow>, calls: &mut J
     }
 }
 
-/// Nodes that luci no longer has leave the copy; new ones enter it.
+/// Removes deleted nodes from the snapshot and adds new ones.
 fn forget_removed(watcher: &Watcher, nodes: &[Node]) {
     let differs = {
         let snapshot = watcher.snapshot.borrow();
@@ -137,7 +137,7 @@ fn set(watcher: &Watcher, node: &Node, tell: bool, change: impl FnOnce(&mut Node
     if tell {
         watcher.update(change);
     } else {
-        // Only the age is new; pages need not be drawn again for it.
+        // Only the age has changed, which needs no redraw.
         watcher.snapshot.send_if_modified(|snapshot| {
             change(snapshot);
             false

@@ -1,5 +1,5 @@
-//! Hands secrets on: a node that joined later, or was down when a password was changed, says which secrets its cluster.conf
-//! refers to and it lacks; it gets them from a node that has them. luci keeps none on the way.
+//! Copies missing secrets between nodes. A node that joined later or was down during a password change reports which
+//! secrets of its cluster.conf it lacks, and receives them from another node. luci does not store them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::ids::ClusterId;
 use crate::repo::Repo;
 use crate::ricci_client::RicciClients;
 
-/// A secret that nobody had, or a node that did not answer, is tried again after this.
+/// Retry delay after a secret was not found or a node did not respond.
 const AGAIN: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
@@ -44,7 +44,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
     }
 }
 
-/// Gives a node what it lacks; the names that no other node has.
+/// Copies missing secrets to a node; returns the names that no other node has.
 pub(crate) async fn hand_on(
     repo: &Repo,
     clients: &RicciClients,

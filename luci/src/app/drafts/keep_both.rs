@@ -92,7 +92,8 @@ fn merge_devices(base: &[InstanceSpec], mine: &[InstanceSpec], theirs: &[Instanc
     merge_lists(base, mine, theirs, |one, other| one.device == other.device, both)
 }
 
-/// Their list with my additions, removals and changes. `same` recognises an entry, `both` merges one that all lists have.
+/// Their list with my additions, removals and changes. `same` matches entries; `both` merges an entry that is in all
+/// lists.
 fn merge_lists<T: Clone>(
     base: &[T],
     mine: &[T],

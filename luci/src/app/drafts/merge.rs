@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_that_touch_are_nobodys_to_decide() {
+    fn adjacent_changes_conflict() {
         assert_eq!(merge(BASE, "a\nX\nc\nd\ne\nf\n", "a\nY\nc\nd\ne\nf\n"), Err(vec![Clash { line: 2 }]));
         assert_eq!(merge(BASE, "a\nb\nX\nc\nd\ne\nf\n", "a\nb\nY\nc\nd\ne\nf\n"), Err(vec![Clash { line: 3 }]));
         assert_eq!(merge(BASE, "a\nc\nd\ne\nf\n", "a\nY\nc\nd\ne\nf\n"), Err(vec![Clash { line: 2 }]));

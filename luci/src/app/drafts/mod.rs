@@ -46,8 +46,7 @@ pub struct Conflict {
     pub both: bool,
 }
 
-/// What to do with objects that were changed both in the draft and in the cluster. The draft's change of all others replaces
-/// the cluster's.
+/// How to resolve objects that were changed both in the draft and in the cluster. For unlisted objects, the draft wins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Choices {
     /// The draft's change is discarded.

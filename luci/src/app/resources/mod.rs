@@ -63,7 +63,7 @@ pub fn users_of(document: &Document, conf: &Conf, kind: &str, name: &str) -> Vec
     services.map(|service| service.name.to_string()).collect()
 }
 
-/// What came of a validation on one node, the best first.
+/// Result of a validation on one node, ordered best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     Fine,
@@ -103,7 +103,7 @@ impl AgentWord {
     }
 }
 
-/// Agents report problems also where they accept the settings.
+/// Agents can report problems even when they accept the settings.
 fn is_harmless(line: &str) -> bool {
     line.trim().is_empty() || line.contains("INFO:") || line.contains("DEBUG:")
 }
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_of_the_wrong_type_is_told_at_its_field() {
+    fn missing_and_invalid_values_are_reported_at_their_fields() {
         let schema = schema();
         assert_eq!(
             faults("fs", &[("name", "d"), ("device", "/dev/sdb")], None),
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_from_a_parent_is_not_asked_for() {
+    fn inherited_attributes_are_not_required() {
         assert_eq!(faults("nfsclient", &[("name", "c"), ("target", "*")], None), []);
         assert_eq!(faults("systemd", &[("unit", "nginx.service")], None), []);
     }

@@ -117,24 +117,24 @@ pub fn find<'t>(tree: &'t [ResourceSpec], place: &Place) -> Option<&'t ResourceS
     rest.iter().try_fold(tree.get(*first)?, |spec, index| spec.children.get(*index))
 }
 
-/// What a resource is called: its reference, or the value of its naming attribute.
+/// The name of a resource: its reference, or the value of its naming attribute.
 pub fn name(spec: &ResourceSpec) -> Option<&str> {
     let own = |key: &str| spec.attributes.get(key).map(String::as_str);
     spec.reference.as_deref().or_else(|| mapping::primary_value(&spec.kind, own))
 }
 
-/// Tells a resource from another that may have come to stand in its place: `fs data`.
+/// Identifies a resource, to detect that another one has taken its position: `fs data`.
 pub fn identity(spec: &ResourceSpec) -> String {
     format!("{} {}", spec.kind, name(spec).unwrap_or_default())
 }
 
-/// Refuses unless `expected` is empty or what stands at the place.
+/// Fails unless `expected` is empty or identifies the resource at the position.
 pub fn expect(tree: &[ResourceSpec], place: &Place, expected: &str) -> Result<(), AppError> {
     let same = expected.is_empty() || find(tree, place).is_some_and(|spec| identity(spec) == expected);
     if same { Ok(()) } else { Err(gone()) }
 }
 
-/// Carries a change out.
+/// Applies a change.
 pub fn apply(tree: &mut Vec<ResourceSpec>, change: &TreeChange) -> Result<(), AppError> {
     match change {
         TreeChange::Add { parent, at, resource } => {
@@ -201,7 +201,7 @@ fn shift(tree: &mut Vec<ResourceSpec>, place: &[usize], to: Direction) -> Result
     Ok(())
 }
 
-/// The edit that makes the tree of a service the changed one.
+/// The edit that replaces a service's tree with the changed tree.
 pub fn edit(
     current: &Current,
     service: &ServiceName,
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_moves_up_down_in_and_out_with_what_is_below_it() {
+    fn resource_moves_in_all_directions_with_its_children() {
         let moved = |place: &str, to| changed(&TreeChange::Move { place: place.parse().unwrap(), to });
         assert_eq!(moved("0.1", Direction::Up).unwrap(), "a(c b) d");
         assert_eq!(moved("0", Direction::Down).unwrap(), "d a(b c)");
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn setting_attributes_keeps_the_others_and_what_stands_elsewhere() {
+    fn setting_attributes_keeps_other_attributes_and_resources() {
         let mut tree = tree();
         tree[1].attributes.insert("device".into(), "/dev/sdb".into());
         tree[1].actions = vec![[("name".to_owned(), "stop".to_owned())].into()];
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn another_resource_in_the_same_place_is_not_taken_for_it() {
+    fn replaced_resource_at_same_position_is_detected() {
         assert!(expect(&tree(), &"0.1".parse().unwrap(), "fs c").is_ok());
         assert!(expect(&tree(), &"0.1".parse().unwrap(), "").is_ok());
         assert!(expect(&tree(), &"0.1".parse().unwrap(), "fs b").is_err());
