@@ -1,4 +1,4 @@
-//! Browsers: each has a session and a connection of its own, opens a page, and reads the stream of updates that the page names.
+//! Simulated browsers. Each has its own session and connection, opens a page and reads the page's update stream.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -25,7 +25,7 @@ pub(crate) struct Marks {
 }
 
 impl Marks {
-    /// A mark is sent now.
+    /// Records the send time of a mark.
     pub(crate) fn send(&self, mark: &str) {
         self.sent.lock().expect("lock").insert(mark.to_owned(), Instant::now());
     }
@@ -37,7 +37,7 @@ impl Marks {
         }
     }
 
-    /// The times so far, sorted, and none left.
+    /// Removes and returns the recorded latencies, sorted.
     pub(crate) fn take(&self) -> Vec<Duration> {
         let mut times = std::mem::take(&mut *self.seen.lock().expect("lock"));
         times.sort();
@@ -60,7 +60,7 @@ impl Browser {
         self.client.get(format!("{}{path}", self.root)).header("cookie", format!("__Host-luci={}", self.cookie))
     }
 
-    /// A page: status, text, and the time until its last byte is here.
+    /// Fetches a page; returns status, text and time to the last byte.
     pub(crate) async fn page(&self, path: &str) -> Result<(u16, String, Duration)> {
         let began = Instant::now();
         let answer = self.get(path).send().await.with_context(|| format!("GET {path}"))?;
@@ -69,7 +69,7 @@ impl Browser {
         Ok((status, text, began.elapsed()))
     }
 
-    /// Opens a page and its stream, and reads until the program ends. Says once on `ready` that the stream has begun.
+    /// Opens a page and reads its stream until the program exits. Signals `ready` once the stream has started.
     pub(crate) async fn watch(self, path: String, marks: Marks, ready: mpsc::Sender<()>) -> Result<()> {
         let (status, text, _) = self.page(&path).await?;
         let live = text.split_once("data-live=\"").and_then(|(_, rest)| rest.split('"').next());

@@ -1,5 +1,5 @@
-//! A simulated cluster: its configuration, its status, and a ricci on every node that speaks the contract over real TLS. It
-//! answers at once; what is measured is luci.
+//! A simulated cluster: configuration, status, and a ricci on every node that implements the API over real TLS. It
+//! responds immediately, so that only luci is measured.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,18 +26,18 @@ use tokio::sync::broadcast;
 
 use crate::fake::{Fake, FakeNode, FakeService, World, now, problem, serve};
 
-/// A member says something at least every five seconds.
+/// A member sends a message at least every five seconds.
 const ALIVE_EVERY: Duration = Duration::from_secs(4);
 /// Agents of each class on every node.
 const AGENTS: usize = 12;
-/// Metadata of all of them; the shape of a usual fence agent.
+/// Metadata of every agent, modelled on a typical fence agent.
 const METADATA: &str = r#"<resource-agent name="agent" shortdesc="A simulated agent">
 <parameters><parameter name="ip" required="1"><content type="string"/><shortdesc lang="en">Address</shortdesc></parameter>
 <parameter name="login"><content type="string"/><shortdesc lang="en">Name to log in with</shortdesc></parameter>
 <parameter name="plug"><content type="string"/><shortdesc lang="en">Plug</shortdesc></parameter></parameters>
 <actions><action name="on"/><action name="off"/><action name="reboot"/><action name="status"/></actions></resource-agent>"#;
 
-/// Of each simulated cluster.conf. Older versions can be in luci's database.
+/// Version of each simulated cluster.conf. Older versions can be in luci's database.
 pub(crate) const VERSION: i64 = 10_000;
 
 /// How large the simulated clusters are.
@@ -177,7 +177,7 @@ impl Cluster {
         Self { name: name.to_owned(), nodes, status, told, sequence }
     }
 
-    /// A service moves to the next node, and the members tell it with this mark in the text of the event.
+    /// Moves a service to the next node; the reported event contains this mark.
     pub(crate) fn move_service(&self, place: usize, mark: &str, size: Size) {
         let item = {
             let mut status = self.status.lock().expect("lock");
@@ -209,7 +209,7 @@ impl Cluster {
                 facts: vec![fact],
             }
         };
-        // Nobody listens: luci has lost this cluster, and the figures will show it.
+        // Without a receiver, luci has lost this cluster, which the results will show.
         let _ = self.told.send(line(&item));
     }
 
@@ -262,7 +262,7 @@ fn router(server: Server) -> Router {
         };
         router = router.route(path, get(list));
     }
-    // Nobody has made a key for these nodes, and nothing else is asked of them.
+    // These nodes have no key and receive no other requests.
     let nothing =
         || async { problem(StatusCode::NOT_FOUND, ProblemCode::NotFound, "there is nothing of that kind here") };
     router.fallback(nothing).with_state(server)
@@ -293,7 +293,7 @@ async fn schema(State(server): State<Server>, Path(name): Path<String>) -> Json<
     Json(schema)
 }
 
-/// The status stream: everything first, then changes, and a sign of life when nothing happens.
+/// The status stream: the full status, then changes, and keep-alives while idle.
 async fn stream(State(server): State<Server>) -> Response {
     let mut told = server.told.subscribe();
     let (sender, receiver) = tokio::sync::mpsc::channel::<Result<String, io::Error>>(16);

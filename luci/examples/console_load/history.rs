@@ -1,4 +1,4 @@
-//! What luci has stored after some years, written into its database before it starts: events, and versions of cluster.conf.
+//! Fills luci's database before startup with several years of events and versions of cluster.conf.
 
 use anyhow::Result;
 use luci::clock;
@@ -7,12 +7,12 @@ use sqlx::{PgPool, SqlitePool};
 
 use crate::cluster::VERSION;
 
-/// Between two events of all clusters: five million are a year.
+/// Event interval across all clusters: five million events cover a year.
 const EVENT_EVERY_MS: i64 = 6_000;
 /// Length of an old cluster.conf.
 const CONF_BYTES: usize = 50_000;
 
-/// In the words of both databases. The clusters have the first IDs.
+/// SQL that both databases accept. The clusters have the first IDs.
 const EVENTS: &str = "
     WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < $1)
     INSERT INTO events (cluster_id, at, subject_kind, subject, severity, kind, text, reason)
@@ -40,7 +40,7 @@ macro_rules! write_to {
     }};
 }
 
-/// Writes so many events of all clusters, and versions of the second one.
+/// Writes the given number of events for all clusters, and of versions for the second cluster.
 pub(crate) async fn write(store: &Store, events: i64, versions: i64) -> Result<()> {
     if events == 0 || versions == 0 {
         return Ok(());

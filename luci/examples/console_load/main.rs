@@ -1,6 +1,6 @@
-//! The load of a large site on one luci: simulated clusters behind simulated riccis (real TLS, loopback only), open browsers, every
-//! page, and events on their way to the browsers; then the same while one cluster's nodes hang. Started by `cargo xtask bench
-//! console`. Bounded in count and time; leaves nothing behind.
+//! Load test of one luci at a large site, with simulated clusters (real TLS, loopback only) and open browsers. Measures
+//! every page and the latency of events, then repeats while one cluster's nodes hang. Started by
+//! `cargo xtask bench console`. Bounded in count and time; leaves nothing behind.
 
 #![expect(clippy::print_stdout, reason = "the figures go to the person who asked for them")]
 
@@ -23,13 +23,13 @@ use cluster::Size;
 use report::{Sample, Table};
 use stage::Stage;
 
-/// Longest run of the whole measurement.
+/// Timeout of the whole measurement.
 const LONGEST: Duration = Duration::from_secs(900);
-/// Between two events: together the clusters are as lively as in a failover that never ends.
+/// Event interval; the total rate equals that of a continuous failover.
 const EVENT_EVERY: Duration = Duration::from_millis(250);
 /// Browsers that are opening their page at the same time.
 const AT_ONCE: usize = 8;
-/// After the last event of a round its browsers have this long.
+/// How long to wait for the last event of a round to reach the browsers.
 const LAST_EVENT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, Parser)]
@@ -109,7 +109,7 @@ async fn open_browsers(stage: &Stage, wanted: Wanted, marks: &Marks) -> Result<(
     let (ready, mut begun) = mpsc::channel(wanted.browsers);
     let mut open = 0;
     for place in 0..wanted.browsers {
-        // People do not all come in the same instant.
+        // Real users do not all arrive at once.
         if place >= AT_ONCE {
             if begun.recv().await.is_none() {
                 bail!("only {open} of {} browsers are open", wanted.browsers);
@@ -135,7 +135,7 @@ async fn open_browsers(stage: &Stage, wanted: Wanted, marks: &Marks) -> Result<(
     Ok(())
 }
 
-/// Events go round all clusters but the first, while all pages are read one after another.
+/// Sends events to all clusters but the first in turn, while reading all pages sequentially.
 async fn round(stage: &Stage, wanted: Wanted, marks: &Marks, first_mark: usize) -> Result<Sample> {
     let cpu = stage.cpu()?;
     let began = std::time::Instant::now();

@@ -10,17 +10,17 @@ const MEMORY_MIB: u64 = 150;
 
 /// One round.
 pub(crate) struct Sample {
-    /// By route, its times sorted.
+    /// Sorted response times by route.
     pub(crate) pages: Vec<(String, Vec<Duration>)>,
-    /// From the members' word to the browser, sorted.
+    /// Sorted latencies from a member's report to the browser.
     pub(crate) events: Vec<Duration>,
-    /// So many should have arrived.
+    /// Expected number of events.
     pub(crate) events_wanted: usize,
-    /// Of one processor, by luci.
+    /// luci's CPU usage, as a share of one processor.
     pub(crate) share: f64,
 }
 
-/// What luci holds.
+/// luci's memory usage.
 #[derive(Clone, Copy)]
 pub(crate) struct Memory {
     pub(crate) now_mib: u64,
@@ -60,7 +60,7 @@ impl Sample {
 }
 
 impl Table {
-    /// Whether every limit is kept.
+    /// Whether all limits are met.
     pub(crate) fn holds(&self) -> bool {
         self.calm.holds() && self.hung.holds() && self.memory.most_mib <= MEMORY_MIB
     }

@@ -1,5 +1,5 @@
-//! What is measured: luci as it is shipped, in a process of its own, with a state folder that knows all the clusters and has a
-//! session for every browser; and the simulated clusters, of which one stands in a process that can be stopped.
+//! The test setup: the release build of luci in its own process, a state folder with all clusters and a session per
+//! browser, and the simulated clusters. One cluster runs in a separate process that can be stopped.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
@@ -28,7 +28,7 @@ use crate::report::Memory;
 
 /// Longest wait for luci to follow all clusters, or to lose one.
 const PATIENCE: Duration = Duration::from_secs(240);
-/// How often luci is asked meanwhile.
+/// Polling interval during that wait.
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// Pages whose time depends on how much luci has stored.
@@ -52,7 +52,7 @@ pub(crate) fn readers(wanted: Wanted) -> usize {
     (0..wanted.events).map(|number| of(1 + number % (wanted.clusters - 1))).sum()
 }
 
-/// Everything that runs.
+/// The running test setup.
 pub(crate) struct Stage {
     luci: Child,
     hanging: Child,
@@ -64,7 +64,7 @@ pub(crate) struct Stage {
     pub(crate) clusters: Vec<Cluster>,
 }
 
-/// Serves the cluster that will hang, and says on standard output where its nodes are.
+/// Serves the cluster that will hang, and prints its nodes' addresses to standard output.
 pub(crate) async fn serve_one(size: Size) -> Result<()> {
     let cluster = Cluster::start(&cluster_name(0), size);
     for node in &cluster.nodes {
@@ -179,7 +179,7 @@ impl Stage {
         Browser::new(config, &self.root, &self.sessions[place])
     }
 
-    /// Asks the API until so many clusters are followed live.
+    /// Polls the API until the expected number of clusters is live.
     async fn wait_until(&self, what: &str, enough: impl Fn(usize) -> bool) -> Result<()> {
         let browser = self.browser(self.sessions.len() - 1)?;
         let wait = async {
@@ -209,13 +209,13 @@ impl Stage {
         self.wait_until("the hanging cluster is still shown as live", |live| live == others).await
     }
 
-    /// The nodes of the first cluster hang: connections stay, and nothing is answered, not even a ping.
+    /// Freezes the nodes of the first cluster: connections stay open, but not even pings are answered.
     pub(crate) fn hang(&self) -> Result<()> {
         let stopped = Command::new("kill").args(["-STOP", &self.hanging.id().to_string()]).status()?;
         if stopped.success() { Ok(()) } else { bail!("the process of the first cluster cannot be stopped") }
     }
 
-    /// Reads every page that the table of routes has, one after another, so many times.
+    /// Reads every page of the route table sequentially, `times` times.
     pub(crate) async fn read_pages(&self, times: usize) -> Result<Vec<(String, Vec<Duration>)>> {
         let browser = self.browser(self.sessions.len() - 1)?;
         let mut pages: Vec<(String, Vec<Duration>)> = Vec::new();
@@ -251,7 +251,7 @@ impl Stage {
         Ok(Duration::from_millis(ticks * 10))
     }
 
-    /// Memory that luci holds.
+    /// luci's memory usage.
     pub(crate) fn memory(&self) -> Result<Memory> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.luci.id()))?;
         let mib = |name: &str| {
@@ -261,7 +261,7 @@ impl Stage {
         Ok(Memory { now_mib: mib("VmRSS:").context("VmRSS")?, most_mib: mib("VmHWM:").context("VmHWM")? })
     }
 
-    /// Ends luci as an administrator would, and sees that it ends.
+    /// Stops luci as an administrator would, and checks that it exits.
     pub(crate) async fn end(mut self) -> Result<()> {
         Command::new("kill").arg(self.luci.id().to_string()).status()?;
         let ended = tokio::task::spawn_blocking(move || {
@@ -283,7 +283,7 @@ impl Drop for Stage {
     }
 }
 
-/// An address for a route, another one each turn.
+/// A URL for a route, different in each turn.
 fn filled(route: &str, cluster: usize, turn: usize) -> String {
     let service = format!("service:{}", service_name(turn));
     let values = [
@@ -306,6 +306,6 @@ fn filled(route: &str, cluster: usize, turn: usize) -> String {
         "none"
     };
     let path = values.iter().fold(route.replace("{name}", name), |path, (from, to)| path.replace(from, to));
-    // What is left names something that a site of this kind does not have.
+    // The remaining parameters name objects that the simulated site does not have.
     path.replace(['{', '}'], "")
 }
