@@ -1,5 +1,4 @@
-//! Judges facts that fail a cluster only when it needs them: fence devices, passwords, versions, clocks, disk space,
-//! certificates and links.
+//! Detects latent faults of a cluster: fence devices, passwords, versions, clocks, disk space, certificates and links.
 //!
 //! Pure: luci collects the facts from all nodes, every night and on request, and stores what is found. What could not be
 //! checked is a finding, too.
@@ -15,7 +14,7 @@ use crate::ids::NodeName;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 
-/// Time synchronization keeps clocks within milliseconds. A second apart, the events of a failover are out of order.
+/// Time synchronization keeps clocks within milliseconds. An offset of a second reorders the events of a failover.
 pub const CLOCK_APART_MS: i64 = 1000;
 /// A busy node writes some 100 MB of logs a day: there is a week to react. A small file system may be this full.
 pub const DISK_LOW_BYTES: u64 = 2 << 30;
@@ -60,7 +59,7 @@ impl Check {
     }
 }
 
-/// How bad a finding is, from harmless to urgent.
+/// Severity of a finding, lowest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "CheckSeverity")]
 #[serde(rename_all = "kebab-case")]
@@ -90,14 +89,14 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// The same for the same problem, while its numbers change.
+    /// Identifies a problem even when its numbers change.
     pub fn key(&self) -> String {
         let mark = if self.severity == Severity::Unknown { "unknown " } else { "" };
         let node = self.node.as_ref().map_or("", |node| node.as_str());
         format!("{mark}{}/{node}/{}", self.check.key(), self.subject)
     }
 
-    /// Whether this one says that the other could not be checked: it may still be there.
+    /// Whether this finding means that `other` could not be checked and may still exist.
     pub fn hides(&self, other: &Self) -> bool {
         self.severity == Severity::Unknown
             && self.check == other.check
@@ -111,11 +110,11 @@ impl Finding {
 pub struct ClockSeen {
     /// Negative if it is slow.
     pub ahead_ms: i64,
-    /// The error of the measurement: half of the time that the messages took.
+    /// Measurement error: half the round-trip time.
     pub within_ms: i64,
 }
 
-/// What is known of a node. An error says why nothing is.
+/// Facts about a node; an error explains why they are unavailable.
 #[derive(Debug, Clone)]
 pub struct NodeFacts {
     pub name: NodeName,
@@ -136,11 +135,11 @@ pub enum DeviceAnswer {
         by: NodeName,
         said: String,
     },
-    /// Why it was not asked.
+    /// Why the device was not queried.
     NotAsked(Text),
 }
 
-/// A harmless query of the fence device of a node.
+/// A read-only query of a node's fence device.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeviceQuery {
     pub node: NodeName,
@@ -158,7 +157,7 @@ pub struct Facts {
     pub devices: Vec<DeviceQuery>,
     /// Agents that the configuration requires and that are missing or different on a node.
     pub agents: Vec<finding::Finding>,
-    /// End of the certificate that browsers get from luci.
+    /// Expiry time of luci's certificate for browsers.
     pub console_certificate_ms: Option<u64>,
 }
 
@@ -187,7 +186,7 @@ fn about(check: Check, node: &NodeName, subject: &str) -> impl Fn(Severity, Sent
     }
 }
 
-/// The node did not tell what the check needs.
+/// A finding for a node that did not report the data for a check.
 fn unknown(check: Check, node: &NodeName, why: &str) -> Finding {
     about(check, node, "")(
         Severity::Unknown,
@@ -198,7 +197,7 @@ fn unknown(check: Check, node: &NodeName, why: &str) -> Finding {
 
 fn judge_fencing(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
-    // A single node has nobody to fence it, and nobody takes over its services.
+    // A single node has no peer to fence it or take over its services.
     for NodeFacts { name: node, has_fence_method, .. } in facts.nodes.iter().filter(|_| facts.nodes.len() > 1) {
         let tell = about(Check::Fencing, node, "");
         match has_fence_method {
@@ -321,7 +320,8 @@ fn judge_versions(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// The clock in the middle of all clocks, luci's included: most of them are right. Between two, the one nearer to luci's.
+/// The median of all clocks, including luci's, assuming that most are correct. A tie goes to the clock nearer to
+/// luci's.
 fn right_clock(nodes: &[NodeFacts]) -> i64 {
     let seen = nodes.iter().filter_map(|node| node.health.as_ref().ok()).map(|(_, clock)| clock.ahead_ms);
     let mut clocks: Vec<i64> = seen.chain([0]).collect();
@@ -403,7 +403,7 @@ fn megabytes(bytes: u64) -> String {
     }
 }
 
-/// When a certificate expires, as a clause; `None` if it is valid for long.
+/// A clause with a certificate's expiry; `None` if it does not expire soon.
 fn expiry(ends_ms: u64, now_ms: u64) -> Option<Sentence> {
     match ends_ms.saturating_sub(now_ms) / DAY_MS {
         0 => Some(sentence!("has expired or expires today")),
@@ -468,7 +468,7 @@ fn judge_links(facts: &Facts) -> Vec<Finding> {
             }
         };
         let is_reached = |other: &NodeName| links.iter().any(|link| link.node == *other && link.connected);
-        // To a node that is off, all links are down.
+        // All links to a powered-off node are down.
         let faulty = |link: &&NodeLink| !link.connected && (is_reached(&link.node) || runs(&link.node));
         let mut by_number: BTreeMap<u8, Vec<&NodeName>> = BTreeMap::new();
         for link in links.iter().filter(faulty) {
@@ -679,7 +679,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_node_is_unknown_in_every_check_that_needs_it() {
+    fn unresponsive_node_makes_its_checks_unknown() {
         let mut facts = fine();
         (facts.nodes[0].report, facts.nodes[0].health) = (Err("timeout".into()), Err("timeout".into()));
         let findings = judge(&facts);
@@ -692,7 +692,7 @@ mod tests {
     }
 
     #[test]
-    fn most_clocks_are_right_and_a_slow_answer_proves_nothing() {
+    fn clock_check_uses_median_and_tolerates_slow_responses() {
         let clocks = |ahead: [i64; 3], within_ms| {
             found(|facts| {
                 for (node, ahead_ms) in facts.nodes.iter_mut().zip(ahead) {

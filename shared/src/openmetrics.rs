@@ -55,7 +55,7 @@ impl Metrics {
         let _ = writeln!(self.text, "# HELP {name} {help}");
     }
 
-    /// A value of the family that was begun last.
+    /// Adds a sample to the current family.
     pub fn sample(&mut self, labels: Labels<'_>, value: f64) {
         self.text.push_str(self.family);
         for (place, (name, value)) in labels.iter().enumerate() {

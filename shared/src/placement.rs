@@ -104,7 +104,7 @@ impl Why {
         self.sentence().text()
     }
 
-    /// The same as data.
+    /// The reason as a translatable sentence.
     pub fn sentence(self) -> Sentence {
         match self {
             Self::Offline => sentence!("is offline"),

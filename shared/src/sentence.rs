@@ -1,5 +1,6 @@
-//! Sentences as data: an English text with places, and their values. The engine makes them; the status, the socket, the API
-//! and luci's database carry them; `clustat`, the log and the console write them in the language of the reader.
+//! Sentences as data: an English text with placeholders, and their values. The engine creates them; the status, the
+//! socket, the API and luci's database carry them; `clustat`, the log and the console render them in the reader's
+//! language.
 //!
 //! The English text is the key of its translations in `locales/`. A reader that lacks a translation shows it as it is.
 
@@ -16,14 +17,14 @@ use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName};
 /// A sentence, or a clause of one. Made by [`sentence!`](crate::sentence!).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Sentence {
-    /// The English text with its places: `Starting service {service} on {node}`.
+    /// The English text with its placeholders: `Starting service {service} on {node}`.
     pub id: Cow<'static, str>,
-    /// The values by the names of the places.
+    /// The values by placeholder name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub args: BTreeMap<Cow<'static, str>, Value>,
 }
 
-/// The value of a place.
+/// The value of a placeholder.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Value {
@@ -33,7 +34,7 @@ pub enum Value {
 }
 
 impl Sentence {
-    /// For [`sentence!`](crate::sentence!), which checks the places.
+    /// For [`sentence!`](crate::sentence!), which checks the placeholders.
     pub fn new(id: &'static str, args: Vec<(&'static str, Value)>) -> Self {
         let args = args.into_iter().map(|(name, value)| (name.into(), value)).collect();
         Self { id: id.into(), args }
@@ -55,7 +56,7 @@ impl fmt::Display for Sentence {
     }
 }
 
-/// Puts values in the places of a text. `None` if one is missing.
+/// Fills the placeholders of a text. `None` if a value is missing.
 pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> Option<String> {
     let mut filled = String::with_capacity(text.len() + 32);
     let mut rest = text;
@@ -69,7 +70,7 @@ pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> Option<String
     Some(filled)
 }
 
-/// A sentence from an English text and the values of its places:
+/// Builds a sentence from an English text and the values of its placeholders:
 /// `sentence!("Starting service {service} on {node}", service, node = step.name_of(on))`.
 #[macro_export]
 macro_rules! sentence {
@@ -84,7 +85,7 @@ macro_rules! sentence {
     }};
 }
 
-/// Whether the places of a text have exactly these names. Runs when the program is compiled.
+/// Whether the placeholders of a text have exactly these names. Evaluated at compile time.
 pub const fn has_places(text: &str, names: &[&str]) -> bool {
     let text = text.as_bytes();
     let mut used: u64 = 0;
@@ -125,9 +126,9 @@ const fn is_place(text: &[u8], start: usize, name: &[u8]) -> bool {
     true
 }
 
-/// What can stand in a place.
+/// A type that can fill a placeholder.
 pub trait Part {
-    /// The value of the place.
+    /// The value of a placeholder.
     fn part(&self) -> Value;
 }
 
@@ -164,7 +165,7 @@ names_and_numbers!(str, String, NodeName, ServiceName, ResourceName, ConfVersion
 /// A text for people. In JSON it is the field `text`, beside the field `sentence` if it is known as data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Text {
-    /// In English, for readers that know no sentences: members and consoles of the first release, and scripts.
+    /// In English, for clients without sentence support: scripts, and members and consoles of the first release.
     text: String,
     /// Absent from members of the first release, and in texts that others wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn every_place_has_one_value() {
+    fn every_placeholder_has_one_value() {
         assert!(has_places("{a} and {b}, {a}", &["a", "b"]));
         assert!(!has_places("{a} and {b}", &["a"]));
         assert!(!has_places("{a}", &["a", "b"]));

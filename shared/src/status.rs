@@ -418,7 +418,7 @@ impl Failure {
         self.sentence().text()
     }
 
-    /// The same as data.
+    /// Like `text`, as a translatable sentence.
     pub fn sentence(&self) -> Sentence {
         let (kind, name) = self.resource.0.split_once(':').unwrap_or(("", &self.resource.0));
         match self.code {
@@ -786,7 +786,7 @@ impl Reason {
         self.sentence().text()
     }
 
-    /// The same as data.
+    /// The reason as a translatable sentence.
     pub fn sentence(&self) -> Sentence {
         match self {
             Self::New => sentence!("it has not been started yet"),

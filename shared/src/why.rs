@@ -155,7 +155,7 @@ pub enum Test {
     Member {
         member: bool,
         leaving: bool,
-        /// Corosync has it.
+        /// The node is in the corosync membership.
         online: bool,
         /// The node is in standby.
         #[serde(default)]
@@ -255,7 +255,7 @@ impl Test {
         self.sentence().text()
     }
 
-    /// The same as data.
+    /// Like `text`, as a translatable sentence.
     pub fn sentence(&self) -> Sentence {
         match self {
             Self::Quorate { quorate, votes, votes_expected } => quorum_check(*quorate, *votes, *votes_expected),

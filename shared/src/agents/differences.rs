@@ -1,5 +1,5 @@
-//! What the agents that a configuration needs are on each node, and where that differs: an agent that one node lacks or has in
-//! another version shows itself at the failover, unless it is told before.
+//! Compares the agents that a configuration needs across nodes. A missing or different agent would otherwise go
+//! unnoticed until failover.
 //!
 //! Pure: the lists come from each node's ricci. Called by the console.
 
@@ -17,7 +17,7 @@ use crate::placement;
 /// The agents of the nodes that answered, by name.
 pub type Installed = BTreeMap<NodeName, Vec<AgentSummary>>;
 
-/// Whose packages each node installs, as far as it is known.
+/// The distribution of each node, if known.
 pub type Distributions = BTreeMap<NodeName, Distribution>;
 
 /// An agent, where the configuration first needs it, for what, and on which nodes.
@@ -28,7 +28,7 @@ struct Need {
     nodes: BTreeSet<NodeName>,
 }
 
-/// Every agent that is missing or another one on a node that needs it. Nodes that are not in `installed` are not judged.
+/// Reports every agent that is missing or different on a node that needs it. Skips nodes that are not in `installed`.
 pub fn differences(loaded: &Loaded, installed: &Installed, distributions: &Distributions) -> Vec<Finding> {
     needs(loaded).iter().flat_map(|need| judge_need(need, installed, distributions)).collect()
 }
@@ -38,7 +38,7 @@ fn needs(loaded: &Loaded) -> Vec<Need> {
     let mut needs: BTreeMap<String, Need> = BTreeMap::new();
     let services: BTreeMap<&ServiceName, &Service> =
         conf.services.iter().map(|service| (&service.name, service)).collect();
-    // What a service needs once, it needs on the same nodes each time.
+    // Every use of an agent within a service needs it on the same nodes.
     let mut placed: BTreeSet<(String, ServiceName)> = BTreeSet::new();
     for question in judge::questions(loaded, None) {
         let service =
@@ -56,14 +56,14 @@ fn needs(loaded: &Loaded) -> Vec<Need> {
             continue;
         }
         let (place, what) = (loaded.document.place(device), format!("fence device {}", attribute("name")));
-        // Whoever is left has to fence.
+        // Any surviving node may have to fence.
         let nodes = conf.nodes.iter().map(|node| node.name.clone()).collect();
         needs.entry(agent.clone()).or_insert(Need { agent, place, what, nodes });
     }
     needs.into_values().collect()
 }
 
-/// The nodes on which a service may come to run.
+/// The nodes that can run a service.
 fn may_run(conf: &Conf, service: &Service) -> Vec<NodeName> {
     let allowed = conf.nodes.iter().filter(|node| placement::is_allowed(conf, service, node.id));
     allowed.map(|node| node.name.clone()).collect()
@@ -159,7 +159,7 @@ nodeid="2"/><clusternode name="c" nodeid="3"/></clusternodes><fencedevices><fenc
     }
 
     #[test]
-    fn whoever_lacks_an_agent_that_nobody_has_is_not_sent_to_the_other_nodes() {
+    fn hint_omits_other_nodes_when_agent_is_missing_everywhere() {
         let (ip, bmc) = (("ocf:heartbeat:IPaddr2", "1"), ("fence_ipmilan", "4"));
         let hints = |mysql_on_b: bool| {
             let db = ("ocf:heartbeat:mysql", "1");
@@ -172,11 +172,11 @@ nodeid="2"/><clusternode name="c" nodeid="3"/></clusternodes><fencedevices><fenc
     }
 
     #[test]
-    fn a_missing_or_other_agent_is_told_where_the_service_may_run_and_nowhere_else() {
+    fn agent_differences_are_reported_only_for_eligible_nodes() {
         let ip = ("ocf:heartbeat:IPaddr2", "1");
         let (db, bmc) = (("ocf:heartbeat:mysql", "1"), ("fence_ipmilan", "4"));
         assert_eq!(told(&[("a", &[ip, db, bmc]), ("b", &[ip, db, bmc]), ("c", &[ip, bmc])]), Vec::<String>::new());
-        // A node that has not answered is not judged.
+        // A node that has not responded is skipped.
         assert_eq!(told(&[("a", &[ip, db, bmc])]), Vec::<String>::new());
         let other = ("ocf:heartbeat:mysql", "2");
         assert_eq!(

@@ -1,9 +1,9 @@
-//! Older names of fence agents' arguments and those of today. Agents take both for the same, so that whoever joins or judges
-//! arguments must know of it: given both, most agents take the one that they read last, and fence_xvm does not run.
+//! Deprecated and current names of fence agent arguments. Agents treat them as aliases, so code that merges or checks
+//! arguments must too. Given both names, most agents use the last one, and fence_xvm fails.
 //!
-//! What the fence library of the distributions has renamed, and RHEL 6's `option`. An agent's own metadata may tell of more.
+//! Covers the renames in the distributions' fence library, and RHEL 6's `option`. An agent's metadata can declare more.
 
-/// Older name, name of today.
+/// Deprecated name, current name.
 pub const OLDER_NAMES: [(&str, &str); 14] = [
     ("blade", "plug"),
     ("cmd_prompt", "command_prompt"),
@@ -21,10 +21,10 @@ pub const OLDER_NAMES: [(&str, &str); 14] = [
     ("sudo", "use_sudo"),
 ];
 
-/// Names that only the agents of RHEL 6 translated; those of today ignore them, and the argument would be missing.
+/// Names that only RHEL 6 agents translated. Current agents ignore them, so the argument would be missing.
 const FORGOTTEN_NAMES: [&str; 5] = ["blade", "fm", "hostname", "module_name", "modulename"];
 
-/// Arguments of the fence agents that distributions have today, by the names of today.
+/// Current argument names of the fence agents that distributions ship.
 const ARGUMENTS: &str = "
     access_key action amttool_path api_path api_type api_version apikey apitimeout apiversion aptpl auth auth_url
     baremetalsolution boot_option boto3_debug cacert channel_address cipher cloud command_prompt community
@@ -49,7 +49,7 @@ const ARGUMENTS: &str = "
     vgs_path vmtype vmware_datacenter vmware_type vsock warntimeout zone
 ";
 
-/// An argument that some agent has, by the name of today or an older one.
+/// Whether any agent has this argument, under its current or a deprecated name.
 pub fn is_known_argument(argument: &str) -> bool {
     let name = name_of_today(argument);
     arguments().any(|known| known == name)
@@ -60,18 +60,18 @@ pub fn arguments() -> impl Iterator<Item = &'static str> {
     ARGUMENTS.split_whitespace()
 }
 
-/// An argument of cluster.conf as agents of today understand it.
+/// Translates an argument from cluster.conf for current agents.
 pub fn translated(name: &str, value: &str) -> (String, String) {
     let name = if FORGOTTEN_NAMES.contains(&name) { name_of_today(name) } else { name.to_owned() };
-    // To fence_ipmilan of RHEL 6 the name alone said yes.
+    // RHEL 6's fence_ipmilan treated the name without a value as true.
     let value = if name == "lanplus" && value.is_empty() { "1" } else { value };
     (name, value.to_owned())
 }
 
-/// Agents that end with an error when an argument comes under two names.
+/// Agents that fail if an argument is given under two names.
 pub const REFUSE_TWO_NAMES: [&str; 2] = ["fence_virt", "fence_xvm"];
 
-/// The name that an argument has today; one that was never renamed keeps its own. `-` and `_` are the same to the agents.
+/// The current name of an argument. Agents treat `-` and `_` as equal.
 pub fn name_of_today(argument: &str) -> String {
     let name = argument.replace('-', "_");
     OLDER_NAMES.iter().find(|(older, _)| *older == name).map_or(name, |(_, newer)| (*newer).to_owned())
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_only_the_old_agents_translated_is_translated_here() {
+    fn legacy_fence_arguments_are_translated() {
         for (given, expected) in [
             (("hostname", "bmc1"), ("ip", "bmc1")),
             (("blade", "3"), ("plug", "3")),

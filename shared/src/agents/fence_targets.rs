@@ -1,4 +1,4 @@
-//! What a fence agent switches, and by which arguments it finds the node. Agents that are missing here are not judged.
+//! What each fence agent switches, and which arguments identify the node. Unlisted agents are not checked.
 
 /// What an agent switches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,14 +33,14 @@ const REGISTRATIONS: &str = "mpath scsi";
 /// Agents of `PLUGS` that find the machine without the address of a device.
 const WITHOUT_ADDRESS: &str = "aliyun aws azure_arm ecloud gce ibm_powervs ibm_vpc ironic kubevirt ovh virt xenapi xvm";
 
-/// Whether an agent does not run without the address of a device.
+/// Whether an agent requires a device address.
 pub fn needs_address(agent: &str) -> bool {
     let name = agent.strip_prefix("fence_").unwrap_or_default();
     matches!(fence_target(agent), Some(FenceTarget::Board | FenceTarget::Outlet | FenceTarget::Plug))
         && !WITHOUT_ADDRESS.split_whitespace().any(|known| known == name)
 }
 
-/// `None` for agents of others, and for those that switch nothing.
+/// `None` for third-party agents and agents that switch nothing.
 pub fn fence_target(agent: &str) -> Option<FenceTarget> {
     let name = agent.strip_prefix("fence_")?;
     let tables = [
@@ -52,13 +52,13 @@ pub fn fence_target(agent: &str) -> Option<FenceTarget> {
     tables.into_iter().find(|(names, _)| names.split_whitespace().any(|known| known == name)).map(|(_, target)| target)
 }
 
-/// Arguments, by the names of today, that choose no machine: two nodes that differ only in them have one target.
+/// Current names of arguments that do not select a machine. Nodes that differ only in these have the same target.
 const NOT_CHOOSING: &str = "
     action agent cipher delay identity_file lanplus login_timeout name nodename password password_script power_timeout
     power_wait privlvl quiet retry_on shell_timeout timeout username verbose verbose_level
 ";
 
-/// Whether an argument may say which machine is meant.
+/// Whether an argument can select the machine.
 pub fn chooses_machine(argument: &str) -> bool {
     !NOT_CHOOSING.split_whitespace().any(|known| known == argument)
 }

@@ -1,7 +1,7 @@
-//! What a resource takes up: an address, a disk, a mount point, a server's files. Services are compared by it, so that no disk is
-//! mounted on two nodes, and no service stops what another one on its node still uses.
+//! What a resource occupies: an address, a disk, a mount point or a server's files. Comparing services by footprint
+//! prevents mounting a disk on two nodes, and stopping something that another service on the node still uses.
 //!
-//! Asked by the view, the checks and the engine. Reads cluster.conf only, never a node.
+//! Used by the view, the checks and the engine. Reads only cluster.conf and never queries a node.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use super::mapping::{self, Mapped, Runner};
 use crate::conf::model::{Resource, Service};
 use crate::ids::{ResourceName, ServiceName};
 
-/// Something that a resource takes up.
+/// Something that a resource occupies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Thing {
@@ -92,7 +92,7 @@ const SERVERS: &[(&str, &[&str], &str)] = &[
     ("nfsserver", &["nfs_shared_infodir"], "nfs_shared_infodir"),
 ];
 
-/// What a resource takes up; nothing for types that are not known to take up anything.
+/// The footprint of a resource; empty for types without a known footprint.
 pub fn things(resource: &Resource) -> Vec<Thing> {
     let Ok(Mapped { runner, parameters }) = mapping::map(resource) else { return Vec::new() };
     let value = |name: &str| parameters.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
@@ -140,7 +140,7 @@ pub fn things(resource: &Resource) -> Vec<Thing> {
     }
 }
 
-/// An address as such, whatever its notation: `::ffff:10.0.0.1` is `10.0.0.1`, and a prefix length does not count.
+/// Parses and normalizes an address: `::ffff:10.0.0.1` becomes `10.0.0.1`, and a prefix length is ignored.
 pub fn parse_address(text: &str) -> Option<IpAddr> {
     let text = text.split(['/', '%']).next()?.trim();
     text.parse().ok().map(|address: IpAddr| address.to_canonical())
@@ -153,12 +153,12 @@ fn is_disk(device: &str, fstype: Option<&str>, options: Option<&str>) -> bool {
     !is_bind && !is_remote && !fstype.is_some_and(|fstype| SHARED_FILE_SYSTEMS.contains(&fstype))
 }
 
-/// Whether two nodes that mount it destroy it. `auto` says nothing.
+/// Whether mounting the file system on two nodes corrupts it. `auto` is inconclusive.
 pub fn is_local_file_system(fstype: &str) -> bool {
     !SHARED_FILE_SYSTEMS.contains(&fstype) && !matches!(fstype, "" | "auto")
 }
 
-/// The notations of mount for what udev links in a folder of `/dev/disk`.
+/// Tags of mount, and the matching udev folders in `/dev/disk`.
 const TAGS: [(&str, &str); 4] = [
     ("UUID=", "/dev/disk/by-uuid/"),
     ("LABEL=", "/dev/disk/by-label/"),
@@ -166,7 +166,7 @@ const TAGS: [(&str, &str); 4] = [
     ("PARTLABEL=", "/dev/disk/by-partlabel/"),
 ];
 
-/// One name for a device that has several: `/dev/mapper/vg-lv` is `/dev/vg/lv`, `-U x` and `/dev/disk/by-uuid/x` are
+/// The canonical name of a device: `/dev/mapper/vg-lv` becomes `/dev/vg/lv`; `-U x` and `/dev/disk/by-uuid/x` become
 /// `UUID=x`.
 fn disk_name(device: &str) -> String {
     let path = folder_name(device);
@@ -202,12 +202,12 @@ fn folder_name(path: &str) -> String {
 }
 
 impl Thing {
-    /// Only one node may have it at a time.
+    /// Whether only one node may use it at a time.
     pub fn is_for_one_node(&self) -> bool {
         matches!(self, Self::Address(_) | Self::Disk(_) | Self::Volume { .. })
     }
 
-    /// Whether two services cannot both have these: anywhere if it is for one node, otherwise on the same node.
+    /// Whether two services conflict over these: cluster-wide for single-node things, otherwise on the same node.
     pub fn collides(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Volume { group, volume }, Self::Volume { group: other_group, volume: other }) => {
@@ -217,7 +217,7 @@ impl Thing {
                 path == other_path && device != other
             }
             (Self::Server { agent, own, .. }, Self::Server { agent: other_agent, own: other_own, .. }) => {
-                // The same in everything: one server that both use.
+                // Identical settings mean that both services share one server.
                 agent == other_agent && self != other && own.iter().any(|value| other_own.contains(value))
             }
             (Self::Export { .. }, _) => false,
@@ -238,7 +238,7 @@ impl Thing {
     }
 }
 
-/// A service that cannot run as it pleases beside another one, from the other's view.
+/// A service that conflicts with a given service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Rival {
     pub service: ServiceName,
@@ -246,18 +246,18 @@ pub struct Rival {
     pub resource: ResourceName,
     /// Only one of the two can run at all; otherwise they cannot run on the same node.
     pub anywhere: bool,
-    /// The rival stands first in cluster.conf.
+    /// The rival comes first in cluster.conf.
     pub is_first: bool,
 }
 
 /// Services that collide with others, by name.
 pub type Rivals = BTreeMap<ServiceName, Vec<Rival>>;
 
-/// Of many resources that take up the same thing, each is compared with this many of the first ones. A sound configuration has
-/// two at most; a hostile one must not take minutes to read.
+/// Resources that occupy the same thing are compared with at most this many of the first ones. A valid configuration
+/// has at most two; a malicious one must not take minutes to read.
 const COMPARED_MAX: usize = 64;
 
-/// Resources that cannot both run, by their places in the list: the first, the second, and what the second takes up.
+/// Pairs of resources that cannot both run: both list indexes, and the thing that the second occupies.
 pub fn collisions<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Vec<(usize, usize, Thing)> {
     let mut users: BTreeMap<String, Vec<(usize, Thing)>> = BTreeMap::new();
     let mut found = Vec::new();
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn what_several_nodes_may_have_collides_with_nothing() {
+    fn shareable_resources_do_not_collide() {
         let gfs = "<clusterfs name='g' device='/dev/vg/g' mountpoint='/g' fstype='gfs2'/>";
         let shared = format!("<resources>{gfs}</resources>");
         let users = "<service name='x'><clusterfs ref='g'/></service><service name='y'><clusterfs ref='g'/></service>";

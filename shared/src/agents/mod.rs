@@ -1,4 +1,4 @@
-//! Resource and fence agents: the mapping of cluster.conf types to agents of today, and agents' metadata.
+//! Resource and fence agents: the mapping of cluster.conf types to current agents, and agent metadata.
 
 pub mod differences;
 pub mod fence_names;

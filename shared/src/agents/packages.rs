@@ -1,10 +1,10 @@
-//! The package that brings a missing agent, as each distribution names it. Facts: the file lists of Debian 12 and 13, and the spec files of
-//! fence-agents and resource-agents in Enterprise Linux 9 and 10.
+//! The package that provides an agent in each distribution. Sources: the file lists of Debian 12 and 13, and the spec
+//! files of fence-agents and resource-agents in Enterprise Linux 9 and 10.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Whose packages a node installs.
+/// The Linux distribution of a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Distribution {
@@ -48,7 +48,7 @@ impl Distribution {
         }
     }
 
-    /// Whether a distribution of today has this fence agent.
+    /// Whether a current distribution ships this fence agent.
     pub fn has_fence_agent(agent: &str) -> bool {
         [Self::Debian, Self::EnterpriseLinux].iter().any(|one| one.install_command(agent).is_some())
     }
@@ -90,7 +90,7 @@ impl Distribution {
     }
 }
 
-/// First letters of the agents that Enterprise Linux packages apart.
+/// Name prefixes of the agents that Enterprise Linux packages separately.
 const CLOUDS: [&str; 5] = ["aliyun-", "aws", "azure-", "gcp-", "powervs-"];
 
 /// Fence agents with a package named after them.
@@ -140,12 +140,12 @@ const EVERYWHERE: [&str; 43] = [
     "wti",
 ];
 
-/// Fence agents of the distributions, without those that are another name of one.
+/// Fence agents of the distributions, without aliases.
 pub fn fence_agents() -> impl Iterator<Item = String> {
     EVERYWHERE.iter().chain(&ONLY_DEBIAN).map(|agent| format!("fence_{agent}"))
 }
 
-/// The same, not in Enterprise Linux.
+/// Fence agents with their own package in Debian only.
 const ONLY_DEBIAN: [&str; 29] = [
     "alom",
     "amt",

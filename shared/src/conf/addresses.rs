@@ -1,6 +1,6 @@
-//! The addresses of services, and what is to be said of one that a node or another machine has already.
+//! Service addresses, and findings for addresses that a node or another machine already uses.
 //!
-//! Pure: whoever accepts a configuration looks at the network.
+//! Pure: the caller probes the network before it accepts a configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ pub struct AddressUse {
     pub place: Place,
 }
 
-/// The addresses that services take up.
+/// The addresses that services use.
 pub fn address_uses(loaded: &Loaded) -> BTreeMap<IpAddr, AddressUse> {
     let Some(conf) = &loaded.conf else { return BTreeMap::new() };
     let waiting = conf.services.iter().filter(|service| !service.autostart).map(|service| &service.name);
@@ -55,7 +55,7 @@ impl AddressUse {
     pub fn of_machine(self, address: IpAddr) -> Finding {
         Finding {
             rule: "address-in-use".to_owned(),
-            // What does not start by itself may wait until the other machine has given up the address.
+            // A service without autostart can wait until the other machine releases the address.
             severity: if self.starts_by_itself { Severity::Error } else { Severity::Warning },
             place: self.place,
             text: format!("another machine already uses the address {address}"),
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_of_another_machine_is_refused_unless_its_service_waits() {
+    fn address_in_use_is_rejected_unless_autostart_is_off() {
         let text = "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'/></clusternodes><rm>\
             <resources><ip address='10.0.0.1/24'/></resources><service name='x'><ip ref='10.0.0.1/24'/></service>\
             <service name='y' autostart='0'><ip address='2001:DB8::1'/></service></rm></cluster>";

@@ -1,7 +1,7 @@
 //! `<connectivity>`: addresses outside the cluster that every node should reach. Services move to a node that reaches more of
 //! them. It takes the place of Heartbeat's ping nodes and ipfail.
 //!
-//! Read by `view`, judged by `check::connectivity`. rgmanager asks the addresses, the engine decides.
+//! Read by `view` and validated by `check::connectivity`. rgmanager probes the addresses; the engine decides.
 
 use std::net::IpAddr;
 
@@ -11,10 +11,10 @@ use super::duration::parse_duration_ms;
 use super::model::{Conf, Service};
 use super::view::Reader;
 
-/// As many as a node asks.
+/// Maximum number of targets that a node probes.
 pub const TARGETS_MAX: usize = 32;
 
-/// What a service writes in `targets` if it follows none.
+/// The value of `targets` for a service that follows none.
 pub const NO_TARGETS: &str = "none";
 
 /// `<connectivity>`.
@@ -22,13 +22,13 @@ pub const NO_TARGETS: &str = "none";
 pub struct Connectivity {
     /// Services move; else the targets are only shown.
     pub moves_services: bool,
-    /// Between two questions to a target.
+    /// Probe interval.
     pub interval_ms: u64,
-    /// Without an answer for so long, a node does not reach the target.
+    /// A target is unreachable after this time without a response.
     pub lost_after_ms: u64,
-    /// A node must have been reaching more targets for so long before a service moves there.
+    /// How long a node must reach more targets before a service moves there.
     pub hold_ms: u64,
-    /// A service moves at most so often for its targets within `window_ms`.
+    /// Maximum number of connectivity moves per service within `window_ms`.
     pub max_moves: u32,
     pub window_ms: u64,
     pub targets: Vec<Target>,
@@ -38,7 +38,7 @@ pub struct Connectivity {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     pub name: String,
-    /// It is reached if one of them answers.
+    /// The target is reachable if any of these responds.
     pub addresses: Vec<IpAddr>,
     /// `None`: the addresses are pinged; else a TCP connection is opened.
     pub port: Option<u16>,

@@ -1,8 +1,8 @@
-//! What changes for running services when one configuration follows another (rhel6.md#cluster-events): which parts of a
-//! tree stop and start, what takes effect without that, and which services come and go.
+//! The effect of a new configuration on running services (rhel6.md#cluster-events): which resources stop and start,
+//! which changes need no restart, and which services are added or removed.
 //!
-//! The one answer to this question: the engine reloads a running service by it, `rg_test delta` prints it, and ricci gives it
-//! as data before a configuration is put in force. Pure: two typed views in, marks out.
+//! The engine uses the result to reload a running service, `rg_test delta` prints it, and ricci returns it before a
+//! configuration is activated. Pure: compares two typed views.
 
 use std::collections::BTreeSet;
 
@@ -14,16 +14,16 @@ use crate::agents::mapping;
 use crate::ids::{DomainName, ResourceName, ServiceName};
 use crate::tree::{start_order, stop_order};
 
-/// What differs between two configurations, as far as services are concerned.
+/// The differences between two configurations that affect services.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Delta {
     /// Services that differ: in the order of the new configuration, then those that it no longer has.
     pub services: Vec<ServiceDelta>,
-    /// Failover domains that came, went or differ. Nothing restarts for it; from then on services are placed by the new ones.
+    /// Added, removed or changed failover domains. They cause no restart and apply to later placements.
     pub domains: Vec<DomainName>,
 }
 
-/// What becomes of one service.
+/// The changes to one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceDelta {
     pub name: ServiceName,
@@ -64,7 +64,7 @@ pub struct TreeDelta {
     pub start: Vec<ResourceName>,
     /// Resources whose changed attributes take effect without a restart.
     pub reconfigure: Vec<ResourceName>,
-    /// Resources that go on running as they are.
+    /// Resources that keep running unchanged.
     pub keep: Vec<ResourceName>,
 }
 
@@ -74,8 +74,8 @@ impl TreeDelta {
         self.stop.is_empty() && self.start.is_empty()
     }
 
-    /// Compares the trees of one service. What is below a resource that restarts restarts with it; what is beside it or above
-    /// it does not.
+    /// Compares the trees of one service. A restart includes the resource's descendants, but not its siblings or
+    /// ancestors.
     pub fn between(old: &Service, new: &Service) -> Self {
         let mut marks = Marks::default();
         marks.compare(&old.tree, &new.tree);
@@ -131,7 +131,7 @@ enum RunChange {
     Restart,
 }
 
-/// What counts is what the agent would be given: an attribute that reaches no agent restarts nothing.
+/// Compares the agent's parameters; attributes that are not passed to an agent cause no restart.
 fn run_changes(old: &Resource, new: &Resource) -> RunChange {
     let unlike_attributes = old.attributes != new.attributes;
     if old.kind != new.kind {
@@ -154,7 +154,7 @@ fn run_changes(old: &Resource, new: &Resource) -> RunChange {
     }
 }
 
-/// The resource without the attributes that a running one takes up by itself.
+/// The resource without the attributes that can change while it runs.
 fn without_reloaded(resource: &Resource) -> Resource {
     let mut rest = Resource { children: Vec::new(), ..resource.clone() };
     let kind = mapping::kind(&resource.kind);
@@ -190,7 +190,7 @@ impl Delta {
         Self { services, domains }
     }
 
-    /// Nothing differs that services would notice.
+    /// Whether no service is affected.
     pub fn is_empty(&self) -> bool {
         self.services.is_empty() && self.domains.is_empty()
     }
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_below_a_changed_resource_restarts_with_it_and_what_is_beside_does_not() {
+    fn changed_resource_restarts_children_but_not_siblings() {
         assert_eq!(
             tree(NESTED, &NESTED.replace("/dev/a", "/dev/b")),
             "script:t script:s fs:f | fs:f script:s script:t |  | ip:10.0.0.1"
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_and_goes_starts_and_stops_alone() {
+    fn only_added_and_removed_resources_start_and_stop() {
         assert_eq!(
             tree(NESTED, &NESTED.replace("<script name='s' file='/s'/>", "<script name='n' file='/n'/>")),
             "script:s | script:n |  | fs:f script:t ip:10.0.0.1"
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_takes_up_how_it_is_watched_and_migrated_and_restarts_for_the_rest() {
+    fn vm_reloads_monitoring_and_migration_settings_and_restarts_for_others() {
         let guest = |more: &str| read(&format!("<vm name='g' xmlfile='/g.xml'{more}/>"));
         let quiet = TreeDelta::between(
             &guest("").services[0],
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_of_a_service_are_told_and_restart_nothing() {
+    fn service_attribute_changes_are_reported_without_restart() {
         let old = read("<service name='s'><ip address='10.0.0.1'/></service>");
         let new = read(
             "<failoverdomains><failoverdomain name='d'/></failoverdomains><service name='s' domain='d' recovery='relocate' autostart='0'><ip address='10.0.0.1'/></service>",

@@ -1,7 +1,7 @@
-//! What differs between two configurations: in words for people who run services, and line by line for those who know the file.
+//! Differences between two configurations, as a summary in words and as a line diff.
 //!
-//! Used by the review before a version is applied, by the list of versions and by the commands. Secrets are masked in
-//! both; that one changed is told.
+//! Used by the review before a version is applied, the list of versions and the commands. Both forms mask secrets but
+//! show that one changed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,7 +43,7 @@ impl fmt::Display for Change {
     }
 }
 
-/// All differences in words. The version itself is not one: it differs always.
+/// All differences in words, except the version number, which always differs.
 pub fn diff(old: &Conf, new: &Conf) -> Vec<Change> {
     let mut changes = Changes(Vec::new());
     changes.compare("cluster", "name", &old.name, &new.name);
@@ -104,7 +104,7 @@ impl Changes {
         }
     }
 
-    /// Things by name: added, removed, and what `inside` says of those in both.
+    /// Compares lists by name: reports additions and removals, and calls `inside` for items in both.
     pub(super) fn list<T>(
         &mut self,
         what: &str,
@@ -192,7 +192,7 @@ fn diff_node(changes: &mut Changes, subject: &str, old: &Node, new: &Node) {
     }
 }
 
-/// Arguments given at the node. Those of the device are joined behind `nodename` and are told once, at the device.
+/// The node's own arguments. The device's arguments follow `nodename` and are reported once, for the device.
 fn own_arguments(instance: &FenceInstance) -> Vec<&(String, String)> {
     instance.arguments.iter().take_while(|(name, _)| name != "nodename").collect()
 }
@@ -310,7 +310,7 @@ pub struct DiffLine {
     pub text: String,
 }
 
-/// Where a line stands.
+/// Which side of the diff a line belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum LineKind {
@@ -448,7 +448,7 @@ fn hunks(lines: &[(LineKind, &str)]) -> Vec<Hunk> {
 mod tests {
     use super::*;
 
-    /// Applying the lines of the comparison gives both texts back, and it is no longer than it must be.
+    /// The diff reproduces both texts and is minimal.
     #[test]
     fn lines_are_compared_without_loss_for_all_small_texts() {
         let texts: Vec<Vec<&str>> = (0..81)

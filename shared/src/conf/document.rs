@@ -1,8 +1,7 @@
 //! The lossless tree of a cluster.conf: every byte of the file is kept, so that `print` gives back what was parsed.
 //!
-//! Everything that reads or edits a configuration starts here. A text that is not well-formed gives a document as
-//! well, holding the text as it is, with findings that say where and why; such a document is never edited.
-//! Meaning (nodes, services) is the duty of `view`.
+//! The basis of all reading and editing. Malformed text also yields a document, which holds the text unchanged, comes
+//! with findings, and is never edited. `view` interprets the content (nodes, services).
 
 use std::collections::BTreeMap;
 
@@ -28,10 +27,10 @@ pub(super) enum Child {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Element {
-    /// The start tag as written, from `<` to `>`.
+    /// The raw start tag, from `<` to `>`.
     pub(super) start: String,
     pub(super) name: String,
-    /// Names and values as they are meant, in document order.
+    /// Decoded names and values, in document order.
     pub(super) attributes: Vec<(String, String)>,
     pub(super) children: Vec<Child>,
     /// The end tag as written; empty for `<name/>`.
@@ -39,7 +38,7 @@ pub(super) struct Element {
     pub(super) parent: Option<ElementId>,
     pub(super) line: u32,
     pub(super) column: u32,
-    /// Which one it is, from 1, of several siblings that a path would else not tell apart.
+    /// Position, from 1, among siblings that would otherwise have the same path.
     pub(super) ordinal: Option<usize>,
 }
 
@@ -53,8 +52,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// Reads a text. Findings of this step are all errors: with any of them the document cannot be used for more
-    /// than printing it.
+    /// Parses a text. All findings are errors; a document with any of them can only be printed.
     pub fn parse(text: &str) -> (Self, Vec<Finding>) {
         parse::parse(text)
     }
@@ -89,7 +87,7 @@ impl Document {
         self.well_formed
     }
 
-    /// The one element at the top.
+    /// The root element.
     pub fn root(&self) -> Option<ElementId> {
         self.top.iter().find_map(|child| match child {
             Child::Element(id) => Some(*id),
@@ -241,7 +239,7 @@ impl Document {
 
     fn step(&self, id: ElementId) -> String {
         let name = self.name(id);
-        // There is one root; its name says enough.
+        // There is only one root, so its name is sufficient.
         if self.parent(id).is_none() {
             return name.to_owned();
         }
@@ -257,7 +255,7 @@ impl Document {
         naming.filter(|(_, value)| !value.is_empty())
     }
 
-    /// Gives ordinals to the elements that need one. Done once, so that a path costs no look at the siblings.
+    /// Assigns ordinals once, so that building a path does not scan the siblings.
     pub(super) fn number_siblings(&mut self) {
         type Group<'a> = (Option<ElementId>, &'a str, Option<(&'a str, &'a str)>);
         // An element counts among all of its name, and among those with the same naming attribute if it has one.

@@ -1,8 +1,8 @@
 //! Times as cluster.conf writes them: `30`, `5m`, `1h30m` (rhel6.md#durations), and numbers as C reads them.
 //!
-//! Used by the view. Never fails: what cannot be read counts as 0, as it did in the original; the checks tell of it.
+//! Used by the view. Never fails: an invalid value counts as 0, as in RHEL 6, and the checks report it.
 
-/// Seconds behind a time; parts with an unknown unit count 0, and so does a time that is too large.
+/// Parses a duration into seconds. Parts with an unknown unit count as 0, as does a duration that is too large.
 pub fn parse_duration_s(text: &str) -> u64 {
     let mut total: u64 = 0;
     for (number, unit) in parts(text) {
@@ -16,7 +16,7 @@ pub fn parse_duration_s(text: &str) -> u64 {
     total
 }
 
-/// Milliseconds behind a time.
+/// Parses a duration into milliseconds.
 pub fn parse_duration_ms(text: &str) -> u64 {
     parse_duration_s(text).saturating_mul(1000)
 }
@@ -60,7 +60,7 @@ fn seconds_of(unit: Option<char>) -> Option<u64> {
     }
 }
 
-/// The number at the start of the text, 0 if there is none: C's `atoi`, by which the original reads its switches.
+/// The leading number of the text, or 0, like C's `atoi`, which RHEL 6 uses for switches.
 pub fn atoi(text: &str) -> i64 {
     let text = text.trim_start();
     let (negative, digits) = match text.strip_prefix('-') {
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_the_sum_of_its_parts() {
+    fn duration_is_sum_of_its_parts() {
         for (text, seconds, valid) in [
             ("30", 30, true),
             ("30s", 30, true),

@@ -1,8 +1,8 @@
 //! Everything that can be changed in a cluster.conf, as values, and their application to a document.
 //!
-//! Used by the console (each form makes edits) and by the commands that change a configuration. An edit keeps all bytes
-//! that it does not concern. It refuses what makes no sense at once (a name taken, a thing in use); whether the whole
-//! is sound is found by `check` afterwards. Versions are raised by `SetVersion`, never by the way.
+//! Used by the console's forms and by the commands that change a configuration. An edit preserves all unrelated bytes
+//! and rejects obvious errors (a duplicate name, an object in use); `check` validates the result afterwards. Only
+//! `SetVersion` changes the version.
 
 mod stack;
 
@@ -20,10 +20,11 @@ use super::xml;
 use crate::agents::mapping;
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ServiceName};
 
-/// Attributes of something new. Those with an empty value are left out.
+/// Attributes of a new element. Empty values are omitted.
 pub type Attributes = BTreeMap<String, String>;
 
-/// Changes of attributes: a value sets, `None` (JSON `null`) or an empty value removes; those not named stay.
+/// Attribute changes: a value sets the attribute; `None` (JSON `null`) or an empty value removes it. Others are
+/// unchanged.
 pub type AttributeChanges = BTreeMap<String, Option<String>>;
 
 /// One change of a cluster.conf.
@@ -53,13 +54,13 @@ pub enum Edit {
         /// Without `name`: a node is renamed by removing and adding it.
         #[serde(default)]
         attributes: AttributeChanges,
-        /// Absent: stays. Empty: is removed.
+        /// Unchanged if absent; removed if empty.
         #[serde(default)]
         altname: Option<String>,
     },
     RemoveNode {
         name: NodeName,
-        /// Take it out of its failover domains as well; else it is refused while it is in one.
+        /// Also remove the node from its failover domains. Otherwise the edit fails if the node is in one.
         #[serde(default)]
         from_domains: bool,
     },
@@ -90,7 +91,7 @@ pub enum Edit {
     AddDomain {
         domain: DomainSpec,
     },
-    /// The domain as it shall be.
+    /// Replaces a failover domain.
     SetDomain {
         name: DomainName,
         /// May have another name, which is carried over to the services.
@@ -111,7 +112,7 @@ pub enum Edit {
         kind: String,
         name: String,
         attributes: AttributeChanges,
-        /// Attributes of each `<action>` as they shall be; absent: they stay.
+        /// New attributes of each `<action>`; unchanged if absent.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         actions: Option<Vec<Attributes>>,
     },
@@ -127,7 +128,7 @@ pub enum Edit {
         name: ServiceName,
         #[serde(default)]
         attributes: AttributeChanges,
-        /// The whole tree as it shall be; absent: stays.
+        /// The new resource tree; unchanged if absent.
         #[serde(default)]
         resources: Option<Vec<ResourceSpec>>,
     },
@@ -146,30 +147,30 @@ pub enum Edit {
     SetRm {
         attributes: AttributeChanges,
     },
-    /// What is said of one link; it counts from 0.
+    /// Settings of one link, numbered from 0.
     SetLink {
         number: u32,
         attributes: AttributeChanges,
     },
-    /// Makes the quorum device if there is none; `two_node` and `expected_votes`, which exclude it, go.
+    /// Creates the quorum device if needed, and removes `two_node` and `expected_votes`, which conflict with it.
     SetQdevice {
         attributes: AttributeChanges,
-        /// All its heuristics as they shall be; absent: they stay.
+        /// The new list of heuristics; unchanged if absent.
         #[serde(default)]
         heuristics: Option<Vec<HeuristicSpec>>,
     },
-    /// Two nodes get `two_node` back.
+    /// Restores `two_node` in a two-node cluster.
     RemoveQdevice,
-    /// The connectivity targets of the cluster, and when services follow them. Without targets the section goes.
+    /// The cluster's connectivity targets, and when services follow them. The section is removed if it has no targets.
     SetConnectivity {
         #[serde(default)]
         attributes: AttributeChanges,
-        /// All targets as they shall be; absent: they stay.
+        /// The new list of targets; unchanged if absent.
         #[serde(default)]
         targets: Option<Vec<TargetSpec>>,
     },
-    /// `<logging>`, or with `daemon` what is said of one daemon, with `subsys` of a subsystem of corosync. An element of a
-    /// daemon that says nothing any more goes.
+    /// Changes `<logging>`, or the settings of one `daemon` or corosync `subsys`. A daemon's element is removed when it
+    /// has no settings left.
     SetLogging {
         #[serde(default)]
         daemon: Option<String>,
@@ -274,7 +275,7 @@ pub struct ResourceSpec {
     pub children: Vec<ResourceSpec>,
 }
 
-/// Why an edit is refused; the document is then as it was.
+/// Why an edit was rejected; the document is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum EditError {
     #[error("cannot edit cluster.conf: correct its errors in a text editor first")]
@@ -317,7 +318,7 @@ pub fn apply(document: &mut Document, edit: &Edit) -> Result<(), EditError> {
     Ok(())
 }
 
-/// Applies edits one after the other; at the first refusal nothing has changed. Returns its index and reason.
+/// Applies all edits in order, or none. The error has the index and reason of the first rejected edit.
 pub fn apply_all(document: &mut Document, edits: &[Edit]) -> Result<(), (usize, EditError)> {
     let mut edited = document.clone();
     for (index, edit) in edits.iter().enumerate() {
@@ -341,7 +342,7 @@ pub fn new_document(cluster_name: &str, nodes: &[NodeName]) -> Result<Document, 
 }
 
 impl MethodSpec {
-    /// The fence methods of a node as they stand in the document.
+    /// Reads a node's fence methods from the document.
     pub fn read(document: &Document, node: &NodeName) -> Option<Vec<Self>> {
         let node = find(document, "/cluster/clusternodes/clusternode", "name", node.as_str())?;
         let Some(fence) = document.child(node, "fence") else { return Some(Vec::new()) };
@@ -362,7 +363,7 @@ impl InstanceSpec {
         devices.collect()
     }
 
-    /// The unfence devices of a node as they stand in the document.
+    /// Reads a node's unfence devices from the document.
     pub fn read_unfence(document: &Document, node: &NodeName) -> Option<Vec<Self>> {
         let node = find(document, "/cluster/clusternodes/clusternode", "name", node.as_str())?;
         Some(document.child(node, "unfence").map(|unfence| Self::read_below(document, unfence)).unwrap_or_default())
@@ -370,7 +371,7 @@ impl InstanceSpec {
 }
 
 impl DomainSpec {
-    /// A failover domain as it stands in the document.
+    /// Reads a failover domain from the document.
     pub fn read(document: &Document, name: &DomainName) -> Option<Self> {
         let domains = document.select("/cluster/rm/failoverdomains/failoverdomain");
         let same = |id: &ElementId| {
@@ -393,7 +394,7 @@ impl DomainSpec {
 }
 
 impl ServiceSpec {
-    /// A service as it stands in the document, so that a form can show it and give it back changed.
+    /// Reads a service from the document, for editing in a form.
     pub fn read(document: &Document, name: &ServiceName) -> Option<Self> {
         let element = find_service(document, name)?;
         Some(Self {
@@ -405,7 +406,7 @@ impl ServiceSpec {
 }
 
 impl ResourceSpec {
-    /// A shared resource as it stands in the document.
+    /// Reads a shared resource from the document.
     pub fn read_shared(document: &Document, kind: &str, name: &str) -> Option<Self> {
         let parents = document.select("/cluster/rm/resources");
         let specs = parents.into_iter().flat_map(|parent| Self::read_below(document, parent));
@@ -518,7 +519,7 @@ impl Editor {
         Ok(())
     }
 
-    /// The element at a path below `<cluster>`, made if it is not there.
+    /// The element at a path below `<cluster>`, created if missing.
     fn ensure(&mut self, path: &[&str]) -> Result<ElementId, EditError> {
         let mut at = self.root()?;
         for name in path {
@@ -599,7 +600,7 @@ impl Editor {
         nodes.iter().map(|node| votes(node).unwrap_or(1)).fold(0, u32::saturating_add)
     }
 
-    /// Where `expected_votes` says how many votes the nodes had, it shall say how many they have.
+    /// Updates `expected_votes` if it was equal to the sum of the nodes' votes.
     fn adjust_expected_votes(&mut self, votes_before: u32) {
         let Some(cman) = self.document.select("/cluster/cman").first().copied() else { return };
         let expected = self.document.attribute(cman, "expected_votes").and_then(|text| text.trim().parse::<u32>().ok());
@@ -682,7 +683,7 @@ impl Editor {
         self.adjust_two_node(before, before - 1)
     }
 
-    /// Refuses with the names of the elements around the uses: failover domain east, node n1, service:web.
+    /// Fails if the object is in use, and names its users: failover domain east, node n1, service:web.
     fn refuse_if_used(&self, what: &'static str, name: &str, uses: &[ElementId]) -> Result<(), EditError> {
         let mut users: Vec<String> = Vec::new();
         for user in uses.iter().map(|id| self.user_of(*id)) {
@@ -771,7 +772,7 @@ impl Editor {
         devices.iter().try_for_each(|instance| self.fence_device(&instance.device).map(drop))
     }
 
-    /// Makes the children of `<fence>` or `<unfence>` the wanted ones; without any, the section is not made.
+    /// Sets the children of `<fence>` or `<unfence>`; does not create an empty section.
     fn reconcile_below(&mut self, node: ElementId, section: &str, wanted: &[NewElement]) -> Result<(), EditError> {
         wanted.iter().try_for_each(check_element)?;
         let section = match self.document.child(node, section) {
@@ -783,7 +784,7 @@ impl Editor {
         Ok(())
     }
 
-    /// Names of failover domains compare without case (rhel6.md#service-attributes).
+    /// Failover domain names are case-insensitive (rhel6.md#service-attributes).
     fn domain(&self, name: &DomainName) -> Result<ElementId, EditError> {
         let same = |id: &ElementId| {
             self.document.attribute(*id, "name").is_some_and(|other| other.eq_ignore_ascii_case(name.as_str()))
@@ -976,7 +977,7 @@ impl Editor {
         Ok(())
     }
 
-    /// `<action>` elements of the service itself, which a tree of resources does not speak of and which stay.
+    /// The service's own `<action>` elements, which are kept because they are not part of the resource tree.
     fn actions_of(&self, service: ElementId) -> Vec<NewElement> {
         let actions = self.document.children_named(service, "action").map(|action| NewElement {
             name: "action".to_owned(),
@@ -1043,7 +1044,7 @@ fn key_of_resource(kind: &str, attributes: &[(String, String)]) -> String {
     }
 }
 
-/// The name that changes give a thing, if it is another than it has.
+/// The new name, if the changes rename the object.
 fn new_name<'c>(
     changes: &'c AttributeChanges,
     attribute: &'static str,

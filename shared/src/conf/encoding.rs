@@ -1,24 +1,24 @@
 //! Bytes of a cluster.conf → text, as editors save it: UTF-8, UTF-16, UTF-32, or the Latin-1 that the XML declaration names.
 //!
-//! Called by whoever reads the file from a disk. What is UTF-8 stays as it is, byte for byte: members compare digests of it.
-//! Everything is written back as UTF-8.
+//! Called wherever the file is read from disk. UTF-8 input is kept byte for byte, because members compare its digest.
+//! Output is always UTF-8.
 
 use thiserror::Error;
 
-/// A file that is no text in any encoding that is read here.
+/// A file that is not text in any supported encoding.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("line {line}: byte 0x{byte:02X} is not valid UTF-8; convert the file with: iconv -f {from} -t UTF-8")]
 pub struct NotText {
     pub line: usize,
     pub byte: u8,
-    /// What it probably is, as iconv names it.
+    /// The probable encoding, by its iconv name.
     pub from: String,
 }
 
 /// Encodings in which each byte is a character.
 const LATIN: [&str; 5] = ["iso-8859-1", "latin1", "latin-1", "windows-1252", "cp1252"];
 
-/// What Windows has where Latin-1 has control characters, from 0x80.
+/// The Windows characters that replace Latin-1's control characters, from 0x80.
 const WINDOWS: [char; 32] = [
     '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}', '‘', '’',
     '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
@@ -52,7 +52,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
     }
 }
 
-/// `None`: it is no UTF-32. Its mark begins like that of UTF-16.
+/// `None` if the input is not UTF-32. Its byte order mark starts like that of UTF-16.
 fn decode_utf32(bytes: &[u8]) -> Option<String> {
     let (is_little, body) = match bytes {
         [0xff, 0xfe, 0, 0, rest @ ..] => (true, rest),
@@ -68,7 +68,7 @@ fn decode_utf32(bytes: &[u8]) -> Option<String> {
     units.collect()
 }
 
-/// `None`: it is no UTF-16. XML begins with `<`, so that the zero beside it tells also without a mark.
+/// `None` if the input is not UTF-16. Without a byte order mark, the zero byte next to the leading `<` identifies it.
 fn decode_utf16(bytes: &[u8]) -> Option<String> {
     let (is_little, body) = match bytes {
         [0xff, 0xfe, rest @ ..] => (true, rest),
@@ -95,7 +95,7 @@ fn declaration(text: &str) -> Option<(std::ops::Range<usize>, &str)> {
     Some((start..end, &text[start..end]))
 }
 
-/// The text with a declaration that fits it once it is written as UTF-8.
+/// The text with its XML declaration adjusted for UTF-8.
 pub fn declared_as_utf8(text: &str) -> String {
     match declaration(text) {
         Some((place, name)) if !name.eq_ignore_ascii_case("utf-8") => {
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn files_as_editors_save_them_give_the_same_text() {
+    fn supported_encodings_decode_to_same_text() {
         assert_eq!(decode(CLEAN.into()).as_deref(), Ok(CLEAN));
         assert_eq!(decode(latin(&CLEAN.replace("UTF-8", "ISO-8859-1"))).as_deref(), Ok(CLEAN));
         let units = || CLEAN.replace("UTF-8", "UTF-16").encode_utf16().collect::<Vec<u16>>();
@@ -133,13 +133,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_utf_8_stays_as_it_is_whatever_it_declares() {
+    fn utf_8_is_unchanged_regardless_of_declaration() {
         let text = "<?xml version='1.0' encoding='ISO-8859-1'?><cluster/>";
         assert_eq!(decode(text.into()).as_deref(), Ok(text));
     }
 
     #[test]
-    fn an_encoding_that_nobody_names_is_told_with_line_and_remedy() {
+    fn undeclared_encoding_is_reported_with_line_and_remedy() {
         let error = decode(latin(CLEAN)).unwrap_err().to_string();
         assert_eq!(error, "line 2: byte 0xE9 is not valid UTF-8; convert the file with: iconv -f ISO-8859-1 -t UTF-8");
     }

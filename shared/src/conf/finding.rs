@@ -16,7 +16,7 @@ pub struct Finding {
     pub hint: String,
 }
 
-/// An error refuses the version.
+/// An error rejects the version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {

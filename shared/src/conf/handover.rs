@@ -1,5 +1,5 @@
-//! An address, disk or volume that a new version takes from one service and gives to another. The other one could start on its
-//! node while the first still stops on another. Asked before a running cluster takes a new version.
+//! Detects an address, disk or volume that a new version moves between services. The new service could start while the
+//! old one is still stopping on another node. Checked before a running cluster accepts a version.
 
 use super::finding::{Finding, Severity};
 use super::model::Resource;
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_service_keeps_or_nobody_had_is_no_matter() {
+    fn kept_and_new_resources_are_not_handovers() {
         let more = format!("{WEB}<service name='new'><ip address='10.0.0.2/24'/></service>");
         assert_eq!(told(WEB, &more, "service:web"), [""; 0]);
         assert_eq!(told(WEB, "<service name='web'/>", "service:web"), [""; 0]);

@@ -1,5 +1,5 @@
-//! Finds nodes, failover domains and services of a configuration by name. Made when first asked, from a configuration that does not
-//! change any more; a copy, which may still be changed, begins without it.
+//! Looks up nodes, failover domains and services by name. The index is built on first use, after which the
+//! configuration must not change. A clone can still be changed, so it starts without an index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -44,7 +44,7 @@ impl fmt::Debug for Index {
     }
 }
 
-/// It follows from the rest of the configuration.
+/// The index is derived data and does not affect equality.
 impl PartialEq for Index {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -78,7 +78,7 @@ impl Positions {
         positions
     }
 
-    /// Names of domains compare without case (rhel6.md#service-attributes).
+    /// Failover domain names are case-insensitive (rhel6.md#service-attributes).
     pub(super) fn domain(&self, name: &DomainName) -> Option<usize> {
         self.domains.get(&folded(name)).copied()
     }

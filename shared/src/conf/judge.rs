@@ -1,8 +1,8 @@
-//! What the resource agents are asked of a configuration before it is accepted, and what their answers mean.
+//! Validation of a configuration by the resource agents before it is accepted.
 //!
-//! Pure: `questions` says which resources are new or changed, whoever runs agents asks them on a node, and `findings`
-//! turns an answer into findings. An agent can refuse only what it was shown: it never keeps a configuration from being
-//! changed elsewhere, and what keeps it from answering (not installed, too slow, no such action) is a warning.
+//! Pure: `questions` lists the new or changed resources, the caller runs their agents on a node, and `findings`
+//! interprets each result. An agent can reject only those resources, so it never blocks unrelated changes. An agent
+//! that cannot respond (not installed, too slow, no such action) causes a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,15 +17,15 @@ use crate::ids::{ResourceName, ServiceName};
 use crate::text::ocf_meaning;
 use crate::tree;
 
-/// What an agent says is quoted up to this; more is in nobody's interest and every member gets the refusal.
+/// Maximum length of quoted agent output; the rejection is sent to every member.
 const WORDS_MAX_CHARS: usize = 600;
 /// Shorter values occur in any text by chance.
 const TELLING_VALUE_CHARS: usize = 3;
 
-/// OCF's numbers by which an agent says that its parameters are wrong; any other failure may have other causes.
+/// OCF exit codes for invalid parameters; other failures can have unrelated causes.
 const REFUSALS: [i32; 2] = [2, 6];
 
-/// One resource whose agent is to be asked.
+/// A resource to be validated by its agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
     pub service: ServiceName,
@@ -37,20 +37,20 @@ pub struct Question {
     pub parameters: BTreeMap<String, String>,
     /// Where the definition of a guest may be, see `mapping::definition_files`.
     pub definitions: Vec<String>,
-    /// The service mounts or activates something before this resource starts: what the agent misses may lie on it.
+    /// The service mounts or activates storage before this resource starts, so missing files may be on that storage.
     pub behind_storage: bool,
 }
 
-/// How asking ended.
+/// The result of running the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Word {
-    /// It answered. `output`: secrets need not be masked yet.
+    /// The agent exited. `output` can still contain secrets.
     Said { code: i32, output: String },
-    /// Its metadata name no `validate-all`.
+    /// The agent's metadata does not list `validate-all`.
     NotOffered,
     /// The command that installs it on this node, if it is known.
     NotInstalled { command: Option<String> },
-    /// It tells nothing of itself, for this reason.
+    /// The agent provides no metadata, for this reason.
     NoMetadata(String),
     /// It was killed, or not run, for this reason.
     NoAnswer(String),
@@ -62,13 +62,13 @@ impl Question {
         format!("ocf:{}:{}", self.provider, self.agent)
     }
 
-    /// As the schema check takes them.
+    /// The parameters in the form that the schema check expects.
     pub fn given(&self) -> Vec<(String, String)> {
         self.parameters.iter().map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 }
 
-/// The resources of `next` that an agent runs and that `present` has otherwise or not at all, in the order of the file.
+/// The agent-run resources of `next` that are new or differ from `present`, in file order.
 pub fn questions(next: &Loaded, present: Option<&Loaded>) -> Vec<Question> {
     let known = present.map(runs).unwrap_or_default();
     let changed = runs(next).into_iter().filter(|(key, question)| {
@@ -79,7 +79,7 @@ pub fn questions(next: &Loaded, present: Option<&Loaded>) -> Vec<Question> {
     changed
 }
 
-/// By service and resource; one that stands in a tree several times is asked for once.
+/// Keyed by service and resource; a resource that occurs several times in a tree is validated once.
 fn runs(loaded: &Loaded) -> BTreeMap<(ServiceName, ResourceName), Question> {
     let Some(conf) = &loaded.conf else { return BTreeMap::new() };
     let reading = view::read_located(&loaded.document);
@@ -112,8 +112,8 @@ pub fn units(loaded: &Loaded) -> BTreeMap<String, Place> {
     units.collect()
 }
 
-/// The init scripts that a configuration has as resources, and where; without those that may lie on the storage of their
-/// service.
+/// The init script resources of a configuration and their locations, except those that may be on their service's
+/// storage.
 pub fn scripts(loaded: &Loaded) -> BTreeMap<String, Place> {
     let Some(conf) = &loaded.conf else { return BTreeMap::new() };
     let behind: BTreeSet<(&ServiceName, &ResourceName)> = conf
@@ -131,7 +131,7 @@ pub fn scripts(loaded: &Loaded) -> BTreeMap<String, Place> {
     scripts.collect()
 }
 
-/// Where `<rm>` stands.
+/// The location of `<rm>`.
 pub fn place_of_rm(loaded: &Loaded) -> Option<Place> {
     let document = &loaded.document;
     Some(document.place(document.child(document.root()?, "rm")?))
@@ -152,7 +152,7 @@ fn is_storage(resource: &Resource) -> bool {
     )
 }
 
-/// What is to be said of one resource. `schema`: of its agent, if it could be had.
+/// The findings for one resource. `schema`: its agent's metadata, if available.
 pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) -> Vec<Finding> {
     let mut found = Vec::new();
     let (resource, service, agent) = (&question.resource, &question.service, question.runner());
@@ -220,18 +220,18 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) 
     found
 }
 
-/// Whether an agent, or a machine that answered, is behind a finding, and no rule of ours.
+/// Whether a finding comes from an agent or a network probe rather than a built-in rule.
 pub fn is_of_agent(finding: &Finding) -> bool {
     finding.rule.starts_with("agent-") || finding.rule == "address-in-use"
 }
 
-/// Whether a version was refused, and by agents alone: then it can be applied despite them.
+/// Whether only agents rejected a version; such a rejection can be overridden.
 pub fn only_agents_refuse(findings: &[Finding]) -> bool {
     let mut errors = findings.iter().filter(|finding| finding.severity == Severity::Error).peekable();
     errors.peek().is_some() && errors.all(is_of_agent)
 }
 
-/// An expert's word against the agents': what they refuse becomes a warning.
+/// Overrides the agents by downgrading their errors to warnings.
 pub fn overrule(findings: &mut [Finding]) {
     for finding in findings.iter_mut().filter(|finding| finding.severity == Severity::Error) {
         finding.severity = Severity::Warning;
@@ -249,7 +249,7 @@ fn is_hidden(name: &str, schema: Option<&AgentSchema>) -> bool {
     is_secret(name) || schema.and_then(|schema| schema.parameter(name)).is_some_and(|known| known.secret)
 }
 
-/// The last words of the agent, on one line, without secrets.
+/// The end of the agent's output, on one line, without secrets.
 fn quoted(question: &Question, schema: Option<&AgentSchema>, output: &str) -> String {
     let mut secrets: Vec<&str> = question
         .parameters
@@ -265,7 +265,7 @@ fn quoted(question: &Question, schema: Option<&AgentSchema>, output: &str) -> St
     if end.is_empty() { "no message".to_owned() } else { format!("\"{end}\"") }
 }
 
-/// The parameters that the agent speaks of, by name or by value; all that it was given if it names none.
+/// The parameters that the agent's output mentions by name or value; all parameters if it mentions none.
 fn concerned(question: &Question, schema: Option<&AgentSchema>, output: &str) -> String {
     let words: Vec<&str> = output.split(|c: char| !(c.is_alphanumeric() || c == '_')).collect();
     let named = |(name, value): &(&String, &String)| {
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_is_asked_of_a_first_configuration_and_only_what_changed_of_the_next() {
+    fn agents_validate_only_new_or_changed_resources() {
         assert_eq!(
             asked(CONF, None),
             [
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_resource_parameter_and_the_agents_words_and_no_secret() {
+    fn rejection_has_resource_parameter_and_agent_output_without_secrets() {
         let question = Question { behind_storage: false, ..thing() };
         let said = |code, output: &str| {
             let word = Word::Said { code, output: output.to_owned() };
@@ -360,11 +360,11 @@ mod tests {
         let (severity, text) = said(6, "").unwrap();
         assert_eq!(severity, Severity::Error);
         assert!(text.ends_with("no message; parameters: password=(secret), port=17"), "{text}");
-        // Not installed, no rights, broken: no word about the parameters.
+        // Not installed, permission denied or broken: these codes do not concern the parameters.
         for code in [1, 3, 4, 5, 255] {
             assert_eq!(said(code, "no such program").unwrap().0, Severity::Warning, "{code}");
         }
-        // What it misses may lie on a file system that is mounted elsewhere.
+        // The missing file may be on a file system that is mounted on another node.
         let word = Word::Said { code: 2, output: "no such file".into() };
         assert_eq!(findings(&thing(), None, &word)[0].severity, Severity::Warning);
         for word in [
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn the_schema_is_asked_as_well_and_an_expert_may_overrule_it() {
+    fn schema_errors_are_reported_and_can_be_overridden() {
         let mut question = thing();
         question.parameters.insert("port".into(), "x".into());
         question.parameters.insert("colour".into(), "red".into());

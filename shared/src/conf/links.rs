@@ -1,5 +1,5 @@
-//! Changes of links that corosync cannot make while it runs: it refuses the reload for another address of a link, and keeps the
-//! old port until it is restarted, after which the node cannot rejoin. Asked before a running cluster takes a new version.
+//! Link changes that corosync cannot apply while running. It rejects a reload with a new link address, and keeps the
+//! old port until restarted, after which the node cannot rejoin. Checked before a running cluster accepts a version.
 
 use super::finding::{Finding, Place, Severity};
 use super::load;
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_or_a_port_of_a_link_that_stays_is_refused() {
+    fn changing_address_or_port_of_existing_link_is_rejected() {
         let before = conf("", [("a", "a2"), ("b", "b2")]);
         assert_eq!(refused(&before, &before), Vec::<String>::new());
         let address = conf("", [("a", "a3"), ("b", "b2")]);

@@ -1,6 +1,6 @@
-//! `<logging>` and `<logging_daemon>` (rhel6.md#configuration-defaults): what is logged and where, for all, per daemon
-//! and per subsystem of corosync. Two daemons read it: corosync, through the corosync.conf rendered from it, and
-//! rgmanager, which writes to the journal (or the file that its init gives it) and takes only how much it says.
+//! `<logging>` and `<logging_daemon>` (rhel6.md#configuration-defaults): global, per-daemon and per-subsystem log
+//! settings. corosync gets them through the generated corosync.conf. rgmanager uses only the log level, and writes to
+//! the journal or the file set by its init system.
 
 use std::path::Path;
 
@@ -11,28 +11,28 @@ use super::model::Conf;
 use super::view::Reader;
 use crate::agents::mapping::is_true;
 
-/// Words for `syslog_priority` and `logfile_priority`, the gravest first (corosync.conf(5)).
+/// Values of `syslog_priority` and `logfile_priority`, most severe first (corosync.conf(5)).
 pub const PRIORITIES: &[&str] = &["emerg", "alert", "crit", "err", "warning", "notice", "info", "debug"];
 
-/// Words for `syslog_facility` (corosync.conf(5)).
+/// Values of `syslog_facility` (corosync.conf(5)).
 pub const FACILITIES: &[&str] =
     &["daemon", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"];
 
-/// One element; what is `None` is inherited: subsystem, daemon, all.
+/// Settings of one element. `None` is inherited: a subsystem from its daemon, a daemon from the global settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LogSettings {
     pub to_syslog: Option<bool>,
     pub to_logfile: Option<bool>,
     pub syslog_facility: Option<String>,
     pub syslog_priority: Option<String>,
-    /// A whole path.
+    /// An absolute path.
     pub logfile: Option<String>,
     pub logfile_priority: Option<String>,
     pub debug: Option<bool>,
 }
 
 impl LogSettings {
-    /// These, and where they are silent those.
+    /// These settings, with unset values taken from `other`.
     #[must_use]
     pub fn or(&self, other: &Self) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl LogSettings {
     }
 }
 
-/// Everything that is said of logging.
+/// All logging settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Logging {
     /// `<logging>` itself.
@@ -61,14 +61,14 @@ pub struct Logging {
 }
 
 impl Conf {
-    /// The folder of the file that corosync is told to log to, if it is told one.
+    /// The folder of corosync's log file, if one is configured.
     pub fn log_folder(&self) -> Option<&Path> {
         let file = self.logging.corosync.logfile.as_deref().or(self.logging.all.logfile.as_deref())?;
         Path::new(file).parent()
     }
 
-    /// How much rgmanager says, as an index into [`PRIORITIES`]: what is at most so grave is left out. `None`: as it was
-    /// started. Its own element counts before `<rm log_level=>`, that before `<logging>`.
+    /// rgmanager's log level, as an index into [`PRIORITIES`]; `None` keeps the startup level. Its own element takes
+    /// precedence over `<rm log_level=>`, which takes precedence over `<logging>`.
     pub fn log_level(&self) -> Option<usize> {
         let of = |settings: &LogSettings| match settings.debug {
             Some(true) => Some(PRIORITIES.len() - 1),
@@ -78,7 +78,7 @@ impl Conf {
     }
 }
 
-/// The number of a priority: 0 is the gravest.
+/// The number of a priority; 0 is the most severe.
 pub fn priority_level(word: &str) -> Option<usize> {
     PRIORITIES.iter().position(|known| *known == word)
 }

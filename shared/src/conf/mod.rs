@@ -1,8 +1,8 @@
 //! cluster.conf: the lossless document, typed views of it, edits, differences in words, findings, and the
 //! corosync.conf that follows from it.
 //!
-//! `load` is the door: text in, document, view and all findings out. Whoever is about to write or use a configuration
-//! asks `Loaded::accept`, which gives nothing when there is an error.
+//! `load` is the entry point: it turns text into a document, a view and all findings. Call `Loaded::accept` before
+//! writing or using a configuration; it fails if there is an error.
 
 pub mod addresses;
 pub mod check;
@@ -45,7 +45,7 @@ pub use parse::{BYTES_MAX, DEPTH_MAX, ELEMENTS_MAX};
 use crate::ids::ConfDigest;
 use model::Conf;
 
-/// Nobody reads more, and an answer that carries them must not grow without bound.
+/// Maximum number of findings; keeps responses bounded and readable.
 const FINDINGS_MAX: usize = 500;
 
 /// A cluster.conf, read and checked.
@@ -73,8 +73,8 @@ impl Loaded {
         }
     }
 
-    /// The same for a text that follows `present`: an error which that one has too does not refuse it (see
-    /// `check::drop_known_errors`). What is left to be said comes with the configuration.
+    /// Like `accept`, but tolerates errors that `present` also has (see `check::drop_known_errors`). Returns the
+    /// configuration with the remaining findings.
     pub fn accept_after(mut self, present: &str) -> Result<(Conf, Vec<Finding>), Vec<Finding>> {
         drop_known_errors(&load(present).findings, &mut self.findings);
         match self.conf {
@@ -86,7 +86,7 @@ impl Loaded {
     }
 }
 
-/// Reads and checks a cluster.conf. Never fails: whatever is wrong is among the findings.
+/// Reads and checks a cluster.conf. Never fails; all problems are returned as findings.
 pub fn load(text: &str) -> Loaded {
     let (document, mut findings) = Document::parse(text);
     let reading = view::read_located(&document);
@@ -99,7 +99,7 @@ pub fn load(text: &str) -> Loaded {
     Loaded { document, conf: reading.conf, findings }
 }
 
-/// Keeps the gravest findings when there are too many to read or to send, and says so.
+/// If there are too many findings, keeps the most severe ones and reports the truncation.
 fn limit_findings(findings: Vec<Finding>) -> Vec<Finding> {
     if findings.len() <= FINDINGS_MAX {
         return findings;
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_can_be_accepted_from_a_text_that_is_no_cluster_conf() {
+    fn text_that_is_not_cluster_conf_is_rejected() {
         for text in ["", "garbage", "<cluster", "<html/>"] {
             let loaded = load(text);
             assert!(loaded.has_errors(), "{text}");

@@ -70,10 +70,10 @@ pub struct Totem {
     pub consensus_ms: Option<u64>,
     pub join_ms: Option<u64>,
     pub token_retransmits_before_loss: Option<u32>,
-    /// `rrp_mode`: how two links share the messages; passive if not said.
+    /// `rrp_mode`: how traffic is distributed over two links. Default: passive.
     #[serde(default)]
     pub link_mode: LinkMode,
-    /// `<interface>`: what is said of single links.
+    /// `<interface>`: per-link settings.
     #[serde(default)]
     pub links: Vec<LinkSettings>,
 }
@@ -87,7 +87,7 @@ pub enum LinkMode {
     Passive,
     /// All at once.
     Active,
-    /// One after the other.
+    /// Round robin.
     Rr,
 }
 
@@ -102,7 +102,7 @@ impl LinkMode {
     }
 }
 
-/// `<totem><interface ringnumber=>`. Times in milliseconds; what is `None` corosync computes from the token.
+/// `<totem><interface ringnumber=>`. Times are in milliseconds; corosync derives unset values from the token timeout.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LinkSettings {
     /// Counts from 0.
@@ -112,7 +112,7 @@ pub struct LinkSettings {
     /// `knet_link_priority`: with passive links the highest that works is used.
     pub priority: Option<u8>,
     pub ping_interval_ms: Option<u64>,
-    /// Without an answer for so long the link is down.
+    /// The link is down after this time without a response.
     pub ping_timeout_ms: Option<u64>,
     /// Answers in a row until a link counts as up.
     pub pong_count: Option<u8>,
@@ -125,14 +125,14 @@ pub struct FenceDaemon {
     pub post_join_delay_s: Option<u64>,
     /// Wait before a failed member is fenced. Default 0.
     pub post_fail_delay_s: u64,
-    /// Believe that absent nodes are down at start (dangerous). Default off.
+    /// Assume that absent nodes are down at startup (dangerous). Default off.
     pub clean_start: bool,
     /// Skip nodes without fence methods at start. Default off.
     pub skip_undefined: bool,
     /// Pause after all methods failed, before the first is tried again. Default 3.
     pub override_time_s: u64,
-    /// Nothing is recovered on the word of a fence agent alone: a fenced node counts as down when it has come back with
-    /// another boot id, or an operator vouches for it. Default off.
+    /// A fence agent's success is not enough to start recovery: the node must return with a new boot ID, or an operator
+    /// must confirm that it is off. Default off.
     #[serde(default)]
     pub require_witness: bool,
     /// With `require_witness`: how long the node may take to come back before it is fenced again. Default 600.
@@ -218,7 +218,7 @@ pub enum Recovery {
 impl Recovery {
     /// All policies, in the order in which forms offer them.
     pub const ALL: [Self; 4] = [Self::Relocate, Self::Restart, Self::RestartDisable, Self::Disable];
-    /// For a value that is none of them.
+    /// The hint for an invalid value.
     pub const HINT: &'static str = "use restart, relocate, disable or restart-disable";
 
     /// As cluster.conf spells it.
@@ -271,7 +271,7 @@ pub struct Service {
     /// Under `central_processing` the lower number is placed first.
     #[serde(default)]
     pub priority: u32,
-    /// `hardrecovery`: the node on which a resource of it does not stop reboots itself, as with `self_fence` on each.
+    /// `hardrecovery`: the node reboots itself if a resource fails to stop, as if each had `self_fence`.
     #[serde(default)]
     pub hard_recovery: bool,
     /// `targets`: the connectivity targets that it follows. `None`: all.
@@ -335,7 +335,7 @@ pub struct Rm {
     /// `quorum_loss_reboot` (rhel6.md#durations time): a member that has not stopped everything this long after it lost
     /// quorum reboots itself. Default: never.
     pub quorum_loss_reboot_ms: Option<u64>,
-    /// `log_level`: how much rgmanager says, as syslog counts: 3 errors, 4 warnings, 6 everything of interest, 7 all.
+    /// `log_level`: rgmanager's syslog level: 3 errors, 4 warnings, 6 informational, 7 debug.
     #[serde(default)]
     pub log_level: Option<usize>,
 }
@@ -362,7 +362,7 @@ impl Service {
 }
 
 impl Conf {
-    /// What corosync counts votes by if nobody says otherwise: the nodes' and the quorum device's.
+    /// The default expected votes: those of the nodes and the quorum device.
     pub fn votes(&self) -> u32 {
         let nodes = self.nodes.iter().map(|node| node.votes).fold(0, u32::saturating_add);
         nodes.saturating_add(self.qdevice.as_ref().map_or(0, |device| device.votes_of(self.nodes.len())))
@@ -393,7 +393,7 @@ impl Conf {
         self.index.of(self).services.get(name).and_then(|at| self.services.get(*at))
     }
 
-    /// The failover domain with this name; names compare without case (rhel6.md#service-attributes).
+    /// The failover domain with this name, ignoring case (rhel6.md#service-attributes).
     pub fn domain(&self, name: &DomainName) -> Option<&Domain> {
         self.index.of(self).domain(name).and_then(|at| self.domains.get(at))
     }

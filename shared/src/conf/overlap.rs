@@ -6,7 +6,7 @@
 use super::model::{Conf, Resource, Service};
 use crate::agents::footprint::{Thing, things};
 
-/// The service with only the resources that can run on two nodes. What is inside a resource that cannot is left out with it.
+/// The service with only the resources that can run on two nodes. Children of other resources are omitted too.
 pub fn overlapping(service: &Service) -> Service {
     Service { tree: marked_resources(&service.tree, |one| one.isolation.overlaps), ..service.clone() }
 }
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_shares_its_node_with_none_is_not_always_ready() {
+    fn service_that_cannot_share_a_node_is_not_always_ready() {
         let services = |attributes: &str, mark: &str| {
             let text = format!(
                 "<cluster name='c' config_version='1'><rm><service name='web' {attributes}>\

@@ -1,9 +1,8 @@
 //! Text → lossless tree, over quick-xml's events. Called by `Document::parse` only.
 //!
-//! quick-xml says where one thing ends and the next begins; the bytes of each thing are taken from the text itself, so
-//! nothing can be lost. What quick-xml does not check (attributes, references, one root, control characters) is
-//! checked here. Document types with an internal subset are refused: entities have no use in a cluster.conf, and
-//! expanding them is how a small file becomes a large one.
+//! quick-xml provides only the token boundaries; the bytes come from the source text, so nothing is lost. This module
+//! adds the checks that quick-xml lacks (attributes, references, single root, control characters). Document types with
+//! an internal subset are rejected: cluster.conf needs no entities, and their expansion can exhaust memory.
 
 use quick_xml::Reader;
 use quick_xml::errors::{Error, IllFormedError};
@@ -17,10 +16,10 @@ use super::xml;
 pub const BYTES_MAX: usize = 1 << 20;
 /// Deepest nesting. A real resource tree is seldom deeper than 8.
 pub const DEPTH_MAX: usize = 64;
-/// Most elements.
+/// Maximum number of elements.
 pub const ELEMENTS_MAX: usize = 50_000;
 
-/// Nobody reads further than this many faults of the XML itself.
+/// Maximum number of XML errors to report.
 const FINDINGS_MAX: usize = 50;
 
 pub(super) fn parse(text: &str) -> (Document, Vec<Finding>) {
@@ -77,7 +76,7 @@ struct Parser<'t> {
     doctype_seen: bool,
 }
 
-/// Why reading cannot go on: the reason is among the findings.
+/// Parsing cannot continue; the reason is among the findings.
 struct Stopped;
 
 impl<'t> Parser<'t> {
@@ -106,7 +105,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// Puts the next thing, which ends before byte `end`, into the tree.
+    /// Adds the next token, which ends before byte `end`, to the tree.
     fn take(&mut self, event: &Event<'_>, end: usize) -> Result<(), Stopped> {
         let raw = &self.body[self.at..end];
         match event {
@@ -280,7 +279,7 @@ impl<'t> Parser<'t> {
         children.push(child);
     }
 
-    /// Keeps what was not read as it is, so that printing still gives the text.
+    /// Keeps the unparsed rest verbatim, so that printing still reproduces the text.
     fn keep_rest(&mut self) {
         let rest = self.body[self.at..].to_owned();
         self.push(Child::Verbatim(rest));
@@ -377,7 +376,7 @@ fn tag_hint(error: &xml::TagError) -> &'static str {
 mod tests {
     use super::*;
 
-    /// What parsing says about a text; the text itself must come back whatever it says.
+    /// The parser's findings for a text; also checks that the text round-trips.
     fn said(text: &str) -> String {
         let (document, findings) = Document::parse(text);
         assert_eq!(document.print(), text);
@@ -392,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_well_formed_is_said_with_its_place() {
+    fn malformed_xml_is_reported_with_position() {
         let table: &[(&str, &str)] = &[
             ("", "1:1 / malformed-xml: the file contains no elements | add <cluster name=\"…\" config_version=\"1\">"),
             (
@@ -438,13 +437,13 @@ mod tests {
     }
 
     #[test]
-    fn several_faults_are_told_at_once() {
+    fn multiple_errors_are_reported_together() {
         let told = said("<a>\n<b x=1/>\n<c y='&foo;'/>\n</a>");
         assert_eq!(told.lines().count(), 2, "{told}");
     }
 
     #[test]
-    fn an_entity_bomb_is_refused_before_it_goes_off() {
+    fn entity_bomb_is_rejected_before_expansion() {
         let bomb = "<?xml version=\"1.0\"?>\n<!DOCTYPE c [<!ENTITY a \"aaaa\"><!ENTITY b \"&a;&a;\">]>\n<c>&b;</c>";
         assert!(said(bomb).starts_with("2:1 / entities-refused: "), "{}", said(bomb));
     }

@@ -1,7 +1,6 @@
-//! `<qdevice>`: corosync's quorum device of the model `net`, a third party (corosync-qnetd on a host outside the cluster)
-//! that gives its votes to one part of a cluster that fell apart. It takes the place of RHEL 6's quorum disk
-//! (decisions.md#quorum-device); attributes are those of corosync.conf, section `quorum.device`, see
-//! corosync-qdevice(8).
+//! `<qdevice>`: corosync's quorum device, model `net`. An arbiter (corosync-qnetd on a host outside the cluster) gives
+//! its votes to one partition of a split cluster. It replaces RHEL 6's quorum disk (decisions.md#quorum-device). The
+//! attributes are those of `quorum.device` in corosync.conf; see corosync-qdevice(8).
 //!
 //! Everything about the device is here, except its rules (`check::quorum`) and the table of its attributes (`elements`).
 
@@ -14,7 +13,7 @@ use super::diff::{ChangeKind, Changes};
 use super::diff_stack::compare;
 use super::view::Reader;
 
-/// Port on which corosync-qnetd listens if nothing else is said.
+/// Default port of corosync-qnetd.
 pub const PORT: u16 = 5403;
 
 /// Attributes in the order of the console, with their labels.
@@ -30,14 +29,14 @@ pub const LABELS: [(&str, &str); 9] = [
     ("heuristics", "Run heuristics"),
 ];
 
-/// How the device decides to which part it gives its votes.
+/// How the device chooses the partition that gets its votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Algorithm {
     /// One vote, for the larger part, or for one of two halves. For an even number of nodes.
     #[default]
     Ffsplit,
-    /// As many votes as nodes but one: the last node that the device sees goes on alone.
+    /// One vote less than the number of nodes, so the last node that reaches the device keeps quorum.
     Lms,
 }
 
@@ -51,28 +50,28 @@ impl Algorithm {
     }
 }
 
-/// `<heuristic name= program=>`: a program that must end with 0 for the node to deserve the device's votes.
+/// `<heuristic name= program=>`: a program that must exit with 0 for the node to qualify for the device's votes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heuristic {
     pub name: String,
-    /// With its arguments, the first word being a whole path.
+    /// The command line, starting with an absolute path.
     pub program: String,
 }
 
-/// `<qdevice>`. Times in milliseconds; what is `None` is left to corosync-qdevice.
+/// `<qdevice>`. Times are in milliseconds; `None` means the default of corosync-qdevice.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Qdevice {
-    /// Name or address of the host that runs corosync-qnetd; empty only beside an error.
+    /// Name or address of the corosync-qnetd host; empty only in an invalid configuration.
     pub host: String,
     pub port: u16,
     pub algorithm: Algorithm,
-    /// `None`: what the algorithm asks for.
+    /// `None`: the number that the algorithm requires.
     pub votes: Option<u32>,
-    /// `lowest` (default), `highest` or a node id: the half that goes on when all else is equal.
+    /// `lowest` (default), `highest` or a node ID: selects the half that wins a tie.
     pub tie_breaker: Option<String>,
     /// `on`, `off` or `required`. `None`: `on` on nodes that have the certificates for it, else `off`.
     pub tls: Option<String>,
-    /// corosync waits so long for the device's word. corosync's default: 10000.
+    /// How long corosync waits for the device's response. corosync's default: 10000.
     pub timeout_ms: Option<u64>,
     /// The same while the membership changes. corosync's default: 30000.
     pub sync_timeout_ms: Option<u64>,
@@ -82,12 +81,12 @@ pub struct Qdevice {
 }
 
 impl Qdevice {
-    /// Its votes in a cluster of so many nodes.
+    /// The device's votes in a cluster of this size.
     pub fn votes_of(&self, nodes: usize) -> u32 {
         self.votes.unwrap_or_else(|| self.votes_wanted(nodes))
     }
 
-    /// The votes that its algorithm asks for (corosync-qdevice(8), `votes`).
+    /// The votes that the algorithm requires (corosync-qdevice(8), `votes`).
     pub fn votes_wanted(&self, nodes: usize) -> u32 {
         match self.algorithm {
             Algorithm::Ffsplit => 1,

@@ -1,15 +1,15 @@
-//! Secrets that stand outside cluster.conf: an attribute holds `secret:NAME`, and each node keeps the value under that name
-//! in a file that only root reads (decisions.md#secrets).
+//! Secrets stored outside cluster.conf: an attribute holds `secret:NAME`, and each node keeps the value under that name
+//! in a file that only root can read (decisions.md#secrets).
 //!
-//! Pure: finds references and plain secrets in a document and replaces the one by the other. ricci stores the values,
-//! rgmanager resolves them just before an agent runs, luci makes the names. A name has one value for ever, so that every older version of
-//! the configuration stays usable.
+//! Pure: finds references and plain-text secrets in a document, and replaces secrets with references. luci generates
+//! the names, ricci stores the values, and rgmanager resolves them just before an agent runs. A name's value never
+//! changes, so older versions of the configuration stay usable.
 
 use super::document::{Document, ElementId};
 use super::finding::Place;
 use super::secret::is_secret;
 
-/// Begins a value that names a secret instead of being one.
+/// Prefix of a reference to a secret.
 pub const PREFIX: &str = "secret:";
 
 /// Longest name. It becomes the name of a file.
@@ -39,7 +39,7 @@ pub fn is_value(value: &str) -> bool {
     !value.is_empty() && value.len() <= VALUE_BYTES_MAX && !value.contains(['\n', '\r', '\0'])
 }
 
-/// A place of a document where a secret stands, or a reference to one.
+/// The location of a secret or a reference in a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     pub element: ElementId,
@@ -48,7 +48,7 @@ pub struct Found {
     pub place: Place,
 }
 
-/// Elements whose attributes are handed to agents: only there a reference is resolved.
+/// Elements whose attributes are passed to agents; references are resolved only there.
 fn elements(document: &Document) -> Vec<ElementId> {
     let mut found: Vec<ElementId> = Vec::new();
     for path in [
@@ -82,7 +82,7 @@ pub fn references(document: &Document) -> Vec<Found> {
     attributes(document, |_, _, value| referred(value).is_some())
 }
 
-/// Every secret that stands in the document itself. `also` knows of secrets that their names do not give away.
+/// All plain-text secrets in the document. `also` identifies secrets that cannot be recognised by name.
 pub fn plain(document: &Document, also: impl Fn(&Document, ElementId, &str) -> bool) -> Vec<Found> {
     attributes(document, |element, attribute, value| {
         !value.is_empty() && referred(value).is_none() && (is_secret(attribute) || also(document, element, attribute))
@@ -94,7 +94,7 @@ pub fn replace(document: &mut Document, found: &Found, name: &str) {
     document.set_attribute(found.element, &found.attribute, &reference(name));
 }
 
-/// What a new name for the secret begins with, so that a person who looks at the files knows whose it is: `bmc1.passwd`.
+/// The prefix of a new secret's name, which identifies its owner in a file listing: `bmc1.passwd`.
 pub fn stem(document: &Document, found: &Found) -> String {
     let own = ["name", "ref", "address", "mountpoint"];
     let name = own.iter().find_map(|attribute| document.attribute(found.element, attribute));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_can_lead_nowhere_else() {
+    fn secret_name_prevents_path_traversal() {
         for name in ["", ".", "..", "../x", "a/b", ".hidden", "a b", "ä", &"x".repeat(101)] {
             assert!(!is_name(name), "{name:?}");
             assert_eq!(referred(&reference(name)), None);

@@ -1,20 +1,20 @@
 //! Which attributes hold secrets, and how they are kept out of everything that people read.
 //!
-//! Used by the differences; whoever else shows attributes of fence devices or resources asks here as well.
+//! Used by diffs and all other code that displays attributes of fence devices or resources.
 
 use std::collections::BTreeSet;
 
 use super::sealed::referred;
 
-/// What stands in place of a secret.
+/// The placeholder for a secret.
 pub const MASK: &str = "(secret)";
 const MASK_CHANGED: &str = "(secret, changed)";
 
-/// Names that do not give themselves away by what they contain.
+/// Names of secret attributes that substring matching does not catch.
 const SECRETS: [&str; 8] = ["community", "pass", "key", "apikey", "api_key", "access_key", "token_value", "psk"];
 
-/// Whether an attribute with this name holds a secret. The file or script that holds or tells one is none, nor is the switch
-/// that allows an empty one (`check_passwd_use_empty` of galera).
+/// Whether an attribute with this name holds a secret. Paths of password files and scripts do not, nor does a switch
+/// that allows an empty password (galera's `check_passwd_use_empty`).
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let no_value = ["_script", "_file", "_path", "_use_empty"].iter().any(|end| name.ends_with(end));
@@ -23,11 +23,11 @@ pub fn is_secret(name: &str) -> bool {
 
 /// The value, or the mask if the attribute is a secret.
 pub fn shown<'v>(name: &str, value: &'v str) -> &'v str {
-    // A reference says where a secret lies, which is none itself.
+    // A reference is not itself secret.
     if is_secret(name) && referred(value).is_none() { MASK } else { value }
 }
 
-/// A text of XML with every secret masked, also in comments and in what is not well-formed.
+/// Masks every secret in XML text, including comments and malformed parts.
 pub fn mask_text(text: &str) -> String {
     mask(text, |_| MASK)
 }
@@ -42,7 +42,7 @@ pub(super) fn mask_pair(old: &str, new: &str) -> (String, String) {
     (masked_old, mask(new, |secret| if known.contains(secret) { MASK } else { MASK_CHANGED }))
 }
 
-/// Looks at the text, not at the tree, so that nothing is missed where the tree ends.
+/// Scans the text instead of the tree, so that unparsed parts are covered too.
 fn mask(text: &str, mut mask_for: impl FnMut(&str) -> &'static str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_masked_wherever_and_however_they_stand() {
+    fn secrets_are_masked_in_any_position_and_syntax() {
         for (text, expected) in [
             ("<d passwd='x' login=\"root\"/>", "<d passwd='(secret)' login=\"root\"/>"),
             ("<d passwd\n =\n \"a'b\" port='1'/>", "<d passwd\n =\n \"(secret)\" port='1'/>"),

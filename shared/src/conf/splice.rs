@@ -6,7 +6,7 @@
 use super::document::{Child, Document, Element, ElementId};
 use super::xml;
 
-/// An element that is to be: its attributes in the order in which they are written.
+/// An element to insert, with its attributes in output order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct NewElement {
     pub(super) name: String,
@@ -28,7 +28,7 @@ impl Document {
             return;
         }
         let Ok((name_range, spans)) = xml::scan_tag(&element.start) else { return };
-        // Another attribute on a line of its own wants this one on a line of its own, too.
+        // If existing attributes are on separate lines, the new one gets its own line too.
         let (at, space) = match spans.last() {
             Some(last) => (last.whole.end, element.start[last.whole.start..last.name.start].to_owned()),
             None => (name_range.end, " ".to_owned()),
@@ -46,7 +46,7 @@ impl Document {
         }
     }
 
-    /// Puts a new element behind everything in `parent`.
+    /// Appends a new element to `parent`.
     pub(super) fn append(&mut self, parent: ElementId, new: &NewElement) -> ElementId {
         let indent = self.child_indent(parent);
         let own_indent = self.indent(parent).unwrap_or_default();
@@ -56,7 +56,7 @@ impl Document {
         let children = &mut self.element_mut(parent).children;
         let last = children.iter().rposition(|child| !matches!(child, Child::Text(text) if text.trim().is_empty()));
         let at = last.map_or(0, |index| index + 1);
-        // White space up to the next line end belongs to what stands before it.
+        // White space up to the next line end belongs to the preceding content.
         let rest: String = children
             .get(at)
             .map(|child| match child {
@@ -94,8 +94,8 @@ impl Document {
         }
     }
 
-    /// Makes the children of `parent` that `ours` picks be the wanted ones, in this order: what is there already is kept
-    /// with its bytes and changed where it differs, the rest removed or added. Children of children likewise.
+    /// Recursively makes the children of `parent` selected by `ours` match the wanted list and order. Existing elements
+    /// keep their bytes except where they differ; the rest are removed or added.
     pub(super) fn reconcile(
         &mut self,
         parent: ElementId,
@@ -109,7 +109,7 @@ impl Document {
             let wanted_key = key(&new.name, &new.attributes);
             let same_key =
                 |id: &ElementId| self.name(*id) == new.name && key(self.name(*id), self.attributes(*id)) == wanted_key;
-            // Of several with one key, the one that needs no change is taken first.
+            // Among elements with the same key, prefer an exact match.
             let exact = present.iter().position(|id| same_key(id) && self.has_attributes(*id, &new.attributes));
             let found = exact.or_else(|| present.iter().position(same_key));
             order.push(found.map(|index| present.remove(index)));
@@ -136,7 +136,7 @@ impl Document {
         present.len() == wanted.len() && wanted.iter().all(|attribute| present.contains(attribute))
     }
 
-    /// Exactly these attributes; those that are there keep their place, and empty ones, which say nothing, stay.
+    /// Sets exactly these attributes. Existing ones keep their position; empty ones have no effect and are kept.
     fn set_attributes(&mut self, id: ElementId, wanted: &[(String, String)]) {
         let said = self.attributes(id).iter().filter(|(_, value)| !value.is_empty());
         let present: Vec<String> = said.map(|(name, _)| name.clone()).collect();

@@ -1,8 +1,8 @@
 //! Document → typed view: references resolved, inherited attributes and defaults filled in
 //! (rhel6.md#service-attributes, #domain-attributes, #references, #configuration-defaults).
 //!
-//! Called by `load`, and through it by everybody. What cannot be read as the type it must have is a finding here; what
-//! contradicts something else is found by `check`. Never stops at the first fault, never changes the document.
+//! Called by `load`. Reports values of the wrong type; `check` reports inconsistencies. Continues after errors and
+//! never changes the document.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use crate::agents::kinds::Becomes;
 use crate::agents::mapping::{self, is_true};
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, ServiceName};
 
-/// A document read, with what the checks need to tell places.
+/// The typed view, with the locations that the checks need.
 #[derive(Debug, Clone)]
 pub struct Reading {
     /// `None`: there is no `<cluster>`. With errors among the findings it lacks what could not be read.
@@ -274,7 +274,7 @@ impl Reader<'_> {
         let mut instances = Vec::new();
         for element in self.document.children_named(parent, "device") {
             let name = self.document.attribute(element, "name").unwrap_or_default();
-            // An unknown device is an error finding; an instance without an agent must not come into being.
+            // An unknown device is reported as an error; never create an instance without an agent.
             let Some(device) = devices.iter().find(|device| device.name == name) else { continue };
             let mut arguments = self.arguments(element, &["name"]);
             if !arguments.iter().any(|(key, _)| key == "nodename") {
@@ -446,7 +446,7 @@ impl Reader<'_> {
             actions: self.read_actions(element),
             children: Vec::new(),
         };
-        // Stopping what others use as well would not leave them untouched (rhel6.md#fault-isolation).
+        // Stopping a shared resource would affect its other users (rhel6.md#fault-isolation).
         if resource.isolation.independent_subtree == 2 && self.is_shared(element) {
             resource.isolation.independent_subtree = 0;
         }
@@ -462,8 +462,8 @@ impl Reader<'_> {
         self.uses.get(&(self.document.name(element), reference)).is_some_and(|count| *count > 1)
     }
 
-    /// The attributes of an element, or of the definition that it refers to with its own `__` attributes on top.
-    /// `None`: what it refers to does not exist, which the checks tell.
+    /// The attributes of an element, or of the referenced definition overlaid with the element's `__` attributes.
+    /// `None` for a dangling reference, which the checks report.
     fn own_or_defined(&self, element: ElementId) -> Option<BTreeMap<String, String>> {
         let own = self.attributes(element).into_iter();
         let Some(reference) = self.document.attribute(element, "ref") else { return Some(own.collect()) };
@@ -474,8 +474,8 @@ impl Reader<'_> {
         Some(attributes)
     }
 
-    /// White space around a value is a slip that nobody sees. It belongs to texts of several lines, and any agent can have
-    /// a parameter that needs it.
+    /// White space around a value is usually an invisible typo. It is significant in multi-line text, and an arbitrary
+    /// agent can have a parameter that needs it.
     fn attributes(&self, element: ElementId) -> Vec<(String, String)> {
         let has_free_attributes = mapping::kind(self.document.name(element)).is_some_and(|kind| kind.free_attributes);
         let clean = |value: &str| {
@@ -507,7 +507,7 @@ impl Reader<'_> {
         actions
     }
 
-    /// Arguments of a fence agent. White space around a value can be meant only in a password.
+    /// Arguments of a fence agent. Surrounding white space is significant only in passwords.
     fn arguments(&self, element: ElementId, left_out: &[&str]) -> Vec<(String, String)> {
         let attributes = self.document.attributes(element).iter();
         let arguments = attributes.filter(|(name, _)| !left_out.contains(&name.as_str())).map(|(name, value)| {
@@ -521,7 +521,7 @@ impl Reader<'_> {
         self.document.attribute(element, name).map(str::trim).filter(|value| !value.is_empty())
     }
 
-    /// A switch as the original reads it: on when its number is not 0, so that "yes" is off.
+    /// Reads a switch as RHEL 6 does: on if its numeric value is not 0, so "yes" is off.
     pub(super) fn switch(&mut self, element: ElementId, name: &str) -> bool {
         let Some(text) = self.document.attribute(element, name) else { return false };
         let on = atoi(text) != 0;
@@ -568,7 +568,7 @@ impl Reader<'_> {
     }
 }
 
-/// The recovery policy; `Err` holds what the original made of a word that it did not know (rhel6.md#recovery).
+/// The recovery policy; `Err` holds RHEL 6's interpretation of an unknown value (rhel6.md#recovery).
 pub(super) fn parse_recovery(text: &str) -> Result<Recovery, Recovery> {
     let word = text.to_ascii_lowercase();
     let instead = if word.contains("disable") { Recovery::RestartDisable } else { Recovery::Restart };
@@ -594,8 +594,8 @@ fn read_isolation(attributes: &BTreeMap<String, String>) -> Isolation {
     }
 }
 
-/// The attributes of the resource itself: without `__` ones, and of those that nothing uses today only the ones to keep.
-/// Else a change of the service (its name, its domain) would look like a change of its resources and restart them.
+/// The resource's own attributes, without `__` attributes and without unused ones that need not be kept. Otherwise a
+/// change to the service (name, domain) would look like a change to its resources and restart them.
 fn effective(
     kind: &str,
     attributes: &BTreeMap<String, String>,
@@ -611,7 +611,7 @@ fn effective(
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// Fills in what the type inherits and the element does not give.
+/// Fills in inherited attributes that the element does not set.
 fn inherit(kind: &str, attributes: &mut BTreeMap<String, String>, above: &Ancestor<'_>) {
     let Some(kind) = mapping::kind(kind) else { return };
     for attribute in kind.attributes {
@@ -631,11 +631,10 @@ fn inherit(kind: &str, attributes: &mut BTreeMap<String, String>, above: &Ancest
     }
 }
 
-/// How often each name was met.
+/// Number of occurrences of each name.
 pub type Names = BTreeMap<String, usize>;
 
-/// The name of a resource among those of its service that were met before it, which are in `names`: the second `ip:10.0.0.1` is
-/// `ip:10.0.0.1#2`.
+/// Makes a resource name unique among the service's earlier `names`: the second `ip:10.0.0.1` becomes `ip:10.0.0.1#2`.
 pub fn unique_name(name: String, names: &mut Names) -> String {
     let uses = names.entry(name.clone()).or_default();
     *uses += 1;

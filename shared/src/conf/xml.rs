@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use thiserror::Error;
 
-/// More attributes than this on one element are not a cluster.conf; keeps the search for duplicates cheap.
+/// Maximum number of attributes per element; keeps the search for duplicates cheap.
 pub(super) const ATTRIBUTES_MAX: usize = 256;
 
-/// Where one attribute stands inside the raw text of its start tag.
+/// The position of an attribute in the raw text of its start tag.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct AttributeSpan {
     /// From the first white space before the name to the closing quote.
@@ -44,7 +44,7 @@ pub(super) enum TagError {
     Typographic { shown: String, kind: &'static str, at: usize },
 }
 
-/// What a character is that web pages and word processors put in the place of one on the keyboard.
+/// Describes a typographic character that web pages and word processors substitute for an ASCII one.
 fn typographic(c: char) -> Option<&'static str> {
     match c {
         '\u{2018}'..='\u{201f}' | '\u{ab}' | '\u{bb}' | '\u{2032}' | '\u{2033}' => Some("quotation mark"),
@@ -175,8 +175,8 @@ pub(super) fn is_xml_char(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r') || (c >= ' ' && c != '\u{fffe}' && c != '\u{ffff}')
 }
 
-/// The value an attribute's raw text stands for: references replaced, white space made spaces. On failure the
-/// offset and the text of the reference that is not defined.
+/// Decodes a raw attribute value: resolves references and converts white space to spaces. The error has the offset and
+/// text of the undefined reference.
 pub(super) fn unescape(raw: &str) -> Result<String, (usize, String)> {
     let mut out = String::with_capacity(raw.len());
     let mut at = 0;
@@ -184,7 +184,8 @@ pub(super) fn unescape(raw: &str) -> Result<String, (usize, String)> {
         match c {
             '&' => {
                 let rest = &raw[at..];
-                // Looks further only without a semicolon, and then reading ends here: a value can have thousands of references.
+                // The second search runs only without a semicolon, which ends parsing; a value can have thousands of
+                // references.
                 let end = rest.find(';').or_else(|| rest.find(char::is_whitespace)).unwrap_or(rest.len());
                 let inner = &rest[1..end.max(1)];
                 let resolved = if rest[end..].starts_with(';') { resolve(inner) } else { None };
@@ -212,7 +213,7 @@ pub(super) fn unescape(raw: &str) -> Result<String, (usize, String)> {
     Ok(out)
 }
 
-/// The character behind a reference, given the text between `&` and `;`. Only what XML itself defines.
+/// Resolves a reference, given the text between `&` and `;`. Supports only those that XML itself defines.
 pub(super) fn resolve(name: &str) -> Option<char> {
     match name {
         "lt" => Some('<'),
@@ -268,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_attribute_is_refused_with_its_name() {
+    fn malformed_attribute_is_rejected_with_its_name() {
         for (raw, expected) in [
             ("<a b>", "attribute b has no value"),
             ("<a b=c>", "the value of attribute b is not in quotes"),

@@ -105,20 +105,20 @@ mod tests {
     // Expectations from rhel6.md#scores.
 
     #[test]
-    fn a_prioritized_restricted_domain_goes_down_its_list_and_then_nowhere() {
+    fn ordered_restricted_domain_fails_over_by_priority_until_exhausted() {
         let (stages, back) = told(&domain(true, true, false, &[("n2", 1), ("n3", 2)]));
         assert_eq!(stages, ["without []: [n2]", "without [n2]: [n3]", "without [n2 n3]: []"]);
         assert_eq!(back.as_deref(), Some("n2"), "it fails back");
     }
 
     #[test]
-    fn without_failback_it_stays_on_its_second_choice() {
+    fn service_stays_on_second_choice_without_failback() {
         let (_, back) = told(&domain(true, true, true, &[("n2", 1), ("n3", 2)]));
         assert_eq!(back, None);
     }
 
     #[test]
-    fn an_unrestricted_domain_falls_out_to_the_other_nodes_when_its_own_are_gone() {
+    fn unrestricted_domain_fails_over_to_outside_nodes() {
         let (stages, back) = told(&domain(false, false, false, &[("n3", 0)]));
         assert_eq!(stages, ["without []: [n3]", "without [n3]: [n1 n2]", "without [n3 n1]: [n2]"]);
         assert_eq!(back.as_deref(), Some("n3"), "an outside node is only good");

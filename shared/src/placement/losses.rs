@@ -132,7 +132,7 @@ mod tests {
     // Expectations from rhel6.md#scores and from votes counted by hand.
 
     #[test]
-    fn every_node_and_every_pair_is_lost_once_in_a_small_cluster() {
+    fn small_cluster_previews_all_single_and_double_failures() {
         let conf =
             conf(3, r#"<service name="web" domain="east"/><service name="db" domain="EAST"/><service name="x"/>"#);
         let domain = domain(true, &[("n1", 1), ("n2", 2)]);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn two_nodes_go_on_alone_and_many_are_lost_one_by_one() {
+    fn two_node_cluster_keeps_quorum_and_large_cluster_previews_single_failures() {
         let two = conf(2, "");
         assert_eq!(told(&two, &domain(false, &[("n1", 1)]), &[]), ["n1: preview to n2", "n2: preview to n1"]);
         let six = conf(6, "");

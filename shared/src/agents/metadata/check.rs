@@ -1,11 +1,11 @@
-//! Values against a schema: what is missing, what does not fit, what is not known.
+//! Validates values against a schema: missing, invalid and unknown parameters.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{AgentClass, AgentSchema, Given, Parameter, ParameterType};
 
-/// What is to be said of one parameter.
+/// A problem with one parameter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Complaint {
     pub parameter: String,
@@ -15,8 +15,7 @@ pub struct Complaint {
     pub text: String,
 }
 
-/// Everything that the schema lets say of these parameters, in the order of the schema, then of what was given. An empty
-/// value is none.
+/// All problems with these parameters, in schema order, then in input order. An empty value counts as unset.
 pub fn check(schema: &AgentSchema, given: &[(String, String)]) -> Vec<Complaint> {
     let value =
         |name: &str| given.iter().find(|(known, value)| known == name && !value.is_empty()).map(|(_, value)| value);
@@ -48,8 +47,8 @@ pub fn check(schema: &AgentSchema, given: &[(String, String)]) -> Vec<Complaint>
     complaints
 }
 
-/// What is to be said of a parameter that is given by an older name. Given both, an agent takes either, or ends with an error;
-/// of a fence agent nobody may have to guess which machine it switches off.
+/// Checks a parameter given under a deprecated name. With both names, an agent picks either or fails, and the target of
+/// a fence agent must never be ambiguous.
 fn older_name(schema: &AgentSchema, parameter: &Parameter, newer: &str, both: bool) -> (bool, String) {
     let older = &parameter.name;
     match (schema.class, both) {
@@ -62,7 +61,7 @@ fn older_names<'s>(schema: &'s AgentSchema, parameter: &'s Parameter) -> impl It
     schema.parameters.iter().filter(|older| older.replaced_by.as_deref() == Some(&parameter.name))
 }
 
-/// Why a value does not fit; `None` if it does.
+/// Why a value is invalid; `None` if it is valid.
 pub(super) fn value_fault(kind: &ParameterType, value: &str) -> Option<String> {
     let value = value.trim();
     match kind {
@@ -82,7 +81,7 @@ pub(super) fn value_fault(kind: &ParameterType, value: &str) -> Option<String> {
     }
 }
 
-/// What ocf-shellfuncs and the fence library take for one.
+/// Whether ocf-shellfuncs and the fence library accept the value as a boolean.
 fn is_boolean(value: &str) -> bool {
     let value = value.to_ascii_lowercase();
     ["1", "0", "true", "false", "yes", "no", "on", "off", "y", "n"].contains(&value.as_str())

@@ -1,8 +1,8 @@
-//! What an agent says of itself, as one schema for resource agents (OCF 1.0 and 1.1) and fence agents.
+//! Agent metadata, as one schema for resource agents (OCF 1.0 and 1.1) and fence agents.
 //!
-//! Served by ricci as JSON, drawn as forms by luci, asked by rgmanager for timeouts. Pure: the XML comes from whoever
-//! ran the agent. What the packaged agents write against the standard is understood where its meaning is clear, and
-//! remarked upon where it is not; nothing that an agent prints makes this fail other than by saying why.
+//! ricci serves it as JSON, luci builds forms from it, and rgmanager reads its timeouts. Pure: the caller runs the
+//! agent and supplies the XML. Deviations from the standard are accepted if their meaning is clear and produce a remark
+//! otherwise. Unusable output results in an error, never a panic.
 
 mod check;
 mod parse;
@@ -16,7 +16,7 @@ use thiserror::Error;
 pub use check::{Complaint, check};
 pub use parse::parse;
 
-/// Two worlds of agents.
+/// The two classes of agents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum AgentClass {
@@ -33,11 +33,11 @@ pub type Texts = BTreeMap<String, String>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AgentSchema {
     pub class: AgentClass,
-    /// As the metadata has it: `IPaddr2`, `fence_ipmilan`. An agent under a second name mostly keeps its first here.
+    /// The name in the metadata: `IPaddr2`, `fence_ipmilan`. An alias usually reports the original name.
     pub name: String,
-    /// Of the agent.
+    /// Version of the agent.
     pub version: Option<String>,
-    /// Of the standard it follows: `1.0`, `1.1`.
+    /// Version of the OCF standard: `1.0`, `1.1`.
     pub ocf_version: Option<String>,
     /// One line.
     pub short: Texts,
@@ -47,11 +47,11 @@ pub struct AgentSchema {
     pub aliases: Vec<Alias>,
     /// In the agent's own order.
     pub parameters: Vec<Parameter>,
-    /// In the agent's own order; the same name may stand several times with different depths or roles.
+    /// In the agent's order; a name can occur several times with different depths or roles.
     pub actions: Vec<AgentAction>,
     /// It can be promoted. Services start it and leave it unpromoted.
     pub promotable: bool,
-    /// What the metadata says against the standard, and how it was understood.
+    /// Deviations from the standard, and how they were interpreted.
     pub remarks: Vec<Remark>,
 }
 
@@ -67,28 +67,28 @@ pub struct Parameter {
     pub name: String,
     #[serde(rename = "type")]
     pub kind: ParameterType,
-    /// What the agent takes when nothing is given, in its own spelling.
+    /// The default, in the agent's spelling.
     pub default: Option<String>,
-    /// It does not work without: required, without default, and not replaced by another parameter.
+    /// Declared as required, has no default, and is not replaced by another parameter.
     pub required: bool,
-    /// Parameters with the same group name the thing that must not be managed twice; no two resources have the same
-    /// values of a group. A parameter that is unique by itself is a group of its own name.
+    /// The parameters of a group together identify the managed object, so no two resources may have the same values for
+    /// them. A parameter that is unique by itself forms a group with its own name.
     pub unique_group: Option<String>,
-    /// Never shown, logged or handed over as an argument.
+    /// Never shown, logged or passed as an argument.
     pub secret: bool,
-    /// A change of it needs no restart.
+    /// Can be changed without a restart.
     pub reloadable: bool,
-    /// An older name or way, kept for old configurations.
+    /// Kept only for old configurations.
     pub deprecated: bool,
-    /// What to give instead of a deprecated one, if anything.
+    /// The replacement of a deprecated parameter, if any.
     pub replaced_by: Option<String>,
-    /// Who fills it in.
+    /// Where the parameter is set.
     pub given: Given,
     pub short: Texts,
     pub long: Texts,
 }
 
-/// What a value may be.
+/// The type of a parameter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum ParameterType {
@@ -107,15 +107,15 @@ pub enum ParameterType {
     },
 }
 
-/// Who fills a parameter in.
+/// Where the parameter is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Given {
-    /// Whoever configures the resource or fence device.
+    /// Once per resource or fence device.
     Once,
-    /// Whoever configures it, for each node of its own: the plug of the node on the device.
+    /// For each node, such as the node's plug on the device.
     PerNode,
-    /// The cluster, at each run: which action.
+    /// By the cluster on each run, such as the action.
     PerRun,
 }
 
@@ -123,28 +123,28 @@ pub enum Given {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AgentAction {
     pub name: String,
-    /// Advised.
+    /// Recommended timeout.
     pub timeout_ms: Option<u64>,
-    /// Advised for a repeated check; none for an action that is done once.
+    /// Recommended interval of a recurring check; absent for one-time actions.
     pub interval_ms: Option<u64>,
-    /// How thorough, as `OCF_CHECK_LEVEL`.
+    /// Check depth, passed as `OCF_CHECK_LEVEL`.
     pub depth: u32,
     /// The role for which these times are advised, in promotable agents.
     pub role: Option<String>,
     /// A fence agent that unfences: run on each node as it joins.
     pub automatic: bool,
-    /// A fence agent's action that must run on the node it is about.
+    /// A fence action that must run on the target node.
     pub on_target: bool,
 }
 
-/// Something odd in the metadata.
+/// An anomaly in the metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Remark {
     pub parameter: Option<String>,
     pub text: String,
 }
 
-/// Why an agent's output tells nothing of it.
+/// Why an agent's output is not usable as metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize, JsonSchema)]
 pub enum MetadataError {
     #[error("it printed no metadata but {said:?}")]
@@ -168,14 +168,14 @@ impl AgentSchema {
         self.actions.iter().any(|action| action.name == name)
     }
 
-    /// The timeout the agent advises for an action at a depth; else for the action at all.
+    /// The recommended timeout of an action at this depth, falling back to any depth.
     pub fn timeout_ms(&self, action: &str, depth: u32) -> Option<u64> {
         let of_action = || self.actions.iter().filter(|known| known.name == action && known.timeout_ms.is_some());
         let exact = of_action().find(|known| known.depth == depth);
         exact.or_else(|| of_action().next()).and_then(|known| known.timeout_ms)
     }
 
-    /// Why nothing can be done with this agent, by its own metadata: an action that every use of it needs is missing.
+    /// Why the agent is unusable according to its metadata: a mandatory action is missing.
     pub fn impossible(&self) -> Option<String> {
         let lacking = |actions: &[&str]| {
             let missing: Vec<&str> = actions.iter().copied().filter(|name| !self.has_action(name)).collect();

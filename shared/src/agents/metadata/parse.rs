@@ -11,21 +11,20 @@ use crate::conf::{Document, ElementId};
 
 /// Ten times the longest metadata that Debian's agents print.
 const METADATA_MAX: usize = 512 * 1024;
-/// What is quoted of an output that is no metadata.
+/// Maximum length of the quoted excerpt of invalid output.
 const SAID_MAX_CHARS: usize = 200;
 
-/// Parameters of fence agents that say what to do, not with what.
+/// Fence agent parameters that select the operation.
 const PER_RUN: [&str; 4] = ["action", "option", "help", "version"];
 /// Parameters of fence agents that name the node on the device.
 const PER_NODE: [&str; 4] = ["plug", "port", "nodename", "nodeid"];
-/// Secrets that agents give a name which is no secret elsewhere.
+/// Parameter names that denote secrets only in agents.
 const SECRET_IN_AGENTS: [&str; 2] = ["token", "test_pass"];
-/// Parameters of resource agents that their metadata calls required and that they do without, as RHEL 6 did: a file system whose
-/// type is not given is mounted as what it is found to be.
+/// Resource agent parameters that are declared as required but are optional in practice, as in RHEL 6: a missing file
+/// system type is detected at mount time.
 const DONE_WITHOUT: [(&str, &str); 1] = [("Filesystem", "fstype")];
 
-/// Reads what an agent printed for `meta-data` (resource) or `metadata` (fence). A warning printed before the XML is
-/// passed over.
+/// Parses an agent's output for `meta-data` (resource) or `metadata` (fence). Skips warnings before the XML.
 pub fn parse(class: AgentClass, output: &str) -> Result<AgentSchema, MetadataError> {
     let from = output.find("<?xml").or_else(|| output.find("<!DOCTYPE")).or_else(|| output.find("<resource-agent"));
     let xml = from.map(|from| output[from..].trim_end()).ok_or_else(|| MetadataError::NoXml { said: said(output) })?;
@@ -134,7 +133,7 @@ impl Reader<'_> {
         let unique = self.truth(id, "unique").then(|| name.clone());
         Parameter {
             required: self.truth(id, "required") && default.is_none() && given != Given::PerRun,
-            // Fence agents mark nearly everything as unique or not at random; it means nothing there.
+            // Fence agents set `unique` arbitrarily, so it is ignored for them.
             unique_group: match self.class {
                 AgentClass::Resource => self.attribute(id, "unique-group").or(unique),
                 AgentClass::Fence => None,
@@ -152,7 +151,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Type and default. A default that does not fit its type shows that the type is wrong: the agent works with it.
+    /// Reads type and default. If they conflict, the type is wrong, because the agent works with its default.
     fn read_content(&mut self, id: ElementId, name: &str) -> (ParameterType, Option<String>) {
         let Some(content) = self.document.child(id, "content") else {
             self.remark(Some(name), "it has no <content>; treated as text");
@@ -188,7 +187,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The options, with a default that was forgotten among them.
+    /// Reads the options and adds the default if it is not listed.
     fn read_options(&mut self, content: ElementId, default: Option<&str>, name: &str) -> ParameterType {
         let options = self.document.children_named(content, "option");
         let mut options: Vec<String> = options.filter_map(|id| self.attribute(id, "value")).collect();
@@ -269,7 +268,7 @@ fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Lines without the indentation of the source around them; blank lines part paragraphs.
+/// Removes indentation; blank lines separate paragraphs.
 fn paragraphs(text: &str) -> String {
     text.lines().map(str::trim).collect::<Vec<_>>().join("\n").trim().to_owned()
 }

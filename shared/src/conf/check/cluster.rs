@@ -24,7 +24,7 @@ pub(super) const RULES: &[Rule] = &[
     check_self_protection,
 ];
 
-/// The original hashed the name and took no more than this.
+/// RHEL 6 hashed the name and limited it to this length.
 const CLUSTER_NAME_LENGTH_ORIGINAL: usize = 15;
 
 fn check_cluster_name(ctx: &mut Context<'_>) {
@@ -46,7 +46,7 @@ fn check_cluster_name(ctx: &mut Context<'_>) {
     }
 }
 
-/// `watchdog` and `quorum_loss_reboot` of `<rm>`: what cannot be meant would protect nobody, and silently.
+/// Checks `watchdog` and `quorum_loss_reboot` of `<rm>`; an invalid value would silently disable the protection.
 fn check_self_protection(ctx: &mut Context<'_>) {
     let Some(&rm) = ctx.document.select("/cluster/rm").first() else { return };
     if let Some(device) = ctx.text(rm, "watchdog").filter(|device| !device.starts_with('/')) {
@@ -61,7 +61,7 @@ fn check_self_protection(ctx: &mut Context<'_>) {
     }
 }
 
-/// Whether corosync can take this as the address of a host.
+/// Whether corosync accepts this as a host address.
 pub(super) fn is_hostname(name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | ':');
     name.len() <= NAME_LENGTH_MAX && name.chars().all(allowed)
@@ -256,7 +256,7 @@ fn check_votes(ctx: &mut Context<'_>) {
 /// A node without which the others have no quorum.
 fn check_single_failure(ctx: &mut Context<'_>, conf: &Conf, quorum: u32) {
     let sum = conf.votes();
-    // Two nodes are told what they need by `check_two_node`.
+    // `check_two_node` covers two-node clusters.
     let Some(node) =
         conf.nodes.iter().filter(|_| conf.nodes.len() > 2).min_by_key(|node| std::cmp::Reverse(node.votes))
     else {
@@ -293,7 +293,7 @@ fn check_single_elements(ctx: &mut Context<'_>) {
     }
 }
 
-/// Elements of RHEL 6 that nothing reads today.
+/// Reports RHEL 6 elements that are now ignored.
 fn check_elements_without_effect(ctx: &mut Context<'_>) {
     for row in ELEMENTS {
         let Some(Unused { reason, matters }) = row.unused else { continue };
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_files_in_use_may_have_are_warnings() {
+    fn questionable_legacy_names_are_warnings() {
         let told = |name: &str, altname: &str| -> Vec<String> {
             let text = format!(
                 "<cluster name='c' config_version='1'><clusternodes><clusternode name='{name}' nodeid='1'>\
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn the_quorum_that_results_is_judged() {
+    fn resulting_quorum_is_checked() {
         let four = [1, 1, 1, 1];
         assert_eq!(rules("", &four), Vec::<String>::new());
         assert_eq!(rules("expected_votes='3'", &four), ["expected-votes-low"]);

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn times_that_cannot_work_are_told() {
+    fn invalid_connectivity_timings_are_reported() {
         let of = |times: &str| said(&format!("<connectivity {times}/>"), "");
         assert_eq!(of("hold='soon'"), ["hold=\"soon\" is not a valid duration"]);
         assert_eq!(of("interval='5' lost_after='5'").len(), 1);

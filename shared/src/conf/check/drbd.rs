@@ -1,4 +1,4 @@
-//! Rules for file systems on DRBD: only the primary can mount them, so that they start inside `<drbd>`, on its device.
+//! Rules for file systems on DRBD. Only the primary can mount them, so they must be inside `<drbd>` and use its device.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ fn check_devices(ctx: &mut Context<'_>) {
     }
 }
 
-/// Whether a device can belong to a DRBD resource. `/dev/drbd0` and names by label or UUID do not say to which.
+/// Whether a device can belong to a DRBD resource. `/dev/drbd0`, labels and UUIDs do not identify the resource.
 fn is_device_of(device: &str, resource: &str) -> bool {
     match device.strip_prefix("/dev/drbd/by-res/") {
         Some(rest) => rest.split('/').next() == Some(resource),

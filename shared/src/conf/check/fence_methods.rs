@@ -19,7 +19,7 @@ pub(super) const RULES: &[Rule] = &[
     check_unfencing_switches_on,
 ];
 
-/// A `<device>` of a node with the arguments that its agent gets, by their names of today.
+/// A node's `<device>` with the arguments for its agent, under their current names.
 struct Use<'a> {
     element: ElementId,
     device: &'a str,
@@ -45,7 +45,7 @@ impl Use<'_> {
         self.action().is_none_or(|action| matches!(action.as_str(), "off" | "reboot" | "cycle" | "diag" | "disable"))
     }
 
-    /// Two nodes with the same text have one target. `None` if nothing says which machine is meant.
+    /// A key that is equal for nodes with the same target. `None` if no argument identifies the machine.
     fn machine(&self) -> Option<String> {
         let address = || {
             let text = self.argument("ip")?;
@@ -85,7 +85,7 @@ fn uses<'a>(ctx: &Context<'a>, devices: &Devices<'a>, parent: ElementId) -> Vec<
         let name = ctx.text(element, "name")?;
         let device = devices.get(name)?;
         let mut arguments = BTreeMap::new();
-        // What stands at the node wins.
+        // The node's arguments take precedence.
         for of in [*device, element] {
             let given = document.attributes(of).iter().filter(|(_, value)| !value.trim().is_empty());
             arguments.extend(given.map(|(name, value)| (name_of_today(name), value.trim())));
@@ -127,7 +127,7 @@ fn check_methods_switch_off(ctx: &mut Context<'_>) {
     }
 }
 
-/// One outlet after the other is switched off and on again: the other power supply keeps the node running.
+/// Rebooting outlets one at a time leaves the node running on its other power supply.
 fn check_power_supplies(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     for (node, method) in methods(ctx) {
@@ -143,7 +143,7 @@ fn check_power_supplies(ctx: &mut Context<'_>) {
     }
 }
 
-/// The agent refuses to run without it, which nobody notices before the first real failure.
+/// The agent fails without a plug, which would go unnoticed until the first real failure.
 fn check_plugs(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     for (node, method) in methods(ctx) {
@@ -159,7 +159,7 @@ fn check_plugs(ctx: &mut Context<'_>) {
     }
 }
 
-/// Without an address, the agent does not run either. A board takes it from `port`, too.
+/// The agent also fails without an address. Agents for management boards accept it in `port` too.
 fn check_addresses(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     for (node, method) in methods(ctx) {
@@ -196,7 +196,7 @@ fn check_numbers(ctx: &mut Context<'_>) {
     for element in devices.values().copied().chain(instances) {
         let name = ctx.text(element, "name").unwrap_or_default();
         let agent = devices.get(name).and_then(|device| ctx.text(*device, "agent")).unwrap_or_default();
-        // Agents of others have arguments of their own.
+        // Third-party agents have their own arguments.
         if fence_target(agent).is_none() {
             continue;
         }
@@ -211,7 +211,7 @@ fn check_numbers(ctx: &mut Context<'_>) {
     }
 }
 
-/// Mostly a line that was copied: the healthy node is switched off, the failed one keeps writing.
+/// Usually a copy-and-paste error: the healthy node is powered off while the failed one keeps writing.
 fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     let mut known: BTreeMap<String, &str> = BTreeMap::new();
@@ -238,7 +238,7 @@ fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
     }
 }
 
-/// What a node has not registered cannot be taken from it.
+/// Fencing cannot revoke a registration that the node never made.
 fn check_registrations(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     for (node, element) in nodes(ctx) {
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_without_which_no_agent_runs_are_reported() {
+    fn missing_or_invalid_fence_arguments_are_reported() {
         let board = |arguments: &str| format!("<fencedevice name='board' agent='fence_ipmilan' {arguments}/>");
         let fence = |arguments: &str| method(&format!("<device name='board' {arguments}/>"));
         let told = ["Warning: fence_ipmilan cannot fence a: fence device board has no address"];

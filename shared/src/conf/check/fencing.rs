@@ -43,7 +43,7 @@ fn check_device_names(ctx: &mut Context<'_>) {
     }
 }
 
-/// RHEL 6 took the names of fence devices for XML identifiers.
+/// RHEL 6 treated fence device names as XML identifiers.
 fn is_xml_name(name: &str) -> bool {
     let allowed = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
     name.starts_with(|c: char| c.is_alphabetic() || c == '_') && name.chars().all(allowed)
@@ -83,7 +83,7 @@ fn check_device_agents(ctx: &mut Context<'_>) {
     }
 }
 
-/// A witness is the node's next boot; a node that is switched off gives none.
+/// The witness is the node's next boot, so a node that stays powered off provides none.
 fn check_witness(ctx: &mut Context<'_>) {
     let daemon = ctx.document.select("/cluster/fence_daemon").first().copied();
     let required = daemon.and_then(|daemon| ctx.text(daemon, "require_witness")).is_some_and(|value| value == "1");
@@ -112,7 +112,7 @@ fn is_fence_agent(agent: &str) -> bool {
     agent.starts_with("fence_") && agent.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'))
 }
 
-/// Agents read one argument per line, so that a line end inside a value would make two of one.
+/// Agents read one argument per line, so a line break would split a value into two arguments.
 fn check_argument(ctx: &mut Context<'_>, element: ElementId, key: &str, value: &str) {
     if value.contains(['\n', '\r', '\0']) {
         let text = format!("attribute {key} contains a line break");
@@ -134,7 +134,7 @@ fn agents<'a>(ctx: &Context<'a>) -> BTreeMap<&'a str, &'a str> {
     agents
 }
 
-/// Agents ignore what they do not know, or fail at the first real fencing. Agents of others have arguments of their own.
+/// Agents ignore unknown arguments or fail at the first real fencing. Third-party agents have their own arguments.
 fn check_argument_names(ctx: &mut Context<'_>) {
     let (devices, agents) = (devices(ctx), agents(ctx));
     let mut unknown = Vec::new();
@@ -152,7 +152,7 @@ fn check_argument_names(ctx: &mut Context<'_>) {
     }
 }
 
-/// One element that gives an argument under its older name and under the one of today.
+/// Reports an element that sets an argument under both its deprecated and its current name.
 fn check_arguments_given_twice(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     let instances: Vec<_> = INSTANCES.iter().flat_map(|path| ctx.document.select(path)).collect();
@@ -234,8 +234,8 @@ fn check_methods(ctx: &mut Context<'_>) {
     }
 }
 
-/// fence_kdump waits for a message of the crashed node. All devices of a method must succeed, so that one beside it would keep a node
-/// from being fenced that hangs; and a node that was switched off before sends no message.
+/// fence_kdump waits for a message from the crashed node. All devices of a method must succeed, so combining it with
+/// another device prevents fencing a hung node. A node that was already powered off sends no message either.
 fn check_kdump(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     let is_kdump = |ctx: &Context<'_>, instance: ElementId| {
@@ -259,7 +259,7 @@ fn check_kdump(ctx: &mut Context<'_>) {
             ctx.warning("kdump-order", place, text, hint);
         }
     }
-    // In methods of their own.
+    // Checks devices in separate methods.
     for fence in ctx.document.select("/cluster/clusternodes/clusternode/fence") {
         let methods = ctx.document.children_named(fence, "method").filter_map(|method| {
             let instances: Vec<ElementId> = ctx.document.children_named(method, "device").collect();
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_that_nobody_provides_is_told() {
+    fn unknown_fence_agent_is_reported() {
         let method = "<device name='p'/>";
         assert_eq!(rules(method, "fence_ipmilna"), ["Warning agent-unknown did you mean fence_ipmilan?"]);
         assert!(rules(method, "fence_pcmk")[0].starts_with("Warning agent-gone"));

@@ -7,7 +7,7 @@ use crate::conf::logging::{FACILITIES, PRIORITIES};
 
 pub(super) const RULES: &[Rule] = &[check_words, check_daemons, check_level];
 
-/// What only corosync can do: rgmanager writes to the journal, or to the file that its init gives it.
+/// Settings that apply only to corosync; rgmanager logs to the journal or to the file set by its init system.
 const OF_COROSYNC: &[&str] = &["to_syslog", "to_logfile", "syslog_facility", "logfile", "logfile_priority"];
 
 /// Daemons that rgmanager and corosync have replaced.
@@ -19,7 +19,7 @@ fn elements(ctx: &Context<'_>) -> Vec<ElementId> {
     all
 }
 
-/// Words that corosync would not start with.
+/// Reports values that prevent corosync from starting.
 fn check_words(ctx: &mut Context<'_>) {
     for element in elements(ctx) {
         for name in ["syslog_priority", "logfile_priority"] {

@@ -1,8 +1,7 @@
-//! The rules that a cluster.conf must keep, one function per rule; each finding has its place, rule and hint.
+//! Validation rules for cluster.conf, one function per rule. Each finding has a location, rule and hint.
 //!
-//! Called by `load` on every text, and by whoever replaces a configuration (`check_successor`). The original dropped
-//! much of what is found here without a word (rhel6.md#domain-attributes, #references); nothing is dropped here: an
-//! error refuses the version.
+//! Called by `load` for every text, and before a configuration is replaced (`check_successor`). RHEL 6 silently dropped
+//! many invalid entries (rhel6.md#domain-attributes, #references); here an error rejects the version.
 
 mod cluster;
 mod connectivity;
@@ -26,16 +25,16 @@ use super::finding::{Finding, Place, Severity};
 use super::model::Conf;
 use super::view::Reading;
 
-/// The longest name of anything.
+/// Maximum length of any name.
 pub const NAME_LENGTH_MAX: usize = 255;
 
-/// What word processors and web pages make of `"` and `'`. To a shell they are letters.
+/// Quotes that word processors and web pages substitute for `"` and `'`. A shell treats them as ordinary characters.
 const TYPOGRAPHIC_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '‚', '«'];
 
 /// Comparisons of names for suggestions in one file: 50 unknown names among 1,000 known ones.
 const COMPARISONS_MAX: usize = 50_000;
 
-/// A name that begins with a word of this length may mean that word.
+/// Minimum length of a prefix match for suggestions.
 const BEGINNING_LENGTH_MIN: usize = 5;
 
 /// All rules that concern one configuration by itself.
@@ -62,7 +61,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
     ctx.findings
 }
 
-/// What the next version must keep of the one in force: the version grows, the cluster's name stays.
+/// Checks a new version against the active one: the version must increase and the cluster name must not change.
 pub fn check_successor(old: &Conf, new: &Loaded) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (Some(conf), Some(root)) = (&new.conf, new.document.root()) else { return findings };
@@ -81,14 +80,14 @@ pub fn check_successor(old: &Conf, new: &Loaded) -> Vec<Finding> {
     findings
 }
 
-/// Errors that the configuration in force has as well do not keep somebody from changing something else: they become
-/// warnings. A rule can be newer than the configuration that breaks it (decisions.md#refusals-by-agents).
+/// Downgrades errors that the active configuration also has to warnings, so that they do not block other changes. A
+/// rule can be newer than the configuration that breaks it (decisions.md#refusals-by-agents).
 pub fn drop_known_errors(present: &[Finding], next: &mut [Finding]) {
     let mut known: Vec<(&str, String)> =
         errors(present).map(|old| (old.rule.as_str(), without_places(&old.text))).collect();
     for finding in next.iter_mut().filter(|finding| finding.severity == Severity::Error) {
         let text = without_places(&finding.text);
-        // Each old error excuses one: the same mistake made once more is new.
+        // Each old error matches only once; a repetition of the mistake is a new error.
         if let Some(index) = known.iter().position(|old| old.0 == finding.rule && old.1 == text) {
             known.swap_remove(index);
             finding.severity = Severity::Warning;
@@ -101,7 +100,7 @@ pub fn drop_known_errors(present: &[Finding], next: &mut [Finding]) {
 const UNFINISHED: [&str; 6] =
     ["no-nodes", "nodes-missing", "expected-votes-high", "method-empty", "domain-empty", "altname-missing"];
 
-/// Whether something is not wrong, but still missing.
+/// Whether a finding is about something incomplete rather than wrong.
 pub fn is_unfinished(finding: &Finding) -> bool {
     UNFINISHED.contains(&finding.rule.as_str())
 }
@@ -110,7 +109,7 @@ fn errors(findings: &[Finding]) -> impl Iterator<Item = &Finding> {
     findings.iter().filter(|finding| finding.severity == Severity::Error)
 }
 
-/// Lines move when something is added above them.
+/// Removes line numbers, which change when text is added above.
 fn without_places(text: &str) -> String {
     let mut words = text.split(' ').peekable();
     let mut out = Vec::new();
@@ -151,9 +150,9 @@ impl<'a> Context<'a> {
         self.findings.push(Finding { rule: rule.to_owned(), severity, place, text, hint });
     }
 
-    /// "; did you mean X?" when one of the candidates is nearly the same, goes on where the name ends (`ora2` is
-    /// `ora2.example.com`), or is the beginning or the end of the name (`recoverypolicy` is `recovery`). Only the first
-    /// findings get suggestions: each one is compared with all candidates.
+    /// Returns "; did you mean X?" if a candidate is similar to the name, extends it (`ora2.example.com` for `ora2`),
+    /// or is its prefix or suffix (`recovery` for `recoverypolicy`). Only the first findings get suggestions, because
+    /// each is compared with all candidates.
     fn suggestion<'c>(&mut self, name: &str, candidates: impl Iterator<Item = &'c str>) -> String {
         let (mut near, mut longer, mut beginning) = (None::<(usize, &str)>, None::<&str>, None::<&str>);
         for candidate in candidates.take(self.comparisons_left) {
@@ -174,7 +173,7 @@ impl<'a> Context<'a> {
         meant.map_or_else(String::new, |candidate| format!("; did you mean {candidate}?"))
     }
 
-    /// An attribute's value without white space around it; `None` also when nothing is left.
+    /// The trimmed value of an attribute; `None` if missing or empty.
     fn text(&self, element: ElementId, name: &str) -> Option<&'a str> {
         self.document.attribute(element, name).map(str::trim).filter(|value| !value.is_empty())
     }
@@ -198,8 +197,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Names are shown on pages, written to logs and handed to programs: none may contain what could be taken for
-    /// something else there.
+    /// Names appear in pages, logs and program arguments, so they must not contain characters that are special there.
     fn check_name(&mut self, what: &str, element: ElementId, attribute: &str, name: &str) {
         let fault = if name.chars().count() > NAME_LENGTH_MAX {
             Some(format!("longer than {NAME_LENGTH_MAX} characters"))
@@ -208,7 +206,7 @@ impl<'a> Context<'a> {
         } else if name.starts_with(TYPOGRAPHIC_QUOTES) {
             Some("starts with a typographic quote".to_owned())
         } else if matches!(name, "." | "..") {
-            // Browsers remove them from addresses, so that no page could show it.
+            // Browsers remove these names from URLs, so the object's page would be unreachable.
             Some("reserved for directories".to_owned())
         } else {
             let refused =
@@ -224,14 +222,14 @@ impl<'a> Context<'a> {
             let text = format!("invalid {attribute} \"{shown}\" of a {what}: {fault}");
             let hint = "use letters, digits, \"-\", \"_\" and \".\"";
             let place = self.document.attribute_place(element, attribute);
-            // Files with such a name are in use.
+            // Existing configurations contain such names.
             let severity = if name.starts_with(TYPOGRAPHIC_QUOTES) { Severity::Warning } else { Severity::Error };
             self.report("name-invalid", severity, place, text, hint.to_owned());
         }
     }
 }
 
-/// Whether people cannot see a character: with it, two names look alike, or the text after it is shown in another order.
+/// Whether a character is invisible: it can make two names look alike or reorder the following text.
 pub fn is_invisible(c: char) -> bool {
     c.is_control()
         || matches!(
@@ -243,12 +241,12 @@ pub fn is_invisible(c: char) -> bool {
         )
 }
 
-/// For names that are compared as they are written.
+/// For case-sensitive names.
 fn as_written(name: &str) -> String {
     name.to_owned()
 }
 
-/// For names in which capital letters do not count.
+/// For case-insensitive names.
 fn without_case(name: &str) -> String {
     name.to_ascii_lowercase()
 }
@@ -263,7 +261,7 @@ fn is_host_of(name: &str, full_name: &str) -> bool {
     !name.is_empty() && full_name.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'))
 }
 
-/// How many characters must be changed to make one word of the other.
+/// The edit distance between two words.
 fn distance(one: &str, other: &str) -> usize {
     let other: Vec<char> = other.to_lowercase().chars().take(64).collect();
     let mut row: Vec<usize> = (0..=other.len()).collect();
@@ -287,7 +285,7 @@ mod tests {
         <service name=\"x\"><ip ref=\"10.0.0.1\"/></service>\n<service name=\"x\"/>\n</rm></cluster>";
 
     #[test]
-    fn a_name_is_suggested_that_goes_on_where_the_given_one_ends() {
+    fn name_is_suggested_from_prefix() {
         let text = "<cluster name='c' config_version='1'><clusternodes><clusternode name='ora2.example.com' nodeid='1'/>\
             <clusternode name='ora1' nodeid='2'/></clusternodes><fencedevices><fencedevice name='i' agent='fence_ipmi'/>\
             </fencedevices><rm><failoverdomains><failoverdomain name='d'><failoverdomainnode name='ora2'/>\
@@ -328,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_wrong_before_excuses_itself_once_and_nothing_else() {
+    fn each_existing_error_downgrades_one_matching_error() {
         assert_eq!(left(OLD), Vec::<String>::new());
         let moved = OLD.replace("<rm>\n", "<rm>\n<service name=\"new\"/>\n\n");
         assert_eq!(left(&moved), Vec::<String>::new());

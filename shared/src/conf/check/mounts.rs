@@ -13,7 +13,7 @@ use crate::tree;
 pub(super) const RULES: &[Rule] =
     &[check_system_folders, check_mount_order, check_cluster_file_systems, check_export_ids];
 
-/// Without what is in them a node does not run.
+/// Directories that a node needs to run.
 const SYSTEM_FOLDERS: [&str; 14] =
     ["/", "/bin", "/boot", "/dev", "/etc", "/lib", "/lib64", "/proc", "/root", "/run", "/sbin", "/sys", "/usr", "/var"];
 
@@ -44,7 +44,7 @@ fn check_system_folders(ctx: &mut Context<'_>) {
     }
 }
 
-/// What is mounted later hides what is mounted below it, and programs write to the wrong disk.
+/// A later mount hides earlier mounts below it, so programs write to the wrong disk.
 fn check_mount_order(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     let Some(conf) = &reading.conf else { return };
@@ -84,7 +84,7 @@ fn check_cluster_file_systems(ctx: &mut Context<'_>) {
     }
 }
 
-/// The kernel knows an export by its ID: with two of one ID, clients see the files of the other.
+/// The kernel identifies an export by its ID; with a duplicate ID, clients see the wrong files.
 fn check_export_ids(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     let mut known: BTreeMap<(String, String), String> = BTreeMap::new();
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_the_operating_system_is_no_mount_point() {
+    fn system_directory_as_mount_point_is_reported() {
         for path in ["/", "/var/", "/usr//"] {
             assert_eq!(said(&fs("x", path, "")).len(), 1, "{path}");
         }

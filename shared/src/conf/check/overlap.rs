@@ -57,7 +57,7 @@ fn check_always_ready(ctx: &mut Context<'_>) {
 
 #[cfg(test)]
 mod tests {
-    /// What is said of a service with these attributes and resources.
+    /// The findings for a service with these attributes and resources.
     fn texts(attributes: &str, inside: &str) -> Vec<String> {
         let text = format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'/></clusternodes>\
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_that_are_not_always_ready_are_told() {
+    fn resources_that_cannot_be_always_ready_are_reported() {
         let (address, web) = ("<ip address='10.0.0.1'/>", "<script name='web' file='/w' __overlap='always'/>");
         assert_eq!(texts("", &format!("{address}{web}")), Vec::<String>::new());
         let exclusive = texts("exclusive='1'", &format!("{address}{web}"));

@@ -1,4 +1,4 @@
-//! Rules for resources: definitions, references, the trees of services, and what becomes of attributes today.
+//! Rules for resources: definitions, references, service trees, and the mapping of attributes to current agents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -234,7 +234,7 @@ fn check_load_balancers(ctx: &mut Context<'_>) {
     }
 }
 
-/// Definitions that no service uses yet must be sound as well, but what they inherit is known only where they are used.
+/// Unused definitions must be valid too, but inherited attributes are known only where they are used.
 fn check_definitions_run(ctx: &mut Context<'_>) {
     for element in definitions(ctx) {
         let kind = ctx.document.name(element);
@@ -258,7 +258,7 @@ fn check_definitions_run(ctx: &mut Context<'_>) {
 fn check_trees_run(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     for located in &reading.resources {
-        // A fault of a definition is told once, at the definition; only what is inherited can differ.
+        // An error in a definition is reported once, at the definition; only inherited attributes can differ.
         let referred = ctx.document.attribute(located.element, "ref").is_some();
         match mapping::map(&located.resource) {
             Err(MappingError::AttributeMissing { .. }) if referred => {
@@ -272,7 +272,7 @@ fn check_trees_run(ctx: &mut Context<'_>) {
 
 fn check_maps(ctx: &mut Context<'_>, element: ElementId, resource: &Resource) {
     match mapping::map(resource) {
-        // Told by `check_kinds`.
+        // Reported by `check_kinds`.
         Ok(_) | Err(MappingError::UnknownKind { .. } | MappingError::NoSuccessor { .. }) => {}
         Err(error @ MappingError::AttributeMissing { attribute, .. }) => {
             ctx.error(
@@ -295,7 +295,7 @@ fn check_attributes(ctx: &mut Context<'_>) {
         let Some(row) = mapping::kind(ctx.document.name(element)) else { continue };
         for (name, value) in ctx.document.attributes(element) {
             let is_known = row.attribute(name).is_some() || row.free_attributes;
-            // White space around a value, or nothing, says the same as no attribute; 0 asks for nothing.
+            // A blank value is equivalent to a missing attribute, and 0 enables nothing.
             if is_known && matches!(value.trim(), "" | "0" | "no" | "off" | "false")
                 || OF_RESOURCES.iter().any(|attribute| attribute.name == name)
             {
@@ -306,7 +306,7 @@ fn check_attributes(ctx: &mut Context<'_>) {
     }
 }
 
-/// A virtual machine is a service and a resource in one; what it has of a service is known to the rules of services.
+/// A virtual machine is both a service and a resource; the service rules check its service attributes.
 fn check_attributes_of_machines(ctx: &mut Context<'_>) {
     let told = Told::new(ctx);
     for element in services(ctx) {
@@ -421,7 +421,7 @@ fn check_isolation(ctx: &mut Context<'_>) {
     }
 }
 
-/// A number and the time in which it counts work only together.
+/// A limit and its time window work only together.
 fn check_limits(ctx: &mut Context<'_>, element: ElementId, number: &str, time: &str) {
     for (given, missing) in [(number, time), (time, number)] {
         let set = |name: &str| ctx.text(element, name).is_some_and(|value| value != "0");
@@ -433,14 +433,14 @@ fn check_limits(ctx: &mut Context<'_>, element: ElementId, number: &str, time: &
     }
 }
 
-/// One address or disk in two services would be in use on two nodes as soon as the services run apart; twice in one service, the
-/// second stop would take it away from what stands below the first.
+/// An address or disk in two services would be active on two nodes once the services run apart. If one service has it
+/// twice, stopping the second takes it away from the children of the first.
 fn check_shared_use(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     let resources = &reading.resources;
     let mut told = BTreeSet::new();
     for (first, second, thing) in collisions(resources.iter().map(|located| &located.resource)) {
-        // Once for each use: a disk comes with its mount point.
+        // Reported once per use, although a disk and its mount point both collide.
         if told.insert(second) {
             report_shared_use(ctx, &thing, &resources[first], &resources[second]);
         }
@@ -479,7 +479,7 @@ fn report_used_twice(ctx: &mut Context<'_>, thing: &Thing, first: &LocatedResour
             let text = format!("two {agent} servers of {service} use the same files");
             ctx.warning("same-files", place, text, "use separate configuration files, PID files and directories");
         }
-        // What is written out twice is told as a value that must be unique, but for the notations of an address.
+        // Duplicate definitions are reported by the uniqueness rule, except for different notations of an address.
         Thing::Address(_) | Thing::Disk(_) | Thing::Volume { .. }
             if is_reference || matches!(thing, Thing::Address(_)) =>
         {
@@ -520,7 +520,7 @@ fn check_foreign_addresses(ctx: &mut Context<'_>) {
     }
 }
 
-/// Addresses that no client reaches, or that are not those of one machine.
+/// Reports addresses that clients cannot reach or that are not host addresses.
 fn check_addresses(ctx: &mut Context<'_>) {
     for element in defining(ctx).into_iter().filter(|element| ctx.document.name(*element) == "ip").collect::<Vec<_>>() {
         let Some(text) = ctx.text(element, "address") else { continue };
@@ -573,7 +573,7 @@ fn check_notations_of_addresses(ctx: &mut Context<'_>) {
     }
 }
 
-/// What `mount` refuses on every node.
+/// Reports settings that `mount` rejects on every node.
 fn check_file_systems(ctx: &mut Context<'_>) {
     for element in defining(ctx) {
         let kind = ctx.document.name(element);
@@ -685,7 +685,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_used_once_is_told_when_it_is_used_twice_and_what_may_be_shared_is_not() {
+    fn duplicate_use_is_reported_unless_resource_is_shareable() {
         let rules = |services: &str| -> Vec<String> {
             let text = format!(
                 "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'/></clusternodes><rm>\

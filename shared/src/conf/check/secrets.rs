@@ -1,4 +1,4 @@
-//! Rules for secrets: none is lost by a mask that was taken for a value, and a reference can be resolved.
+//! Rules for secrets: a mask must not overwrite a secret, and references must be resolvable.
 
 use super::{Context, Rule};
 use crate::conf::sealed::{self, PREFIX, referred};
@@ -6,10 +6,10 @@ use crate::conf::secret::{MASK, is_secret};
 
 pub(super) const RULES: &[Rule] = &[check_masks, check_references, check_plain];
 
-/// How luci's text editor and API show a password; luci puts the password back where it stands.
+/// The placeholder for a password in luci's text editor and API; luci restores the password on save.
 const EDITOR_MARK: &str = "[secret ";
 
-/// Whoever saves what a page or command has shown would make the mask the password.
+/// Saving masked output from a page or command would make the mask the password.
 fn check_masks(ctx: &mut Context<'_>) {
     let Some(root) = ctx.document.root() else { return };
     for element in ctx.document.descendants(root) {
@@ -37,7 +37,7 @@ fn check_references(ctx: &mut Context<'_>) {
     }
 }
 
-/// One finding for all: it is an offer, not a fault.
+/// Reports all plain-text secrets in one finding, because it is only a suggestion.
 fn check_plain(ctx: &mut Context<'_>) {
     let plain = sealed::plain(ctx.document, |_, _, _| false);
     let Some(first) = plain.first() else { return };

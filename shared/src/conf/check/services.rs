@@ -184,7 +184,7 @@ fn in_circles<'a>(depends: &BTreeMap<&'a ServiceName, &'a ServiceName>) -> BTree
             path.push(*service);
             at = depends.get(service);
         }
-        // A service of an earlier path cannot be in a new circle.
+        // A service on an earlier path cannot be part of a new cycle.
         let begun = at.and_then(|service| path.iter().position(|earlier| earlier == service));
         circles.extend(path.drain(begun.unwrap_or(path.len())..));
     }
@@ -239,7 +239,7 @@ fn check_services_run_something(ctx: &mut Context<'_>) {
     }
 }
 
-/// Attributes of a service that asked for something which needs no asking today, and why.
+/// Service attributes that are no longer needed, with the reason.
 const WITHOUT_EFFECT: [(&str, &str); 2] = [
     ("nfslock", "exports release their locks when they stop; an nfsserver resource moves client locks along"),
     ("nfs_client_cache", "export checks query the kernel directly and need no caching"),
@@ -271,7 +271,7 @@ fn check_migrate(ctx: &mut Context<'_>) {
     }
 }
 
-/// Values of a service that are read otherwise than they sound.
+/// Reports service values whose meaning differs from their appearance.
 fn check_words(ctx: &mut Context<'_>) {
     for service in services(ctx) {
         if let Some(value) = ctx.text(service, "autostart")
@@ -289,7 +289,7 @@ fn check_words(ctx: &mut Context<'_>) {
     }
 }
 
-/// Numbers that are read up to the first character that is no digit, so that a word is 0, which often means "no limit".
+/// These numbers are parsed up to the first non-digit, so a word becomes 0, which often means "no limit".
 fn check_counts(ctx: &mut Context<'_>) {
     const COUNTS: [&str; 4] = ["max_restarts", "priority", "__max_restarts", "__max_failures"];
     for rm in ctx.document.select("/cluster/rm") {
@@ -309,7 +309,7 @@ fn check_counts(ctx: &mut Context<'_>) {
     }
 }
 
-/// Marks of resources with a word that nobody knows.
+/// Reports unknown values of resource marks.
 fn check_marks(ctx: &mut Context<'_>) {
     const MARKS: [(&str, &[&str], &str, &str); 3] = [
         (
@@ -337,7 +337,7 @@ fn check_marks(ctx: &mut Context<'_>) {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn values_that_are_read_otherwise_than_they_sound_are_told() {
+    fn misleading_values_are_reported() {
         let said = |attributes: &str| -> Vec<String> {
             let text = format!(
                 "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'/></clusternodes><rm>\

@@ -1,5 +1,5 @@
-//! Rules for elements, attributes, values and text that nothing reads, or that are read otherwise than they sound: mostly slips of a
-//! key, which would otherwise pass in silence. The table of `conf::elements` says what may stand where.
+//! Rules for elements, attributes, values and text that are ignored or misinterpreted, mostly typos that would
+//! otherwise go unnoticed. The table in `conf::elements` defines what is allowed where.
 //!
 //! They run last and leave out what a rule with a better explanation has reported.
 
@@ -13,10 +13,10 @@ use crate::conf::finding::{Place, Severity};
 
 pub(super) const RULES: &[Rule] = &[check_elements, check_actions, check_text];
 
-/// Below them stand types of resources.
+/// Elements whose children are resources.
 const WITH_RESOURCES: &[&str] = &["/cluster/rm/resources", "/cluster/rm/service", "/cluster/rm/vm"];
 
-/// Lines and columns about which other rules have something to say.
+/// Positions that other rules have already reported.
 pub(super) struct Told {
     places: BTreeSet<(u32, u32)>,
     errors: BTreeSet<(u32, u32)>,
@@ -115,7 +115,7 @@ fn check_other(ctx: &mut Context<'_>, element: ElementId, row: &Element, name: &
     }
     let place = ctx.document.attribute_place(element, name);
     let text = format!("unknown attribute {name} of <{}>; it has no effect", ctx.document.name(element));
-    // Of other programs.
+    // These attributes belong to other programs.
     if name.contains(':') || name == "xmlns" {
         return ctx.info("attribute-unknown", place, text, "no action needed");
     }
@@ -128,7 +128,7 @@ fn check_value(ctx: &mut Context<'_>, element: ElementId, row: &Attribute, value
     if told.knows(&place) {
         return;
     }
-    // An empty value says the same as no attribute; of numbers and words RHEL 6 refused it.
+    // An empty value is equivalent to a missing attribute, but RHEL 6 rejected it for numbers and keywords.
     let counts = !value.trim().is_empty() || matches!(row.values, Values::Number { .. } | Values::Words(_));
     if counts && !row.values.fit(value) {
         let text = format!("{name}=\"{value}\" is not valid for <{}>", ctx.document.name(element));
@@ -154,7 +154,7 @@ pub(super) fn hint_of(values: Values) -> String {
     }
 }
 
-/// `<action>` stands below resources, whose types have a table of their own.
+/// `<action>` occurs inside resources, whose types have their own table.
 fn check_actions(ctx: &mut Context<'_>) {
     let told = Told::new(ctx);
     for rm in ctx.document.select("/cluster/rm") {
@@ -172,7 +172,7 @@ fn check_text(ctx: &mut Context<'_>) {
     let mut waiting = vec![root];
     while let Some(element) = waiting.pop() {
         let name = ctx.document.name(element);
-        // Scripts of `<event>` are text, and what other programs keep is theirs.
+        // `<event>` contains script text, and elements of other programs are not checked.
         if name == "event" || name.contains(':') {
             continue;
         }
@@ -188,7 +188,7 @@ fn check_text(ctx: &mut Context<'_>) {
 
 #[cfg(test)]
 mod tests {
-    /// Rule and hint of what is said of slips.
+    /// Rule and hint of each spelling finding.
     fn said(from: &str, to: &str) -> Vec<String> {
         let sound = "<cluster name='c' config_version='1'><cman/><logging debug='on'/><clusternodes>\
             <clusternode name='a' nodeid='1'/></clusternodes><rm log_level='6'><service name='s' autostart='0'/>\
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn slips_are_told_with_what_is_meant() {
+    fn typos_are_reported_with_suggestions() {
         assert_eq!(said("<cman/>", "<cman/>"), Vec::<String>::new());
         for (from, to, expected) in [
             ("<logging", "<loging", "unknown-element: it is kept but has no effect; did you mean logging?"),

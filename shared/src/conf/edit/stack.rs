@@ -5,7 +5,7 @@ use crate::conf::document::ElementId;
 use crate::conf::splice::NewElement;
 
 impl Editor {
-    /// What is said of one link; an element that says nothing any more goes.
+    /// Changes the settings of one link; removes the element if none are left.
     pub(super) fn set_link(&mut self, number: u32, changes: &AttributeChanges) -> Result<(), EditError> {
         let text = number.to_string();
         let of_link =
@@ -14,7 +14,7 @@ impl Editor {
         self.set_element(&["totem"], "interface", &[("ringnumber", &text)], found, changes)
     }
 
-    /// Also takes `two_node` and `expected_votes` away: with a device, corosync counts by itself.
+    /// Also removes `two_node` and `expected_votes`: with a device, corosync computes the votes itself.
     pub(super) fn set_qdevice(
         &mut self,
         changes: &AttributeChanges,
@@ -80,8 +80,7 @@ impl Editor {
         self.set_element(&["logging"], "logging_daemon", &naming, found, changes)
     }
 
-    /// Changes an element that is told from its neighbours by some attributes: it is made when something is to be said, and
-    /// goes when nothing is.
+    /// Changes an element identified by key attributes. Creates it for the first setting and removes it with the last.
     fn set_element(
         &mut self,
         above: &[&str],
