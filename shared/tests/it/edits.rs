@@ -112,7 +112,7 @@ fn a_third_node_ends_two_node_mode_and_a_removed_one_brings_it_back() {
 }
 
 #[test]
-fn what_is_in_use_is_not_removed() {
+fn object_in_use_cannot_be_removed() {
     for (json, expected) in [
         (
             r#"{"edit":"remove-node","name":"node1.example.com"}"#,
@@ -266,7 +266,7 @@ fn one_attribute_changes_and_nothing_else() {
 }
 
 #[test]
-fn a_new_name_is_carried_over_to_its_users() {
+fn rename_updates_references() {
     check(
         "three-node-nested.conf",
         &[
@@ -394,7 +394,7 @@ fn a_service_is_added_with_its_tree_and_changed_without_touching_the_rest() {
 }
 
 #[test]
-fn a_service_given_back_as_it_was_read_changes_no_byte() {
+fn saving_unchanged_service_preserves_file() {
     let mut services = 0;
     for (name, text) in samples() {
         let (mut document, _) = Document::parse(&text);
@@ -435,7 +435,7 @@ fn timeouts_of_a_shared_resource_are_set_and_taken_away() {
     let text = document.print();
     assert!(text.contains("<!-- ours -->") && text.contains(r#"<action name="stop" timeout="20"/>"#), "{text}");
     assert!(text.contains(r#"<action name="status" depth="10" interval="1m"/>"#), "{text}");
-    // Without a word about them, they stay; with none, they go.
+    // Omitting the actions keeps them; an empty list removes them.
     let quiet = r#"{"edit":"set-resource","kind":"ip","name":"10.0.0.1","attributes":{"family":"ipv6"}}"#;
     edit::apply(&mut document, &edit(quiet)).unwrap();
     assert_eq!(document.print().matches("<action").count(), 2);
@@ -445,10 +445,10 @@ fn timeouts_of_a_shared_resource_are_set_and_taken_away() {
 }
 
 #[test]
-fn what_is_added_and_removed_again_leaves_the_file_as_it_was() {
+fn adding_then_removing_restores_file() {
     for (name, text) in samples() {
         let (mut document, _) = Document::parse(&text);
-        // The sections must be there, or they would remain.
+        // The sections must already exist; otherwise they would be left behind.
         for edit in [
             Edit::AddFenceDevice {
                 name: "zz".into(),
@@ -523,7 +523,7 @@ fn a_new_cluster_is_sound_and_readable() {
 }
 
 #[test]
-fn a_file_with_other_letters_is_declared_as_what_it_is_written_as() {
+fn non_ascii_file_is_declared_as_utf_8() {
     let text = "<?xml version='1.0' encoding='ISO-8859-1'?><cluster name='a' config_version='1'><rm/></cluster>";
     let changed = |value: &str| {
         let (mut document, _) = Document::parse(text);

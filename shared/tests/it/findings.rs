@@ -1,4 +1,4 @@
-//! What is said about configurations: the samples, and one fault at a time in an otherwise sound file.
+//! Findings for the sample configurations, and for single errors in an otherwise valid file.
 
 use std::fmt::Write as _;
 
@@ -19,7 +19,7 @@ fn told(findings: &[Finding]) -> String {
     out
 }
 
-/// A sound three-node configuration into which a fault is put.
+/// A valid three-node configuration into which tests inject an error.
 const SOUND: &str = "<cluster name='c' config_version='5'>
 <cman/>
 <clusternodes>
@@ -35,7 +35,7 @@ const SOUND: &str = "<cluster name='c' config_version='5'>
 </rm><totem token='3000'/>
 </cluster>";
 
-/// What is said after a piece of the sound configuration is replaced.
+/// The findings after a part of the valid configuration is replaced.
 fn with(from: &str, to: &str) -> String {
     assert!(SOUND.contains(from), "{from}");
     told(&conf::load(&SOUND.replace(from, to)).findings)
@@ -46,14 +46,14 @@ fn check_table(table: &[(&str, &str)], expected: &Expect) {
     expected.assert_eq(&lines.join("\n"));
 }
 
-/// As `with`, of devices of another agent.
+/// Like `with`, for devices with another agent.
 fn with_agent(agent: &str, from: &str, to: &str) -> String {
     let sound = SOUND.replace("agent='fence_ipmilan'", &format!("agent='{agent}'"));
     told(&conf::load(&sound.replace(from, to)).findings)
 }
 
 #[test]
-fn an_argument_of_a_fence_agent_under_two_names_is_told_and_refused_where_the_agent_would_fail_or_choose() {
+fn duplicate_fence_argument_is_reported_and_rejected_if_fatal_or_ambiguous() {
     let instance = "<device name='ipmi' port='1'/>";
     let both = |value: &str| format!("<device name='ipmi' port='1' plug='{value}'/>");
     expect![[r#"
@@ -74,9 +74,9 @@ fn an_argument_of_a_fence_agent_under_two_names_is_told_and_refused_where_the_ag
             → remove port
     "#]]
     .assert_eq(&with(instance, &both("1")));
-    // A device and its use are two places: there the use counts, by whatever name.
+    // An instance overrides its device, under either name of the argument.
     assert_eq!(with("agent='fence_ipmilan'", "agent='fence_ipmilan' plug='7'"), "");
-    // Of a device itself; `-` and `_` are one to the agents.
+    // Both names on the device itself; agents treat `-` and `_` as equal.
     let told =
         with("agent='fence_ipmilan'", "agent='fence_ipmilan' username='a' login='b' power-wait='1' power_wait='1'");
     assert!(told.contains("username and login of fence device ipmi") && told.contains("remove login;"), "{told}");
@@ -84,12 +84,12 @@ fn an_argument_of_a_fence_agent_under_two_names_is_told_and_refused_where_the_ag
 }
 
 #[test]
-fn nothing_is_said_about_a_sound_configuration() {
+fn valid_configuration_has_no_findings() {
     assert_eq!(told(&conf::load(SOUND).findings), "");
 }
 
 #[test]
-fn no_sample_has_an_error_and_what_changed_since_rhel_6_is_told() {
+fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
     let mut out = String::new();
     for (name, text) in samples() {
         let loaded = conf::load(&text);
@@ -772,7 +772,7 @@ fn a_configuration_with_an_error_is_not_accepted() {
 }
 
 #[test]
-fn marks_that_have_no_effect_are_told() {
+fn ineffective_marks_are_reported() {
     let ip = "<ip ref='10.0.0.1/24'/></service>";
     let marked = |marks: &str| format!("<ip ref='10.0.0.1/24' {marks}/></service>");
     let twice = format!("{}<service name='b'><ip ref='10.0.0.1/24'/></service>", marked("__independent_subtree='2'"));
@@ -806,7 +806,7 @@ fn marks_that_have_no_effect_are_told() {
 }
 
 #[test]
-fn a_node_that_is_left_off_gives_no_witness() {
+fn require_witness_with_power_off_is_reported() {
     check_table(
         &[(
             "<fencedevices>",
@@ -825,7 +825,7 @@ fn a_node_that_is_left_off_gives_no_witness() {
 }
 
 #[test]
-fn attributes_of_a_service_that_ask_for_nothing_today_are_told() {
+fn obsolete_service_attributes_are_reported() {
     check_table(
         &[
             ("domain='east'", "nfslock='1'"),

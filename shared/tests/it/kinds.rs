@@ -1,8 +1,8 @@
-//! Row by row: every type of the original with its attributes against the table of today (rhel6.md#resource-types).
+//! Compares every RHEL 6 resource type and its attributes with the current table (rhel6.md#resource-types).
 //!
-//! A row is the type, its attributes and the agent that runs it now. `*` names the resource and is therefore needed, `!` is required, `+` unique, `<x`
-//! inherited; `=` gives the default of the original. A default that the agent of today has as well, or that asks for nothing, needs
-//! no translation; one that differs must reach the agent.
+//! A row has the type, its attributes and its current agent. `*` marks the naming attribute, which is required; `!`
+//! required, `+` unique, `<x` inherited, `=` the RHEL 6 default. A default must be passed to the agent unless the agent
+//! has the same one or it has no effect.
 
 #![expect(clippy::print_stdout, reason = "the table is what this test is read for")]
 
@@ -113,7 +113,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("db2", "instance*!+ dblist dbpartitionnum", "ocf:heartbeat:db2"),
 ];
 
-/// Types that are not of the original.
+/// Types that RHEL 6 did not have.
 const OURS: [&str; 3] = ["systemd", "ocf", "lvs"];
 
 fn runner(kind: &Kind) -> String {
@@ -135,7 +135,7 @@ fn parse(word: &str) -> (&str, &str, Option<&str>) {
 }
 
 #[test]
-fn every_row_of_the_original_is_in_the_table_with_every_attribute() {
+fn table_has_every_rhel_6_type_and_attribute() {
     let mut faults = Vec::new();
     for (name, attributes, agent) in ROWS {
         let Some(kind) = mapping::kind(name) else {
@@ -185,7 +185,7 @@ fn every_row_of_the_original_is_in_the_table_with_every_attribute() {
     assert_eq!(unknown, OURS);
 }
 
-/// What the agents of today cannot be told is told to the administrator, attribute by attribute.
+/// Each attribute that current agents do not support is reported to the administrator.
 #[test]
 fn each_attribute_without_successor_is_a_finding() {
     let mut checked = 0;

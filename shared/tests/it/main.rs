@@ -1,4 +1,4 @@
-//! cluster.conf, its findings, edits and views, imports, and what agents say of themselves.
+//! Tests of cluster.conf (findings, edits, views, imports) and of agent metadata.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
 
 mod edits;

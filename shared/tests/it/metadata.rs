@@ -1,4 +1,4 @@
-//! Agents' metadata → schema: the ways of OCF 1.0, of OCF 1.1 and of fence agents, and what is said against them.
+//! Parsing of agent metadata: OCF 1.0, OCF 1.1, fence agents, and deviations from these formats.
 
 use expect_test::expect;
 use shared::agents::metadata::{AgentClass, AgentSchema, MetadataError, ParameterType, check, in_language, parse};
@@ -108,7 +108,7 @@ fn actions_have_timeouts_intervals_and_depths() {
 }
 
 #[test]
-fn a_fence_agents_older_names_are_deprecated_and_the_plug_is_the_nodes() {
+fn fence_metadata_marks_deprecated_names_and_per_node_plug() {
     let schema = parse(AgentClass::Fence, FENCE).unwrap();
     expect![[r#"
         action String =reboot PerRun
@@ -127,7 +127,7 @@ fn a_fence_agents_older_names_are_deprecated_and_the_plug_is_the_nodes() {
 }
 
 #[test]
-fn what_the_metadata_says_against_itself_is_remarked_and_understood() {
+fn inconsistent_metadata_is_accepted_with_remarks() {
     let schema = resource(
         "some warning\n<?xml version=\"1.0\"?><resource-agent name=\"odd\"><parameters>\
          <parameter name=\"host\"><content type=\"boolean\" default=\"127.0.0.1\"/></parameter>\
@@ -161,7 +161,7 @@ fn what_the_metadata_says_against_itself_is_remarked_and_understood() {
 }
 
 #[test]
-fn output_that_is_no_metadata_is_an_error_that_says_what_it_was() {
+fn invalid_metadata_error_quotes_output() {
     let errors: Vec<String> = [
         "",
         "Usage: agent {start|stop}",
@@ -225,7 +225,7 @@ fn values_are_checked_and_a_secret_is_not_repeated() {
     .assert_eq(&complaints(&fence, &[("ipaddr", "10.0.0.1"), ("port", "1"), ("power_timeout", "1.5")]).join("\n"));
     expect!["fault port is the old name of plug: set only one of them"]
         .assert_eq(&complaints(&fence, &[("ip", "10.0.0.1"), ("plug", "1"), ("port", "1")]).join("\n"));
-    // A resource agent knows itself which of its names it takes.
+    // A resource agent decides itself which name takes precedence.
     assert_eq!(
         complaints(&schema, &[("config", "/a"), ("root", "/a"), ("ip", "::1")]),
         ["hint root is an older name; give config instead"]
@@ -245,7 +245,7 @@ fn the_json_of_a_schema_is_stable() {
 }
 
 #[test]
-fn a_file_system_needs_no_type_although_its_agent_says_so() {
+fn fstype_is_optional_despite_agent_metadata() {
     let xml = |name: &str| {
         format!(
             r#"<resource-agent name="{name}"><parameters><parameter name="fstype" required="1"><content type="string"/></parameter></parameters><actions/></resource-agent>"#

@@ -1,9 +1,9 @@
-//! No value is read otherwise than it looks without a finding. Each case changes one value of a sound file in a way that people
-//! do not see.
+//! A value that is interpreted differently from how it looks must produce a finding. Each case makes a hard-to-see
+//! change to one value of a valid file.
 
 use shared::conf::load;
 
-/// Nothing is to be said of this file.
+/// A file without findings.
 const SOUND: &str = "<cluster name='c' config_version='5'>
 <cman port='5405' wait_for_all='0'/><totem token='3000' rrp_mode='active' join='60'><interface ringnumber='0' knet_link_priority='2'/></totem>
 <fence_daemon post_join_delay='6' post_fail_delay='2' require_witness='1'/>

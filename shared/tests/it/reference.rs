@@ -95,7 +95,7 @@ fn describe_attribute(kind: &Kind, attribute: &Attribute) -> String {
     }
 }
 
-/// What stands above this heading is written by hand.
+/// The text above this heading is written by hand.
 const ELEMENTS_HEADING: &str = "## Elements\n";
 
 #[test]
@@ -148,7 +148,7 @@ fn push_element(text: &mut String, path: &str, element: &Element) {
     }
 }
 
-/// In few words what an attribute can hold.
+/// A short description of an attribute's allowed values.
 fn describe_values(values: Values) -> String {
     let words = |words: &[&str]| {
         let words: Vec<String> = words.iter().map(|word| format!("`{word}`")).collect();

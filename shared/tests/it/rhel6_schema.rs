@@ -3,7 +3,7 @@
 
 use shared::conf::{Severity, load};
 
-/// Nothing is to be said of this file, and the schema accepts it.
+/// A file without findings that the schema accepts.
 const SOUND: &str = "<cluster name='c' config_version='5'>
 <cman port='5405'/><totem token='3000'><interface ringnumber='0'/></totem>
 <fence_daemon post_join_delay='6'/><logging><logging_daemon name='corosync'/></logging>
@@ -118,14 +118,14 @@ const REFUSED: &[(&str, &str)] = &[
     ("<script name='s'", "<service name='inner'/><script name='s'"),
     ("<ip ref='10.0.0.1/24'/>", "<ip ref='10.0.0.1/24'><action name='status' time='1'/></ip>"),
     ("<ip ref='10.0.0.1/24'/>", "<ip ref='10.0.0.1/24'><action interval='1m'/></ip>"),
-    // What nothing reads any more, whatever is in it.
+    // Elements that are now ignored, regardless of content.
     ("<cman port='5405'/>", "<cman port='5405'/><quorumd lable='x'/>"),
     ("<cman port='5405'/>", "<cman port='5405'/><dlm><lockspace/></dlm>"),
     ("<cman port='5405'/>", "<cman port='5405'><multicast address='x'/></cman>"),
 ];
 
 #[test]
-fn what_the_schema_of_rhel_6_refuses_has_a_finding() {
+fn rhel_6_schema_violations_have_findings() {
     let sound = load(SOUND).findings;
     assert!(sound.is_empty(), "{sound:#?}");
     let mut silent = Vec::new();
@@ -139,7 +139,7 @@ fn what_the_schema_of_rhel_6_refuses_has_a_finding() {
 }
 
 #[test]
-fn an_attribute_that_must_be_there_is_an_error_where_it_is_missing() {
+fn missing_required_attribute_is_an_error() {
     for (from, to, text) in [
         ("<altname name='m1'/>", "<altname/>", "<altname> has no name attribute"),
         (
@@ -155,7 +155,7 @@ fn an_attribute_that_must_be_there_is_an_error_where_it_is_missing() {
 }
 
 #[test]
-fn the_defaults_of_the_table_are_those_that_count() {
+fn table_defaults_match_effective_defaults() {
     let default = |path: &str, name: &str| shared::conf::elements::row(path, name).default.to_owned();
     let text = SOUND.replace("<fence_daemon post_join_delay='6'/>", "<qdevice host='q'/>").replace("token='3000'", "");
     let conf = load(&text).conf.unwrap();

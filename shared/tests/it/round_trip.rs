@@ -1,4 +1,4 @@
-//! Every sample of cluster.conf comes back byte for byte, and means to us what it means to another XML reader.
+//! Every sample cluster.conf round-trips byte for byte and parses the same as with another XML parser.
 
 use shared::conf::{Document, ElementId};
 
@@ -54,7 +54,7 @@ fn damaged_files_are_kept_and_never_accepted_where_another_reader_refuses() {
 
 fn assert_same_tree(name: &str, text: &str) {
     let options = roxmltree::ParsingOptions { allow_dtd: true, ..roxmltree::ParsingOptions::default() };
-    // The oracle wants prefixes declared; elements that use them are compared by their local names.
+    // The reference parser requires declared prefixes; prefixed elements are compared by local name.
     let oracle =
         roxmltree::Document::parse_with_options(text, options).unwrap_or_else(|error| panic!("{name}: {error}"));
     let (document, _) = Document::parse(text);
@@ -80,7 +80,7 @@ fn assert_same_element(sample: &str, document: &Document, ours: ElementId, their
     assert_eq!(our_children.len(), their_children.len(), "{sample}: children of {}", document.place(ours).path);
     let position = theirs.document().text_pos_at(theirs.range().start);
     let place = document.place(ours);
-    // A byte order mark is no column of ours.
+    // Our columns do not count a byte order mark.
     if place.line > 1 {
         assert_eq!((place.line, place.column), (position.row, position.col), "{sample}");
     }

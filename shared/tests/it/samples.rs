@@ -1,5 +1,5 @@
-//! Samples of cluster.conf for the tests of this crate: the files of `tests/fixtures/conf`, and a generator of files with
-//! every freedom that XML leaves. The generator's chance comes from its seed.
+//! Sample cluster.conf files for this crate's tests: those in `tests/fixtures/conf`, and a seeded generator that uses
+//! every syntax variation of XML.
 
 use std::path::Path;
 

@@ -1,13 +1,13 @@
-//! Time to read and check a cluster.conf grows with its size and no faster, whatever is wrong with it: people with the role viewer
-//! can have any text checked.
+//! Reading and checking a cluster.conf takes linear time even for invalid input, because viewers can submit any text
+//! for checking.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
-/// Each was minutes when every entry was compared with every other one.
+/// Each case took minutes with pairwise comparison.
 const LONGEST: Duration = Duration::from_secs(20);
 
-/// A file just below the largest one, made of the same piece with its number.
+/// A file just below the size limit, built from numbered copies of one fragment.
 fn file(begin: &str, piece: impl Fn(usize) -> String, end: &str) -> String {
     let mut text = format!(
         "<cluster name='c' config_version='1'><clusternodes><clusternode name='n' nodeid='1'/></clusternodes>{begin}"

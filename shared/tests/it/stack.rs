@@ -1,5 +1,5 @@
-//! What corosync runs on: quorum, links and logging; how cluster.conf says it, how edits change it, what checking finds,
-//! and the corosync.conf that follows. That corosync takes these files is tested with corosync itself, in ricci.
+//! Quorum, link and logging settings: parsing, edits, findings and the generated corosync.conf. The tests of ricci
+//! verify that corosync accepts the files.
 
 use shared::conf::corosync::{RenderOptions, render_corosync_conf};
 use shared::conf::edit::{Edit, apply_all};
@@ -78,7 +78,7 @@ fn lms_has_a_vote_less_than_there_are_nodes() {
 }
 
 #[test]
-fn wait_for_all_is_what_is_said_else_what_two_nodes_need() {
+fn wait_for_all_is_configurable_and_defaults_to_on_for_two_nodes() {
     let of = |inside: &str| {
         rendered(inside).lines().find(|line| line.contains("wait_for_all")).map(|line| line.trim().to_owned())
     };
@@ -126,7 +126,7 @@ fn logging_is_inherited_from_all_by_daemon_by_subsystem() {
 }
 
 #[test]
-fn how_much_rgmanager_says_is_its_own_word_then_rm_then_that_of_all() {
+fn rgmanager_log_level_precedence_is_daemon_then_rm_then_global() {
     let level = |inside: &str, rm: &str| conf::load(&text(inside).replace("<rm/>", rm)).conf.unwrap().log_level();
     assert_eq!(level("", "<rm/>"), None);
     assert_eq!(level("<logging debug='on'/>", "<rm/>"), Some(7));
@@ -136,7 +136,7 @@ fn how_much_rgmanager_says_is_its_own_word_then_rm_then_that_of_all() {
 }
 
 #[test]
-fn an_element_of_logging_or_of_a_link_comes_with_its_first_word_and_goes_with_its_last() {
+fn logging_and_link_elements_exist_only_while_they_have_settings() {
     let before = text("");
     let set = |attributes: &str| {
         format!(r#"{{"edit":"set-logging","daemon":"corosync","subsys":"CPG","attributes":{attributes}}}"#)
@@ -153,7 +153,7 @@ fn an_element_of_logging_or_of_a_link_comes_with_its_first_word_and_goes_with_it
 }
 
 #[test]
-fn what_corosync_would_refuse_or_misread_is_found() {
+fn settings_that_corosync_rejects_or_misreads_are_reported() {
     let with_device = |rest: &str| faults(&format!("<qdevice {rest}/>"));
     assert_eq!(with_device(""), ["qdevice-host /cluster/qdevice"]);
     assert_eq!(with_device("host='a'"), ["qdevice-on-node /cluster/qdevice/@host"]);
@@ -183,7 +183,7 @@ fn what_corosync_would_refuse_or_misread_is_found() {
 }
 
 #[test]
-fn times_that_corosync_refuses_or_that_nobody_means_are_found() {
+fn invalid_or_implausible_corosync_timings_are_reported() {
     let two = "<cman two_node='1' expected_votes='1'/>";
     let of = |totem: &str| faults(&format!("{two}<totem {totem}/>"));
     assert_eq!(of("token='3000' join='60'"), Vec::<String>::new());

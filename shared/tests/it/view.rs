@@ -89,7 +89,7 @@ fn a_service_has_its_policies_and_defaults() {
 }
 
 #[test]
-fn the_agent_gets_the_instance_then_the_victim_then_the_device() {
+fn fence_arguments_are_ordered_instance_nodename_device() {
     let nested = conf("three-node-nested.conf");
     let node = nested.node(&NodeName::from("db1")).unwrap();
     let mut out = String::new();
@@ -107,14 +107,14 @@ fn the_agent_gets_the_instance_then_the_victim_then_the_device() {
         pdu: fence_apc_snmp port=1 action=on nodename=db1 ipaddr=10.1.1.2
     "#]]
     .assert_eq(&out);
-    // What both give is taken from the instance.
+    // The instance overrides the device.
     let text =
         sample("qdisk-and-logging.conf").replace("name=\"drac\" passwd", "name=\"drac\" ipaddr=\"9.9.9.9\" passwd");
     let conf = conf::load(&text).conf.unwrap();
     let addresses: Vec<_> =
         conf.nodes[1].methods[0].devices[0].arguments.iter().filter(|(key, _)| key == "ipaddr").collect();
     assert_eq!(addresses, [&("ipaddr".to_owned(), "10.0.0.2".to_owned())]);
-    // Also when the device has another name for it: agents would take the one they read last, and fence the wrong machine.
+    // This also applies if the device uses an alias: agents would use the last value and fence the wrong machine.
     let text = text.replace("ipaddr=\"9.9.9.9\"", "ip=\"9.9.9.9\"");
     let conf = conf::load(&text).conf.unwrap();
     let arguments = &conf.nodes[1].methods[0].devices[0].arguments;
@@ -123,7 +123,7 @@ fn the_agent_gets_the_instance_then_the_victim_then_the_device() {
 }
 
 #[test]
-fn what_the_file_leaves_out_has_the_defaults_of_rhel_6() {
+fn omitted_settings_use_rhel_6_defaults() {
     let conf = conf("minimal.conf");
     assert_eq!((conf.totem.token_ms, conf.cman.port, conf.cman.two_node), (10_000, 5405, false));
     assert_eq!((conf.fence_daemon.post_join_delay_s, conf.fence_daemon.post_fail_delay_s), (Some(6), 0));
@@ -192,7 +192,7 @@ fn every_resource_of_every_sample_can_be_run() {
 }
 
 #[test]
-fn what_is_used_more_than_once_is_not_non_critical() {
+fn resource_used_twice_cannot_be_non_critical() {
     let read = |second: &str| {
         let text = format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='n' nodeid='1'/></clusternodes><rm>\
