@@ -1,4 +1,4 @@
-//! Any bytes from the group, as they are and made to fit, on members in the middle of something and on one that knows nothing.
+//! Delivers arbitrary bytes as group messages, unchanged and adapted, to busy members and to one without a state.
 #![no_main]
 
 use std::sync::LazyLock;

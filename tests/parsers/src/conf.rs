@@ -1,4 +1,4 @@
-//! cluster.conf, and the corosync.conf that follows from it.
+//! cluster.conf, and the corosync.conf generated from it.
 
 use std::fmt::Write as _;
 

@@ -1,7 +1,7 @@
-//! Every parser of text from outside, and what must hold for any text: it does not panic, and reads back equal what was written.
+//! Every parser of external input, and the properties for any input: no panic, and written values read back unchanged.
 //!
-//! `tests/damaged.rs` hands some thousand damaged texts to each parser, the program `parsers` does so for minutes, and the
-//! targets in `fuzz/` do so without end. Messages between members are tested in `sim::nonsense`.
+//! `tests/damaged.rs` feeds a fixed number of damaged texts to each parser, the program `parsers` runs for minutes, and
+//! the targets in `fuzz/` run indefinitely. Messages between members are tested in `sim::nonsense`.
 
 mod conf;
 mod heartbeat;
@@ -19,15 +19,15 @@ use sim::rng::Rng;
 #[derive(Debug, Clone, Copy)]
 pub struct Parser {
     pub name: &'static str,
-    /// Parses a text and panics where the result breaks a promise.
+    /// Parses a text and panics if the result violates a property.
     pub check: fn(&str),
     /// Valid texts, to be damaged.
     samples: fn() -> Vec<String>,
-    /// A text with so many parts. Ten times the parts may take about ten times the work.
+    /// A text with the given number of parts. Ten times the parts may take about ten times the work.
     pub large: fn(usize) -> String,
 }
 
-/// All of them.
+/// All parsers.
 pub const PARSERS: [Parser; 10] = [
     Parser { name: "cluster-conf", check: conf::check, samples: conf::samples, large: conf::large },
     Parser { name: "corosync-conf", check: conf::check_digest, samples: conf::corosync_samples, large: conf::large },
@@ -56,7 +56,7 @@ pub const PARSERS: [Parser; 10] = [
     Parser { name: "values", check: values::check, samples: values::samples, large: values::large },
 ];
 
-/// What has a meaning to one of the parsers.
+/// Tokens that are significant to at least one parser.
 const WORDS: [&str; 28] = [
     "\"",
     "'",
@@ -88,7 +88,7 @@ const WORDS: [&str; 28] = [
     "99999999999999999999",
 ];
 
-/// Hands bytes to the parser of this name, as a fuzzer makes them.
+/// Feeds fuzzer input to the named parser.
 pub fn check(name: &str, bytes: &[u8]) {
     if let Some(parser) = PARSERS.iter().find(|parser| parser.name == name) {
         (parser.check)(&String::from_utf8_lossy(bytes));
@@ -96,7 +96,7 @@ pub fn check(name: &str, bytes: &[u8]) {
 }
 
 impl Parser {
-    /// The valid texts, each of which must be there.
+    /// The valid samples, which must exist.
     pub fn samples(&self) -> Vec<Vec<u8>> {
         (self.samples)().into_iter().map(String::into_bytes).collect()
     }

@@ -1,4 +1,4 @@
-//! What programs say: agents, tools of the old ricci protocol, systemd, the kernel, and rgmanager on its socket.
+//! Program output: agents, tools of the old ricci protocol, systemd, the kernel, and rgmanager on its socket.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

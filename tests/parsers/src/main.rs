@@ -11,9 +11,9 @@ use sim::rng::Rng;
 
 /// Parts of the smaller text.
 const PARTS: usize = 100;
-/// Ten times the text may take so many times as long.
+/// Maximum time factor for ten times the input.
 const GROWTH_MAX: f64 = 12.0;
-/// The quickest of so many runs counts: other programs disturb the rest.
+/// The fastest of this many runs counts, to exclude noise from other programs.
 const RUNS: usize = 7;
 
 /// Tests parsers with damaged texts.
@@ -53,7 +53,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// How many texts were tried, and the first that broke a promise.
+/// How many texts were tried, and the first that violated a property.
 fn run(parser: &Parser, time: Duration, seed: u64) -> (u64, Option<String>) {
     let (samples, mut rng, begun) = (parser.samples(), Rng::new(seed), Instant::now());
     let mut texts = 0;

@@ -1,8 +1,8 @@
-//! The marks that stand for passwords in the text editor of luci.
+//! The placeholders for passwords in luci's text editor.
 
 use luci::secrets::{mark, put_back};
 
-/// How marks begin; a text that has them already can be refused.
+/// The prefix of placeholders; a text that already contains it can be refused.
 const MARK: &str = "[secret ";
 
 pub(crate) fn check(text: &str) {

@@ -1,4 +1,4 @@
-//! Damaged texts harm no parser. The seed is fixed, so that every run tries the same texts.
+//! Every parser must survive damaged input. The seed is fixed, so that every run tries the same texts.
 
 use parsers::{PARSERS, damage};
 use sim::rng::Rng;

@@ -1,4 +1,5 @@
-//! Configurations for simulated clusters: drawn from the seed, changed by simulated administrators, written as cluster.conf.
+//! Configurations for simulated clusters: drawn from the seed, changed by simulated administrators, written as
+//! cluster.conf.
 
 use std::fmt::Write as _;
 
@@ -18,7 +19,7 @@ pub struct Spec {
     pub post_fail_delay: u64,
     /// Value of `delay` on the devices of the first node.
     pub delay: u64,
-    /// Nothing is recovered on the word of a fence agent.
+    /// A fence agent's report alone does not permit recovery.
     pub require_witness: bool,
     /// Exclusive services evict each other by their numbers.
     pub central_processing: bool,
@@ -55,13 +56,13 @@ pub struct ServiceSpec {
     pub resources: u32,
     /// A virtual machine, which has no other resources.
     pub machine: bool,
-    /// Marks of the script.
+    /// Fault isolation attributes of the script.
     pub isolation: Option<Isolation>,
     /// Changes with every edit of the service.
     pub edition: u32,
     /// Its node reboots when a stop fails.
     pub hard_recovery: bool,
-    /// Counts with central processing only.
+    /// Only used with central processing.
     pub priority: u32,
     /// The script can run on two nodes, unless it is inside a file system.
     pub overlaps: bool,
@@ -69,7 +70,7 @@ pub struct ServiceSpec {
     pub always_ready: bool,
 }
 
-/// Marks of one resource (rhel6.md#fault-isolation).
+/// Fault isolation attributes of one resource (rhel6.md#fault-isolation).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Isolation {
     /// 1 independent, 2 non-critical; 0: only failures are tolerated.
@@ -124,14 +125,14 @@ impl ServiceSpec {
             isolation: rng.chance(350).then(|| Isolation::draw(rng)),
             hard_recovery: rng.chance(60),
             priority: u32::try_from(rng.below(3)).unwrap_or(0),
-            // From a copy, so that the seeds stay what they are.
+            // Uses a copy of the generator, so that existing seeds are unaffected.
             overlaps: rng.clone().chance(500),
             always_ready: is_always_ready(rng),
         }
     }
 }
 
-/// Drawn from a copy, so that the seeds stay what they are.
+/// Uses a copy of the generator, so that existing seeds are unaffected.
 fn is_always_ready(rng: &Rng) -> bool {
     let mut copy = rng.clone();
     copy.draw();
@@ -139,7 +140,7 @@ fn is_always_ready(rng: &Rng) -> bool {
 }
 
 impl Spec {
-    /// A cluster of 2 to 9 nodes with 1 to 7 services. Most are small: a step of theirs costs less, and shows more.
+    /// A cluster of 2 to 9 nodes with 1 to 7 services. Most are small: their steps are cheaper and find more bugs.
     pub fn draw(rng: &mut Rng) -> Self {
         let nodes: u32 = [2, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 8, 9][rng.index(16)];
         let methods = (0..nodes)
@@ -288,7 +289,7 @@ impl Spec {
     }
 }
 
-/// What the failover domain with this place in the list is called.
+/// The name of the failover domain with this index.
 pub fn domain_name(index: usize) -> String {
     format!("d{index}")
 }
@@ -339,7 +340,7 @@ pub fn from_text(text: &str) -> ConfText {
     ConfText { version, digest: shared::conf::digest(text), text: text.to_owned() }
 }
 
-/// A cluster.conf of this size: an address and a script per service, each service at home on three nodes.
+/// A cluster.conf of this size: an address and a script per service, each service in a domain of three nodes.
 pub fn of_size(nodes: u32, services: u32) -> ConfText {
     let mut text = String::from("<cluster name=\"large\" config_version=\"1\">\n  <clusternodes>\n");
     for id in 1..=nodes {
@@ -379,7 +380,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_drawn_configuration_can_be_used_and_so_can_its_successors() {
+    fn generated_configurations_and_their_changes_are_valid() {
         for seed in 0..200 {
             let mut rng = Rng::new(seed);
             let mut spec = Spec::draw(&mut rng);

@@ -1,10 +1,9 @@
-//! A model of corosync: totem rings, the total order of each ring, the group `rgmanager` on top, and what each node's
-//! process is told. What it does and does not do is written down in docs/reference/corosync-events.md, from traces of
-//! three real nodes.
+//! A model of corosync: totem rings, the total order of each ring, the group `rgmanager`, and the events that each
+//! process receives. docs/reference/corosync-events.md describes the behaviour, based on traces of three real nodes.
 //!
-//! Called by the simulator, and by the test that holds it against the traces (tests/cpg_traces). Knows nothing of the engine:
-//! messages are opaque. Where corosync leaves a choice (what is ordered next, who receives when, how much of a broken ring
-//! each side still gets, numbers of rings that came to nothing) the caller chooses.
+//! Used by the simulator and by the test that compares it with the traces (tests/cpg_traces). Independent of the
+//! engine: messages are opaque. The caller makes every nondeterministic choice: what is ordered next, when each node
+//! receives it, how much of a broken ring each side still gets, and how many ring numbers are skipped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,7 +18,7 @@ pub struct RingId {
     pub node: NodeId,
 }
 
-/// Where an event stands in the one order. `side`: delivered while that ring was formed, to its members only.
+/// Position of an event in the total order. `side`: delivered while that ring was formed, to its members only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     pub ring: RingId,
@@ -27,7 +26,7 @@ pub struct Position {
     pub side: Option<RingId>,
 }
 
-/// Something with a place in the total order.
+/// An entry in the total order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Item<M = Message> {
     Message { from: GroupMember, message: Arc<M> },
@@ -44,7 +43,7 @@ impl<M> Item<M> {
     }
 }
 
-/// What a process in the group is told.
+/// An event delivered to a process in the group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Told<M = Message> {
     Membership { members: Vec<GroupMember>, left: Vec<(GroupMember, LeftReason)>, joined: Vec<GroupMember> },
@@ -64,15 +63,15 @@ pub struct Corosync<M = Message> {
     pub ring: Option<RingId>,
     /// How much of the ring's order this node has received.
     received: usize,
-    /// Accepted for sending, without a place in the order yet.
+    /// Accepted for sending, not ordered yet.
     outgoing: VecDeque<Item<M>>,
     /// The group as of `received`.
     group: Vec<GroupMember>,
-    /// The process here, once it asked to join.
+    /// The local process, once it has requested to join.
     process: Option<GroupMember>,
-    /// The process asked to leave; it is told everything up to its own leaving.
+    /// The process is leaving; it receives all events up to its own leave.
     leaving: bool,
-    /// What the process has not taken yet.
+    /// Events that the process has not read yet.
     inbox: VecDeque<(Position, Told<M>)>,
     /// The number of the last ring, kept on disk.
     seq: u64,
@@ -113,7 +112,7 @@ impl<M: Clone> Cpg<M> {
         self.up.insert(node, corosync);
     }
 
-    /// corosync is gone, with everything that it held.
+    /// Stops corosync and drops its state.
     pub fn stop(&mut self, node: NodeId) {
         if let Some(corosync) = self.up.remove(&node) {
             self.seqs.insert(node, corosync.seq);
@@ -147,7 +146,7 @@ impl<M: Clone> Cpg<M> {
         self.rings.get(&id).map(|ring| (id, ring.members.as_slice()))
     }
 
-    /// Whether all members of the node's ring are there: only then the token goes round.
+    /// Whether all members of the node's ring are reachable. The token circulates only then.
     pub fn is_whole(&self, node: NodeId) -> bool {
         let Some((id, members)) = self.ring(node) else { return false };
         let side = self.side(node);
@@ -156,7 +155,7 @@ impl<M: Clone> Cpg<M> {
         })
     }
 
-    /// Whether the node's ring is not what the network now allows.
+    /// Whether the node's ring no longer matches the network.
     pub fn needs_ring(&self, node: NodeId) -> bool {
         if !self.is_up(node) {
             return false;
@@ -183,8 +182,8 @@ impl<M: Clone> Cpg<M> {
         self.send(member.node, Item::Join(member));
     }
 
-    /// A process leaves, or died. One that leaves politely is told what comes before its leaving, and that; one that died, or
-    /// ended while it was leaving, nothing more.
+    /// A process leaves or dies. After a clean leave it receives all events up to and including its own leave. A
+    /// process that died, or exited while leaving, receives nothing more.
     pub fn leave(&mut self, member: GroupMember, reason: LeftReason) {
         let Some(corosync) = self.up.get_mut(&member.node).filter(|corosync| corosync.process == Some(member)) else {
             return;
@@ -199,8 +198,8 @@ impl<M: Clone> Cpg<M> {
         }
     }
 
-    /// corosync is told to stop under a living process: the others are told that the process is gone, like one that died, and
-    /// of what it has handed over only the first `keep` still go out. `stop` follows.
+    /// Shuts corosync down while the process still runs. The other nodes see the process as dead, and only its first
+    /// `keep` queued items are sent. `stop` follows.
     pub fn shut_down(&mut self, node: NodeId, keep: usize) {
         let Some(corosync) = self.up.get_mut(&node) else { return };
         corosync.outgoing.truncate(keep);
@@ -218,22 +217,22 @@ impl<M: Clone> Cpg<M> {
         }
     }
 
-    /// Whether the node has something without a place in the order.
+    /// Whether the node has items that are not ordered yet.
     pub fn has_outgoing(&self, node: NodeId) -> bool {
         self.up.get(&node).is_some_and(|corosync| !corosync.outgoing.is_empty())
     }
 
-    /// How many items of the node have no place in the order yet.
+    /// How many items of the node are not ordered yet.
     pub fn outgoing(&self, node: NodeId) -> usize {
         self.up.get(&node).map_or(0, |corosync| corosync.outgoing.len())
     }
 
-    /// What of the node would get the next place in the order.
+    /// The node's next item to be ordered.
     pub fn next_outgoing(&self, node: NodeId) -> Option<&Item<M>> {
         self.up.get(&node)?.outgoing.front()
     }
 
-    /// What the process on the node would be told if the node received this now, and of its ring's order nothing before it.
+    /// The events that the process would get if the node received this item next.
     pub fn would_tell(&self, node: NodeId, item: &Item<M>) -> Vec<Told<M>> {
         let Some(corosync) = self.up.get(&node) else { return Vec::new() };
         let ring = self.ring(node).map(|(id, members)| (id.seq, members));
@@ -246,19 +245,19 @@ impl<M: Clone> Cpg<M> {
         self.up.get(&node).map(|corosync| corosync.seq).or(kept)
     }
 
-    /// What has a place in the order of the node's ring.
+    /// The ordered items of the node's ring.
     pub fn ordered(&self, node: NodeId) -> &[Item<M>] {
         let ring = self.up.get(&node).and_then(|corosync| self.rings.get(&corosync.ring?));
         ring.map(|ring| ring.log.as_slice()).unwrap_or_default()
     }
 
-    /// What the node will receive next of its ring.
+    /// The next item that the node will receive from its ring.
     pub fn next_item(&self, node: NodeId) -> Option<&Item<M>> {
         let corosync = self.up.get(&node)?;
         self.rings.get(&corosync.ring?)?.log.get(corosync.received)
     }
 
-    /// The token is at the node: up to `limit` of its items get their place. Returns what was ordered.
+    /// The node has the token: orders up to `limit` of its items and returns them.
     pub fn order(&mut self, node: NodeId, limit: usize) -> Vec<Item<M>> {
         if !self.is_whole(node) {
             return Vec::new();
@@ -307,9 +306,10 @@ impl<M: Clone> Cpg<M> {
         }
     }
 
-    /// These nodes form a ring. Those that come from the same old ring first deliver the same rest of it: what any of them
-    /// has, perhaps more, and what any of them has sent. `skipped`: numbers used up by rings that came to nothing. `choose`:
-    /// for each old ring that broke, a number below the one it is given: how much more of it is received than any had.
+    /// Forms a ring of these nodes. Nodes from the same old ring first deliver the same remainder of it: everything
+    /// that any of them has received, possibly more, and everything that any of them has sent. `skipped`: numbers used
+    /// by rings that failed to form. `choose`: called for each broken ring with an exclusive bound; returns how many
+    /// items are delivered beyond those that any node had.
     pub fn form_ring(&mut self, nodes: &[NodeId], skipped: u64, mut choose: impl FnMut(usize) -> usize) {
         let Some(&lowest) = nodes.iter().min() else { return };
         let seq = nodes.iter().filter_map(|node| self.up.get(node)).map(|corosync| corosync.seq).max().unwrap_or(0);
@@ -406,7 +406,7 @@ impl<M: Clone> Cpg<M> {
         self.rings.retain(|id, _| used.contains(id));
     }
 
-    /// Whether the process on the node has something to take.
+    /// Whether the process on the node has unread events.
     pub fn has_told(&self, node: NodeId) -> bool {
         self.up.get(&node).is_some_and(|corosync| !corosync.inbox.is_empty())
     }
@@ -422,14 +422,13 @@ impl<M: Clone> Cpg<M> {
     }
 }
 
-/// The group after an item, if it changes, and what the process is told of it.
+/// The group after an item, if it changes, and the resulting events for the process.
 type Taken<M> = (Option<Vec<GroupMember>>, Vec<Told<M>>);
 
 impl<M: Clone> Corosync<M> {
-    /// What comes of this item here; `None` if nothing does. `ring`: number and
-    /// members of the node's ring.
+    /// The effect of this item on this node, if any. `ring`: number and members of the node's ring.
     fn take_in(&self, ring: Option<(u64, &[NodeId])>, item: &Item<M>) -> Option<Taken<M>> {
-        // Only a process that is in the group is told anything, its own coming and going included.
+        // Only a process in the group receives events, including its own join and leave.
         let in_group = self.process.is_some_and(|process| self.group.contains(&process));
         match item {
             Item::Message { from, message } => {

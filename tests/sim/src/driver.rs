@@ -1,5 +1,4 @@
-//! The pure equivalent of the daemon's loop: hands events to a node's engine and carries out what it wants, in the simulated
-//! world.
+//! The pure equivalent of the daemon's loop: passes events to a node's engine and simulates the resulting actions.
 
 use std::sync::Arc;
 
@@ -15,7 +14,7 @@ use crate::sim::{Node, Sim, Task, summary};
 const SLOW_MS: u64 = 5000;
 
 impl Sim {
-    /// Something happened to the daemon of a node.
+    /// Passes an event to the daemon of a node.
     pub fn happen(&mut self, id: NodeId, event: Event) {
         let now = self.time_on(id);
         let (before, inherited) = (self.history_of(id), self.inherited(&event));
@@ -44,7 +43,7 @@ impl Sim {
     fn arm_timer(&mut self, id: NodeId, at: Time) {
         let now = self.time_on(id);
         let Some(daemon) = self.daemon_mut(id) else { return };
-        // A timer in the past comes at once, but time goes on.
+        // An overdue timer fires at once, but the clock still advances.
         let delay = at.since_ms(now).max(1);
         let due = now.0 + delay;
         let pid = daemon.pid;
@@ -153,7 +152,7 @@ impl Sim {
         self.plan_quorum(id, u32::try_from(votes).unwrap_or(0));
     }
 
-    /// A multicast by the daemon of a node, or by somebody who pretends to be it.
+    /// A multicast by the daemon of a node, or one forged in its name.
     pub fn multicast(&mut self, id: NodeId, message: Message) {
         self.note(|| format!("  n{id} sends {}", summary(&message)));
         let second = self.now / 1000;
@@ -230,7 +229,7 @@ impl Sim {
         self.wake_token(id);
     }
 
-    /// The daemon is killed; what it runs goes on.
+    /// Kills the daemon; its resources keep running.
     pub fn kill_daemon(&mut self, id: NodeId) {
         let Some(pid) = self.daemon(id).map(|daemon| daemon.pid) else { return };
         self.tell(|| format!("world: rgmanager of n{id} is killed"));
@@ -286,8 +285,8 @@ impl Sim {
         let wrong = method.devices.iter().position(|device| self.is_broken(by, device));
         let lies = self.lying_fences.contains(&None) || self.lying_fences.contains(&Some(id.victim));
         let fails = broken || wrong.is_some() || self.rng.chance(self.params.fence_fails_permille);
-        // An agent that fails may all the same have done its work.
-        // Drawn only where agents lie at all, so that the other seeds stay what they are.
+        // An agent that reports failure may still have fenced the node. Drawn only if false reports are enabled, so
+        // that other seeds are unaffected.
         let lies = lies || (self.params.fence_lies_permille > 0 && self.rng.chance(self.params.fence_lies_permille));
         let effect = !lies && !fails || (!broken && wrong.is_none() && self.rng.chance(300));
         // The agent itself waits for the delay that its device has.
@@ -313,7 +312,7 @@ impl Sim {
             let waited_on = self.nodes.get(&by).filter(|_| delay > 0).map(|node| (by, node.boots));
             self.later(at, Task::FenceEffect { victim: id.victim, boots, waited_on });
         }
-        // It says so only after the power is off.
+        // The agent reports success only after the power is off.
         let failed_at = if fails { Some(wrong.unwrap_or(0)) } else { None };
         let devices =
             method.devices.iter().enumerate().map(|(at, device)| (device.device.clone(), Some(at) != failed_at));
@@ -321,7 +320,7 @@ impl Sim {
         self.later(duration, Task::FenceEnd { by, pid, id, succeeded: !fails, devices });
     }
 
-    /// Whether this device does nothing for the node: a password that is not its own, or what a story says.
+    /// Whether this device fails for the node, because of a wrong password or because the scenario broke it.
     fn is_broken(&self, by: NodeId, device: &FenceInstance) -> bool {
         let said = |node: Option<NodeId>| self.broken_devices.contains(&(node, device.device.clone()));
         device.arguments.iter().any(|(_, value)| value == "wrong") || said(None) || said(Some(by))

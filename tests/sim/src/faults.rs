@@ -1,4 +1,4 @@
-//! What befalls the simulated world, and when: faults, the work of operators, and the return to health.
+//! Schedules and injects faults, operator actions and the final repair.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use shared::status::Command;
 use crate::cpg::Item;
 use crate::sim::{Sim, Task};
 
-/// What strikes a node.
+/// A fault that hits a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Blow {
     Power,
@@ -19,17 +19,17 @@ pub enum Blow {
     Freeze,
 }
 
-/// A blow that waits for a message of a certain kind to get its place in the order: the moments at which it matters.
+/// A fault that is triggered when a message of a given kind is ordered, to hit a critical moment.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Ambush {
     pub moment: Moment,
-    /// How many such messages pass before.
+    /// How many matching messages to skip.
     pub skip: u64,
     pub blow: Blow,
     pub at: Struck,
 }
 
-/// Whom an ambush strikes.
+/// The node that a triggered fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Struck {
     /// The node the message is about, else its sender.
@@ -121,7 +121,7 @@ fn moment_of(message: &Message) -> Option<(Moment, Option<NodeId>)> {
 }
 
 impl Sim {
-    /// Something has just got its place in the order; nobody but (perhaps) its sender has it yet.
+    /// Called when items have just been ordered; at most their sender has received them.
     pub(crate) fn spring_ambush(&mut self, sender: NodeId, ordered: &[Item]) {
         for item in ordered {
             let Item::Message { message, .. } = item else { continue };
@@ -142,7 +142,7 @@ impl Sim {
         }
     }
 
-    /// A blow, with what follows from it by itself.
+    /// Injects a fault and schedules its consequences.
     pub fn strike(&mut self, node: NodeId, blow: Blow) {
         match blow {
             Blow::Power => {
@@ -189,7 +189,7 @@ impl Sim {
         }
     }
 
-    /// The network is one again.
+    /// Ends all network partitions.
     pub fn heal_network(&mut self) {
         if self.sides.values().any(|side| *side != 0) {
             self.tell(|| "world: network heals".to_owned());
@@ -236,7 +236,7 @@ impl Sim {
                 }
             }
             12 => {
-                // Twice the same within a short time.
+                // The same fault twice in quick succession.
                 self.strike(node, Blow::Kill);
                 if let Some(&other) = self.rng.pick(&nodes) {
                     let blow = BLOWS[self.rng.index(BLOWS.len())];
@@ -256,7 +256,7 @@ impl Sim {
         }
     }
 
-    /// A node is told to leave cleanly; it comes back later.
+    /// Makes a node leave cleanly and rejoin later.
     pub fn leave(&mut self, node: NodeId) {
         if self.daemon(node).is_some() && self.nodes.get(&node).is_some_and(|node| !node.frozen) {
             self.tell(|| format!("operator on n{node}: leave"));
@@ -279,7 +279,7 @@ impl Sim {
         }
     }
 
-    /// Something that runs ends by itself.
+    /// Makes a running resource die.
     pub fn lose_a_resource(&mut self) {
         let running: Vec<_> = self
             .nodes
@@ -338,7 +338,7 @@ impl Sim {
         self.request(on, command);
     }
 
-    /// Operators vouch only for nodes that are truly off.
+    /// Operators acknowledge fencing only for nodes that are really off.
     fn draw_acknowledgement(&mut self, on: NodeId) {
         let off: Vec<NodeId> = self.nodes.iter().filter(|(_, node)| !node.power).map(|(&id, _)| id).collect();
         if let Some(&id) = self.rng.pick(&off) {
@@ -346,7 +346,7 @@ impl Sim {
         }
     }
 
-    /// Nothing fails any more, everything is switched on.
+    /// Ends all faults and powers on all nodes.
     pub fn heal(&mut self) {
         self.tell(|| "world: everything is made to work again".to_owned());
         self.params.heal();
@@ -361,7 +361,7 @@ impl Sim {
         self.heal_targets();
     }
 
-    /// What an administrator does now and then until all is well: switches on what is off, frees what is held back.
+    /// Periodic repair by an administrator until the cluster is healthy: powers on nodes and unblocks services.
     pub fn maintain(&mut self) {
         let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
         for id in ids {
@@ -389,7 +389,7 @@ impl Sim {
             let state = engine.replicated().filter(|_| engine.is_quorate())?;
             Some((state.members.get(&id).is_some_and(|member| member.leaving), id, state))
         });
-        // One that leaves takes little more than orders to stop something.
+        // A leaving node accepts little besides stop requests.
         let (_, on, state) = working.min_by_key(|(leaving, id, _)| (*leaving, *id))?;
         let state = state.clone();
         let unfenceable: Vec<NodeId> =

@@ -1,5 +1,5 @@
-//! What must come true once the faults have stopped: every node a clean member, every service that can run started once, where
-//! its domain wants it, every request answered and ended.
+//! The required state after the faults have stopped: every node is a clean member, every runnable service runs once on
+//! a node that its domain prefers, and every request is answered and finished.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use shared::text::ServiceState;
 use crate::sim::Sim;
 
 impl Sim {
-    /// What is still missing; empty when all is well.
+    /// The conditions that are not met yet.
     pub fn unmet(&mut self) -> Vec<String> {
         let mut unmet = Vec::new();
         let all: Vec<NodeId> = self.nodes.keys().copied().collect();
@@ -66,7 +66,8 @@ impl Sim {
         match record.state {
             ServiceState::Disabled => {
                 let runs = self.nodes.keys().find(|id| self.is_busy(**id, name))?;
-                // A disable of a failed service ends even if its stop fails again. Older releases forget where.
+                // Disabling a failed service completes even if its stop fails again. Older releases do not record the
+                // node.
                 let is_known = record.holder == Some(*runs) || (state.protocol() < 7 && record.failure.is_some());
                 (!is_known).then(|| format!("{name} is disabled but runs on n{runs}"))
             }
@@ -82,7 +83,7 @@ impl Sim {
                 }
                 let others = || self.nodes.keys().filter(|id| **id != holder);
                 let is_spare = |id: NodeId| !record.frozen && keeps_ready(state, conf, name, id);
-                // While it is frozen, what is ready stays as it is.
+                // Always-ready resources are left alone while the service is frozen.
                 let may_overlap = |id: NodeId| record.frozen || is_spare(id);
                 let runs_too_much =
                     |id: NodeId| if may_overlap(id) { self.is_busy_alone(id, name) } else { self.is_busy(id, name) };
@@ -101,7 +102,7 @@ impl Sim {
                 let situation = Situation { online: &online, owner: Some(holder), running: true };
                 let best = online.iter().map(|&id| level(conf, service, id, situation)).max()?;
                 let here = level(conf, service, holder, situation);
-                // Moved, it could not start again while what it depends on is down.
+                // After a move, the service could not start while its dependency is down.
                 let runs = |other: &ServiceName| {
                     state.services.get(other).is_some_and(|record| record.state == ServiceState::Started)
                 };
@@ -109,13 +110,13 @@ impl Sim {
                 let kept_by_rule = alone
                     || service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
                     || service.exclusive > 0
-                    // Also one that is gone: it kept others away, and what runs moves for a node that joins only
-                    // (rhel6.md#cluster-events).
+                    // Includes a removed one: it kept other services away, and running services move only when a node
+                    // joins (rhel6.md#cluster-events).
                     || self.has_known_exclusive_service()
-                    // What has been moving to and fro rests.
+                    // A service that has been flapping stays in place.
                     || record.target_moves.len() > 1
                     || !placed_by_policy(&record.reason);
-                // Moved, it would have to be stopped and could not be started again.
+                // A move would stop the service, and it could not start again.
                 (here < best && !kept_by_rule && !waits_for_dependency(state, service))
                     .then(|| format!("{name} runs on n{holder}, which is not where its domain wants it"))
             }
@@ -139,7 +140,7 @@ impl Sim {
         for (id, asked) in &self.asked {
             match asked.accepted {
                 None if self.lives(asked.node, asked.pid) => unmet.push(format!("{id} was never answered")),
-                // Who accepted it may have been on the side that lost; then it is gone with its history.
+                // A request accepted on the losing side of a split is lost with that history.
                 Some(true) if !asked.finished && !self.histories_lost && self.lives(asked.node, asked.pid) => {
                     let known = state.requests.iter().any(|record| record.id == *id);
                     if !known && state.history == 1 {
@@ -151,7 +152,7 @@ impl Sim {
         }
         let open = self.offers.values().filter(|answered| !**answered).count();
         if open > 0 && self.nodes.values().all(|node| node.boots == 1) && self.steps > 0 {
-            // An offer to a daemon that was killed stays unanswered; without such an end it must not.
+            // An offer may stay unanswered only if its daemon was killed.
             let killed = self
                 .nodes
                 .values()
@@ -174,7 +175,7 @@ fn is_stopped_part(tree: &[Resource], name: &ResourceName, parts: &BTreeSet<Reso
     })
 }
 
-/// Whether resources of the service that are always ready run on the node, beside its owner.
+/// Whether the node runs the service's always-ready resources in addition to the owner.
 pub(crate) fn keeps_ready(state: &Replicated, conf: &Conf, service: &ServiceName, node: NodeId) -> bool {
     let domain = conf.service(service).and_then(|service| service.domain.as_ref()).and_then(|name| conf.domain(name));
     let in_domain = domain.is_none_or(|domain| {

@@ -1,4 +1,4 @@
-//! What must hold at every step, judged by the world and not by what engines believe.
+//! Invariants for every step, checked against the simulated world and not against the engines' state.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,7 +12,7 @@ use shared::text::{ResultCode, ServiceState};
 use crate::goal::keeps_ready;
 use crate::sim::{Disabled, Disk, History, Sim};
 
-/// What would be wrong with a decision if it were carried out, and how many had been before.
+/// The violations that a decision would cause if applied, and the number of decisions applied before it.
 pub(crate) struct Doubts {
     decided: u64,
     wrong: Option<String>,
@@ -40,7 +40,7 @@ impl Sim {
         Some(Doubts { decided: state.decided, wrong })
     }
 
-    /// The decision has been delivered: if it was carried out, nothing may have been wrong with it.
+    /// After delivery: a decision that was applied must have had no violations.
     pub(crate) fn check_decision(&mut self, id: NodeId, doubts: Option<Doubts>) {
         let Some(Doubts { decided, wrong: Some(wrong) }) = doubts else { return };
         let Some(state) = self.daemon(id).and_then(|daemon| daemon.engine.replicated()) else { return };
@@ -49,7 +49,7 @@ impl Sim {
         }
     }
 
-    /// An engine looks only at what has changed. One that looks at everything again must come to the same.
+    /// An engine evaluates only what has changed. A full evaluation must give the same result.
     pub(crate) fn compare(
         &mut self,
         id: NodeId,
@@ -78,12 +78,12 @@ impl Sim {
         }
     }
 
-    /// What is being stopped is not checked any more: a check would find it half gone, and its agent would meet the other's.
+    /// A stopping resource must not be checked: the check would find it half stopped, and two agents would run at once.
     fn check_stop(&mut self, id: NodeId, run: &Run) {
         let pid = self.daemon(id).map(|daemon| daemon.pid);
         let beside = self.nodes.get(&id).into_iter().flat_map(|node| node.runs.values()).any(|other| {
             let same = other.service == run.service && other.resource == run.resource.name;
-            // One that was aborted has no result any more.
+            // An aborted run has no result.
             same && other.operation == Operation::Monitor
                 && other.code.is_some()
                 && other.asked_by.map(|(pid, _)| pid) == pid
@@ -95,8 +95,8 @@ impl Sim {
         }
     }
 
-    /// What can run on two nodes starts where the service is, where it moves next, and, if it is always ready, on other nodes of the
-    /// failover domain.
+    /// A resource that can run on two nodes starts on the owner, on the target of a move and, if it is always ready, on
+    /// other nodes of the failover domain.
     fn check_overlap(&mut self, id: NodeId, run: &Run) {
         let (service, conf) = (&run.service, self.conf_in_force(id));
         let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated().filter(|_| daemon.quorate_told));
@@ -126,7 +126,7 @@ impl Sim {
         let Some(record) = record.filter(|record| record.holder == Some(id)) else {
             return self.violate(|| format!("n{id} starts {service}, which it does not hold"));
         };
-        // A guest that is being replaced by its new definition moves when that runs.
+        // A guest whose definition is being replaced moves once the new definition runs.
         let moves_next = record.state == ServiceState::Migrating && record.arriving.is_some();
         if !matches!(record.state, ServiceState::Starting | ServiceState::Started) && !moves_next {
             self.violate(|| format!("n{id} starts {service}, which is {}", record.state.name()));
@@ -143,7 +143,7 @@ impl Sim {
         }
     }
 
-    /// An exclusive service shares its node with none.
+    /// An exclusive service cannot share a node.
     fn check_exclusive(&mut self, id: NodeId, service: &ServiceName, conf: &Conf) {
         if conf.exclusive_services().is_empty() {
             return;
@@ -151,7 +151,7 @@ impl Sim {
         let exclusive = |name: &ServiceName| conf.service(name).is_some_and(|service| service.exclusive > 0);
         let Some(state) = self.daemon(id).and_then(|daemon| daemon.engine.replicated()) else { return };
         let held = state.services.iter().filter(|(name, record)| *name != service && record.holder == Some(id));
-        // What was taken over was running already when the rule could be asked.
+        // An adopted service was running before the rule could be applied.
         let meets = held.filter(|(_, record)| !matches!(record.reason, Reason::TakenOver { .. }));
         let other = meets.map(|(name, _)| name.clone()).find(|name| exclusive(name) || exclusive(service));
         if let Some(other) = other {
@@ -172,7 +172,7 @@ impl Sim {
 
     fn check_intents(&mut self, id: NodeId, service: &ServiceName) {
         let Some(history) = self.history_of(id) else { return };
-        // Who has not heard of it yet may be about to be cut off and start it for its last moment.
+        // A node that has not received the disable yet may briefly start the service just before it is cut off.
         let knows = |disabled: &Disabled| disabled.known.get(&history).is_some_and(|known| known.contains(&id));
         if self.disabled.get(service).is_some_and(knows) {
             self.violate(|| format!("n{id} starts {service}, which was disabled by an operator"));
@@ -198,7 +198,7 @@ impl Sim {
         self.daemon(id)?.engine.replicated().map(|state| (state.history, state.formed_at))
     }
 
-    /// The history whose intents a cluster inherits that is being founded by this message: the newest that a founder has on disk.
+    /// If this message founds a cluster, the history whose intents it inherits: the newest on any founder's disk.
     pub(crate) fn inherited(&self, event: &Event) -> Option<(NodeId, History)> {
         let Event::Delivered { message, .. } = event else { return None };
         let Message::Found { members, .. } = &**message else { return None };
@@ -208,7 +208,7 @@ impl Sim {
         disks.max_by_key(newest).and_then(|(id, disk)| Some((id, disk.history?)))
     }
 
-    /// A daemon has come into a history: who founds one knows what its disks knew, who joins one knows what it was handed.
+    /// A daemon has entered a history. A founder has the intents from the disks, a joiner those from its snapshot.
     pub(crate) fn enter_history(&mut self, id: NodeId, inherited: Option<(NodeId, History)>) {
         let Some(history) = self.history_of(id) else { return };
         let founding = self.founded.insert(history);
@@ -225,8 +225,8 @@ impl Sim {
             {
                 disabled.known.entry(history).or_default().insert(id);
             } else if let Some(known) = disabled.known.get_mut(&history) {
-                // It heard of it in a half that is gone (decisions.md#intents-of-a-fenced-half), and comes back to one
-                // that never did.
+                // The node received the disable in a half that no longer exists
+                // (decisions.md#intents-of-a-fenced-half), and rejoins a half that never received it.
                 known.remove(&id);
             }
         }
@@ -239,7 +239,7 @@ impl Sim {
         }
         self.check_stored_by_all(id, &conf);
         let before = self.nodes.get(&id).map_or(conf.version, |node| node.disk.conf.version);
-        // What only a minority ever had in force can be lost with it.
+        // A configuration that was only ever active in a minority can be lost with that minority.
         let known = self.nodes.values().filter(|node| node.disk.conf.version >= before).count();
         let established = known > self.nodes.len() / 2 && !self.params.two_node && !self.founded_by_few;
         let Some(node) = self.nodes.get_mut(&id) else { return };
@@ -250,14 +250,14 @@ impl Sim {
         self.note(|| format!("  n{id} switches to configuration {}", conf.version));
     }
 
-    /// Whoever is a member must have had it on disk before it comes into force anywhere.
+    /// Every member must have stored a configuration before it becomes active anywhere.
     fn check_stored_by_all(&mut self, id: NodeId, conf: &ConfText) {
         let Some(state) = self.daemon(id).and_then(|daemon| daemon.engine.replicated()) else { return };
         let members: Vec<NodeId> = state.members.keys().copied().collect();
         let missing = members.into_iter().filter(|member| *member != id).find(|member| {
             let Some(node) = self.nodes.get(member) else { return false };
             let has = |stored: &ConfText| stored.digest == conf.digest || stored.version > conf.version;
-            // One that is on its way in gets it with the state.
+            // A joining node receives it with the state.
             let clean = state.members.get(member).is_some_and(|member| member.clean);
             clean && node.power && !has(&node.disk.conf) && !node.disk.stored.as_ref().is_some_and(has)
         });
@@ -271,11 +271,12 @@ impl Sim {
         }
     }
 
-    /// After an event of the group: whoever is at the same place of the same branch has the same state.
+    /// After a group event: nodes at the same position of the same branch must have the same state.
     pub(crate) fn check_state(&mut self, id: NodeId) {
         let Some(daemon) = self.daemon(id) else { return };
         let (Some(state), Some(position)) = (daemon.engine.replicated(), daemon.position) else { return };
-        // A large state is compared now and then, on all nodes at the same places: a difference does not go away.
+        // Large states are compared at intervals, at the same positions on all nodes. This suffices because differences
+        // persist.
         if !position.index.is_multiple_of(1 + state.services.len() as u64 / 32 * 8) {
             return;
         }

@@ -1,9 +1,10 @@
-//! The simulator: many engines in one process, one seed decides everything. It looks for what reading does not find.
+//! The simulator: runs many engines in one process, deterministically from one seed, to find bugs that reviews miss.
 //!
-//! Rooms: `cpg` and `quorum` (a model of corosync), `sim` (the clock and all that is to happen), `world` (what agents really do), `driver`
-//! (the daemon's loop, pure), `targets` (what nodes reach outside the cluster), `faults` and `operator` (what befalls the cluster), `invariants` and `goal` (what must hold at
-//! every step and in the end), `told` (what people are told meanwhile), `rogue` and `laws` (a member gone wrong, a law with
-//! a hole), `random` (a seed from birth to rest), `scenario` (a story and its transcript), `meter` (what the engines cost).
+//! Modules: `cpg` and `quorum` (a model of corosync), `sim` (clock and task queue), `world` (the effects of agents),
+//! `driver` (the daemon's loop, pure), `targets` (connectivity targets), `faults` and `operator` (faults and requests),
+//! `invariants` and `goal` (checks at every step and at the end), `told` (checks of status output), `rogue` and `laws`
+//! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
+//! transcripts), `meter` (CPU time of the engines).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod conf;

@@ -1,5 +1,5 @@
-//! What the engines cost: the processor time of each event, with the question for the next timeout that follows it. Asked by
-//! `engine_bench`; nothing in the simulation depends on it.
+//! Measures the engines' CPU time per event, including the query for the next timeout. Used by `engine_bench`; the
+//! simulation does not depend on it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use shared::ids::NodeId;
 /// Processor time of the engines, since the meter was last replaced.
 #[derive(Debug, Clone, Default)]
 pub struct Meter {
-    /// Of each event that came to a member, in order. What happens before, as the many questions to agents, costs less.
+    /// Time per event handled by a member, in order. Events before joining, such as the many probes, cost less.
     pub events: Vec<Duration>,
     pub nodes: BTreeMap<NodeId, Duration>,
-    /// What the node that decided last had spent by then.
+    /// Time that the node of the last decision had used up to that decision.
     pub last_decision: Option<Duration>,
 }
 
@@ -33,13 +33,13 @@ impl Meter {
         }
     }
 
-    /// Of all engines together.
+    /// Total of all engines.
     pub fn total(&self) -> Duration {
         self.nodes.values().sum()
     }
 }
 
-/// What this thread has used of a processor so far.
+/// CPU time used by this thread so far.
 pub(crate) fn processor_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     let part = |value: i64| u64::try_from(value).unwrap_or(0);

@@ -1,8 +1,10 @@
-//! Messages that nobody means: whatever comes over the group, a member either cannot read it and drops it, or reads it and goes on, and no
-//! message breaks what the law promises. Used by the test of the kept messages and their mutations, and by the fuzz target in `fuzz/`.
+//! Fuzzing of group messages: a member must either drop a message as unreadable or handle it and continue, and no
+//! message may break the guarantees of the law. Used by the test of the corpus and its mutations, and by the fuzz
+//! target in `fuzz/`.
 //!
-//! Most of what is spoilt at random fails at the first gate (unknown service, another epoch, another view). So it is handed to members
-//! in the middle of something (`listeners`), made to fit them first (`fitting`), and what comes of it is held against the state before (`judge`).
+//! Most random mutations fail the first validation (unknown service, wrong epoch, wrong view). Messages are therefore
+//! sent to members with operations in progress (`listeners`) and first adapted to their state (`fitting`). The
+//! resulting state is checked against the previous one (`judge`).
 
 use std::collections::BTreeMap;
 
@@ -22,11 +24,11 @@ pub use listeners::{Listener, Situation, listeners};
 
 use fitting::{Fitting, STRANGER};
 
-/// Longer than the cluster.conf that a member takes.
+/// Longer than the cluster.conf that a member accepts.
 const CONF_TOO_LONG: usize = 600_001;
 
-/// Hands the bytes to every member: as they are, and made to fit it. `false`: they are no message, and are dropped. Panics where a member
-/// does, and where what comes of it must not be.
+/// Delivers the bytes to every member, both unchanged and adapted to its state. Returns `false` if they do not decode.
+/// Panics if a member panics or reaches an invalid state.
 pub fn deliver(listeners: &[Listener], bytes: &[u8]) -> bool {
     let Some(message) = read(bytes) else { return false };
     let seed = bytes.iter().fold(0, |seed: u64, byte| seed.rotate_left(7) ^ u64::from(*byte));
@@ -40,13 +42,13 @@ pub fn deliver(listeners: &[Listener], bytes: &[u8]) -> bool {
     true
 }
 
-/// Tells a member some messages, one after another, with an event between them now and then that does not fit either. Returns how
-/// many there were, and how many of them could be read.
+/// Sends a member a series of messages, mixed with unexpected events. Returns how many messages were sent and how many
+/// could be decoded.
 pub fn talk(listener: &Listener, rng: &mut Rng, kept: &[Vec<u8>]) -> (u64, u64) {
     let mut talk = Talk::with(listener);
     let (count, mut understood) = (1 + rng.below(5), 0);
     if let Some(state) = talk.state_for_it().filter(|_| talk.engine.replicated().is_none() && rng.chance(500)) {
-        // What comes next finds a member that has just been given the state.
+        // The next message reaches a member that has just received the state.
         talk.tell_fitting(rng, state);
     }
     for _ in 0..count {
@@ -76,17 +78,17 @@ fn read(bytes: &[u8]) -> Option<Message> {
     Some(message)
 }
 
-/// A member that is being told things, and another with the same state that hears the same.
+/// The member under test, and a twin with the same state that receives the same messages.
 pub struct Talk<'a> {
     listener: &'a Listener,
     pub engine: Engine,
     twin: Option<Engine>,
     now: Time,
-    /// What it was told, for the one who reads of a failure.
+    /// The input so far, for the failure report.
     told: Vec<String>,
     nonce: u64,
     view: engine::ViewTag,
-    /// What it has said of itself since.
+    /// The hello that the member has sent since, if any.
     pub hello: Option<Message>,
 }
 
@@ -118,13 +120,13 @@ impl<'a> Talk<'a> {
         let Listener { me, incarnation, .. } = *self.listener;
         let mut fitting = Fitting { rng, me, incarnation, nonce: self.nonce, view: self.view, state: &state };
         for (from, message) in fitting.fit(message) {
-            // It travels like any other.
+            // It must survive encoding like any other message.
             assert!(read(&message.encode()).is_some(), "a message that fits cannot be read: {message:?}");
             self.tell(from, &message);
         }
     }
 
-    /// A message is delivered, and what comes of it is judged.
+    /// Delivers a message and checks the result.
     pub fn tell(&mut self, from: NodeId, message: &Message) {
         self.told.push(format!("n{from}: {}", summary(message)));
         let before = self.engine.replicated().cloned();
@@ -153,7 +155,7 @@ impl<'a> Talk<'a> {
         }
     }
 
-    /// Something befalls the member alone; from now on nobody else is like it.
+    /// Passes an event to this member only; from then on it has no twin.
     pub fn happen(&mut self, event: Event) -> Vec<Action> {
         self.told.push(format!("{event:?}").chars().take(200).collect());
         if matches!(event, Event::MembershipChanged { .. }) {
@@ -183,7 +185,7 @@ impl<'a> Talk<'a> {
         actions
     }
 
-    /// An event that no driver would send, or not now.
+    /// An event that a driver would never send, or not at this point.
     fn befall(&mut self, rng: &mut Rng) {
         let events = self.unfitting(rng);
         let event = events[rng.index(events.len())].clone();
@@ -194,7 +196,7 @@ impl<'a> Talk<'a> {
         }
     }
 
-    /// Events that fit nothing that the member has asked for.
+    /// Events that match no pending action of the member.
     pub fn unfitting(&self, rng: &mut Rng) -> Vec<Event> {
         let service = self.engine.replicated().and_then(|state| state.services.keys().next().cloned());
         let (service, nobodys) = (service.unwrap_or_default(), ServiceName::from("service:nobody"));
@@ -207,7 +209,7 @@ impl<'a> Talk<'a> {
         };
         let offer =
             |text: &str| Event::ConfOffered { offer: OfferId(9), text: text.to_owned(), origin: "nobody".into() };
-        // Nothing else is wrong with it.
+        // The configuration is otherwise valid.
         let long = self.engine.replicated().map_or(String::new(), |state| {
             let version = |number: u64| format!("config_version=\"{number}\"");
             let now = state.conf.version.0;
@@ -248,7 +250,7 @@ impl<'a> Talk<'a> {
         ]
     }
 
-    /// Whatever it was told, it answers who asks.
+    /// The member must still answer queries after any input.
     fn look(&mut self, rng: &mut Rng) {
         self.wait(1_000);
         let _ = self.engine.next_timeout(self.now);
@@ -280,9 +282,9 @@ impl<'a> Talk<'a> {
     }
 }
 
-/// The kind of a message, e.g. `decide-start`, as the kept ones are named.
+/// The kind of a message, e.g. `decide-start`, as used for corpus file names.
 pub fn kind_of(bytes: &[u8]) -> String {
-    // A state is long, and says what it is at its beginning.
+    // A snapshot is long, and its kind is at the start.
     let text = String::from_utf8_lossy(&bytes[bytes.len().min(1)..bytes.len().min(2_000)]).into_owned();
     let word_after = |mark: &str| {
         let rest = &text[text.find(mark)? + mark.len()..];
@@ -299,7 +301,7 @@ pub fn kind_of(bytes: &[u8]) -> String {
     inner.map_or(outer.clone(), |inner| format!("{outer}-{inner}"))
 }
 
-/// The first message of each kind that the lives of these seeds bring.
+/// The first message of each kind in the runs of these seeds.
 pub fn collect(seeds: std::ops::Range<u64>) -> BTreeMap<String, Vec<u8>> {
     let mut kept = BTreeMap::new();
     for seed in seeds {
@@ -310,7 +312,7 @@ pub fn collect(seeds: std::ops::Range<u64>) -> BTreeMap<String, Vec<u8>> {
     kept
 }
 
-/// A message spoilt in one of the ways in which bytes are spoilt, or in which a program writes what it should not.
+/// A message mutated to imitate data corruption or a buggy sender.
 pub fn spoil(rng: &mut Rng, kept: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = kept[rng.index(kept.len())].clone();
     for _ in 0..=rng.below(3) {
@@ -327,7 +329,7 @@ pub fn spoil(rng: &mut Rng, kept: &[Vec<u8>]) -> Vec<u8> {
             }
             4..=5 => replace_number(rng, &mut bytes, at),
             6 => {
-                // The end of another message behind the beginning of this one.
+                // Splice the end of another message onto the start of this one.
                 let other = &kept[rng.index(kept.len())];
                 let from = rng.index(other.len().max(1));
                 bytes.truncate(at);
@@ -342,7 +344,7 @@ pub fn spoil(rng: &mut Rng, kept: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
-/// The next number becomes one at the edge of what fits.
+/// Replaces the next number with a boundary value.
 fn replace_number(rng: &mut Rng, bytes: &mut Vec<u8>, at: usize) {
     let Some(from) = bytes[at..].iter().position(u8::is_ascii_digit).map(|offset| at + offset) else { return };
     let to = bytes[from..].iter().position(|byte| !byte.is_ascii_digit()).map_or(bytes.len(), |offset| from + offset);
@@ -350,7 +352,7 @@ fn replace_number(rng: &mut Rng, bytes: &mut Vec<u8>, at: usize) {
     bytes.splice(from..to, edges[rng.index(edges.len())].bytes());
 }
 
-/// The next quoted word becomes one of another message.
+/// Replaces the next quoted word with one from another message.
 fn replace_word(rng: &mut Rng, bytes: &mut Vec<u8>, at: usize, other: &[u8]) {
     let words: Vec<&[u8]> = other.split(|byte| *byte == b'"').skip(1).step_by(2).collect();
     if words.is_empty() {

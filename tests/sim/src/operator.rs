@@ -1,4 +1,4 @@
-//! Simulated administrators: requests, configurations, and what they do to set things right in the end.
+//! Simulated administrators: requests, configuration changes and final repairs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use shared::status::{Command, Request};
 use crate::sim::{Asked, Disabled, Sim, Task};
 
 impl Sim {
-    /// An operator asks for something on a node.
+    /// Submits a request on a node.
     pub fn request(&mut self, node: NodeId, command: Command) -> Option<RequestId> {
         let pid = self.daemon(node)?.pid;
         if self.nodes.get(&node).is_some_and(|node| node.frozen) {
@@ -67,7 +67,7 @@ impl Sim {
         }
     }
 
-    /// An operator hands in a new configuration on a node.
+    /// Submits a new configuration on a node.
     pub fn offer(&mut self, node: NodeId, conf: &ConfText) {
         if self.daemon(node).is_none() || self.nodes.get(&node).is_some_and(|node| node.frozen) {
             return;
@@ -88,7 +88,7 @@ impl Sim {
         self.rng.pick(&nodes).copied()
     }
 
-    /// Services of the newest configuration in force.
+    /// Services of the newest active configuration.
     pub fn known_services(&mut self) -> Vec<ServiceName> {
         let newest = self.nodes.values().map(|node| &node.disk.conf).max_by_key(|conf| conf.version).cloned();
         let Some(conf) = newest.and_then(|text| self.conf(&text)) else { return Vec::new() };

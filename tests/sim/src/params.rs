@@ -1,54 +1,54 @@
-//! How fast and how reliable the simulated world is. Drawn per seed (swarm testing): worlds that are all alike find little.
+//! Timing and failure rates of the simulated world. Drawn per seed (swarm testing), because uniform runs find few bugs.
 
 use crate::rng::Rng;
 
 /// A range in milliseconds, both ends included.
 pub type Range = (u64, u64);
 
-/// The world's habits.
+/// Timing and failure rates.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Params {
     pub two_node: bool,
-    /// States for joiners travel in pieces of this length.
+    /// Snapshots for joiners are split into pieces of this length.
     pub piece_bytes: usize,
-    /// Messages go through their wire form.
+    /// Messages are encoded and decoded.
     pub wire: bool,
     pub token_ms: Range,
     pub receive_ms: Range,
     pub take_ms: Range,
-    /// Now and then a daemon does not come to its events for longer.
+    /// How often a daemon stalls before it handles its events.
     pub stall_permille: u64,
     pub stall_ms: Range,
     pub quorum_ms: Range,
     pub token_loss_ms: Range,
     pub merge_ms: Range,
-    /// Rings that do not hold all who reach each other.
+    /// How often a ring omits reachable nodes.
     pub flap_permille: u64,
     pub run_ms: Range,
     /// Declared timeout of agents.
     pub timeout_ms: u64,
     pub fence_ms: Range,
     pub reboot_ms: Range,
-    /// From power to corosync, from corosync to the daemon.
+    /// Delay from power-on to corosync, and from corosync to the daemon.
     pub start_ms: Range,
     pub store_ms: Range,
     pub start_fails_permille: u64,
     pub stop_fails_permille: u64,
     pub monitor_fails_permille: u64,
     pub fence_fails_permille: u64,
-    /// The agent says that it is done and has done nothing.
+    /// How often a fence agent reports success without fencing.
     pub fence_lies_permille: u64,
     pub store_fails_permille: u64,
     /// A fenced node stays off.
     pub fence_leaves_off_permille: u64,
-    /// The kernel tells of dead resources.
+    /// The kernel reports dead resources.
     pub notices: bool,
-    /// Of addresses and mounts it tells beyond doubt that they are gone.
+    /// The kernel's reports of lost addresses and mounts are conclusive.
     pub notices_certain: bool,
 }
 
 impl Params {
-    /// A world without haste and without chance.
+    /// Fixed timing and no random failures.
     pub fn calm(two_node: bool) -> Self {
         Self {
             two_node,
@@ -81,7 +81,7 @@ impl Params {
         }
     }
 
-    /// A world of the seed.
+    /// Parameters drawn from the seed.
     pub fn draw(two_node: bool, rng: &mut Rng) -> Self {
         let mut scale = |small: u64, large: u64| -> Range {
             let high = match rng.below(3) {
@@ -122,12 +122,12 @@ impl Params {
             store_fails_permille: rare(rng, 200),
             fence_leaves_off_permille: rare(rng, 300),
             notices: rng.chance(500),
-            // From a copy, so that the seeds stay what they are.
+            // Uses a copy of the generator, so that existing seeds are unaffected.
             notices_certain: rng.clone().chance(500),
         }
     }
 
-    /// From now on nothing fails by itself and nothing dawdles.
+    /// Disables random failures and long delays.
     pub fn heal(&mut self) {
         self.stall_permille = 0;
         self.flap_permille = 0;

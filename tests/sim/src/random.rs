@@ -1,4 +1,4 @@
-//! One seed, one life of a cluster: it is drawn, started, troubled, healed, and then must come to rest.
+//! The run of one seed: generates a cluster, starts it, injects faults, repairs it, and expects it to settle.
 
 use engine::law::{self, LawCheck};
 use shared::ids::NodeId;
@@ -12,16 +12,16 @@ use crate::sim::{EPOCH_MS, Sim, Task, Trace};
 /// Simulated time that healing may take: some reboots, fencing rounds and check intervals one after another.
 const HEAL_BOUND_MS: u64 = 400_000;
 
-/// More steps than this in one seed: something goes in circles.
+/// More steps than this in one seed indicate a livelock.
 const STEPS_MAX: u64 = 120_000;
 
-/// What became of a seed.
+/// The result of a seed.
 #[derive(Debug, Clone)]
 pub struct Verdict {
     pub seed: u64,
     pub steps: u64,
     pub simulated_ms: u64,
-    /// Over the whole course: two runs of one seed have the same.
+    /// Hash of the whole run; equal for two runs of one seed.
     pub fingerprint: u64,
     pub violation: Option<String>,
     pub trace: Vec<String>,
@@ -34,13 +34,13 @@ pub struct Options {
     /// Wrong messages that a member sends.
     pub rogue: Option<Rogue>,
     pub trace: bool,
-    /// Fence agents lie half of the time.
+    /// Fence agents falsely report success half of the time.
     pub lying_fences: bool,
-    /// cluster.conf asks for a witness of each fencing.
+    /// cluster.conf requires a witness of each fencing.
     pub require_witness: bool,
-    /// Services follow connectivity targets, which come and go.
+    /// Services follow connectivity targets that fail and recover.
     pub targets: bool,
-    /// Operators move services often, which can run on two nodes but for their addresses, and use `fence_node`.
+    /// Operators often move services and use `fence_node`. Except for their addresses, services can run on two nodes.
     pub moves: bool,
 }
 
@@ -64,7 +64,7 @@ pub fn run_seed(seed: u64, options: Options) -> Verdict {
     live(seed, options, |_| {}, |_| {})
 }
 
-/// `prepare` sees the cluster before anything has happened, `look` when everything has.
+/// Calls `prepare` before the run and `look` after it.
 fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl FnOnce(&mut Sim)) -> Verdict {
     let mut rng = Rng::new(seed);
     let mut spec = Spec::draw(&mut rng);
@@ -79,7 +79,7 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
         params.fence_lies_permille = 500;
     }
     let mut sim = Sim::new(params, rng, options.law, spec.nodes, &spec.render(false));
-    // It doubles the time that a seed takes.
+    // The comparison doubles the run time of a seed.
     sim.compares = seed.is_multiple_of(4);
     if sim.rng.chance(250) {
         // A rolling upgrade is under way.
@@ -112,7 +112,7 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     }
 }
 
-/// Every message that is sent in the life of a seed, as it travels.
+/// Every message sent in the run of a seed, encoded.
 pub fn messages_of(seed: u64) -> Vec<Vec<u8>> {
     let mut heard = Vec::new();
     live(
@@ -141,7 +141,7 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, options: Options) {
             sim.later(delay, Task::Boot(id));
         }
     }
-    // The larger the cluster, the more befalls it and the more is asked of it.
+    // Larger clusters get more faults and requests.
     let mut faults = [1, 2, 2, 3, 3, 4][sim.rng.index(6)] + u64::from(spec.nodes / 4);
     let mut works = sim.rng.below(10 + u64::from(spec.nodes));
     let pace = [30, 100, 250][sim.rng.index(3)];

@@ -1,5 +1,6 @@
-//! The only source of chance in the simulator: splitmix64 from one seed. The same seed draws the same numbers on every
-//! machine. In a calm simulation (scenarios, exhaustive search) nothing is drawn: every range gives its lowest value.
+//! The only source of randomness in the simulator: splitmix64 from one seed. The same seed draws the same numbers on
+//! every machine. In a calm simulation (scenarios, exhaustive search) nothing is drawn: every range gives its lowest
+//! value.
 
 /// A stream of numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -1,5 +1,5 @@
-//! A member that has gone wrong: it sends decisions and goodbyes that its policy would never make. With the whole law they do no
-//! harm; with a rule taken out the simulator must notice.
+//! A faulty member: it sends decisions and goodbyes that its policy would never produce. The complete law makes them
+//! harmless; with a rule disabled, the simulator must detect a violation.
 
 use engine::placement::{Level, Situation, level};
 use engine::{AfterStop, Branch, Decide, Decision, Message, Replicated, ViewTag};
@@ -14,7 +14,7 @@ use crate::sim::Sim;
 pub struct Rogue(pub Option<u8>);
 
 impl Rogue {
-    /// Sends one wrong message. `false`: there was no occasion for it.
+    /// Sends one invalid message. Returns `false` if there was no opportunity.
     pub fn inject(self, sim: &mut Sim) -> bool {
         let rule = self.0.unwrap_or_else(|| 1 + u8::try_from(sim.rng.below(7)).unwrap_or(0));
         let Some((node, state)) = some_state(sim) else { return false };
@@ -61,7 +61,7 @@ fn pick_member(sim: &mut Sim, state: &Replicated, wanted: impl Fn(NodeId, &engin
     sim.rng.pick(&fitting).copied()
 }
 
-/// Only nodes that the service's domain allows: what is looked for is the hole in the law, not a careless policy.
+/// Picks only nodes that the service's domain allows: the test looks for gaps in the law, not in the policy.
 fn pick_target(
     sim: &mut Sim,
     state: &Replicated,

@@ -1,5 +1,5 @@
-//! Stories: a text of verbs, run in a calm world, and the transcript that they give. `tests/scenarios/*.txt` are such stories;
-//! `cargo test -p sim --test scenarios` runs them, `UPDATE_EXPECT=1` writes what came out.
+//! Scenarios: a list of commands, run without randomness, and the resulting transcript. The files are
+//! `tests/scenarios/*.txt`. `cargo test -p sim --test scenarios` runs them; `UPDATE_EXPECT=1` updates the transcripts.
 //!
 //! ```text
 //! # one sentence of story
@@ -28,16 +28,16 @@ use crate::random::seconds;
 use crate::rng::Rng;
 use crate::sim::{Behaviour, Sim, Task, Trace};
 
-/// `settle` ends when this long nothing worth a line has happened.
+/// `settle` ends after this long without a new transcript line.
 const QUIET_MS: u64 = 30_000;
 
-/// `settle` ends at the latest after this.
+/// Time limit of `settle`.
 const SETTLE_MAX_MS: u64 = 600_000;
 
-/// A story as it was read.
+/// A parsed scenario.
 #[derive(Debug, Clone)]
 pub struct Story {
-    /// The verbs with their head line, up to the dashes.
+    /// The description and the commands, up to the dashes.
     pub head: String,
     /// The transcript that is expected.
     pub expected: String,
@@ -51,7 +51,8 @@ impl Story {
         Ok(Self { head: head.to_owned(), expected: expected.to_owned() })
     }
 
-    /// Runs the verbs and returns the transcript. `confs`: where configurations are; `detailed`: with every message and agent.
+    /// Runs the commands and returns the transcript. `confs`: directory of configurations; `detailed`: include every
+    /// message and agent run.
     pub fn run(&self, confs: &Path, detailed: bool) -> Result<String> {
         let mut stage = Stage { confs, text: String::new(), sim: None, detailed };
         for (number, line) in self.head.lines().enumerate() {
@@ -115,7 +116,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Takes an element out of the configuration, with what is in it.
+    /// Removes an element and its children from the configuration.
     fn remove(&mut self, tag: &str, name: &str) -> Result<()> {
         let start = self.text.find(&format!("<{tag} name=\"{name}\"")).context("there is no such element")?;
         let head = start + self.text[start..].find('>').context("the element does not end")? + 1;
@@ -138,7 +139,7 @@ impl Stage<'_> {
     }
 
     fn conf(&self) -> Result<ConfText> {
-        // A node starts with whatever can be read.
+        // A node starts with any configuration that parses.
         let loaded = shared::conf::load(&self.text);
         ensure!(loaded.conf.is_some(), "the configuration cannot be read: {:?}", loaded.findings);
         Ok(crate::conf::from_text(&self.text))
@@ -391,8 +392,8 @@ fn settle(sim: &mut Sim) {
     }
 }
 
-/// `at start power`: when the next start has its place in the order, and nobody has done it yet, the node it is about loses its
-/// power; with a node, that one.
+/// `at start power`: when the next start is ordered but not yet executed, its target node loses power. If a node is
+/// given, that node does instead.
 fn parse_ambush(moment: &str, blow: &str, node: Option<NodeId>) -> Result<Ambush> {
     let moment = match moment {
         "hello" => Moment::Hello,

@@ -1,6 +1,6 @@
-//! The simulation: nodes, corosync, agents and operators in one process, one clock, one seed. Everything that will happen is a
-//! `Task` with its time; a step takes the earliest. The random runs, the scenarios and the exhaustive search all step the
-//! same `Sim`; they differ in who chooses delays and order.
+//! The simulation: nodes, corosync, agents and operators in one process, one clock, one seed. Every future event is a
+//! `Task` with a due time; a step runs the earliest. The random runs, the scenarios and the exhaustive search all step
+//! the same `Sim`; they differ in how delays and order are chosen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::targets::{TargetMoves, View};
 /// When every simulation begins.
 pub const EPOCH_MS: u64 = 1_000_000_000;
 
-/// Something that will happen. `pid` ties it to one life of a daemon.
+/// A scheduled event. `pid` ties it to one daemon process.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Task {
     /// The token is at the node.
@@ -32,7 +32,7 @@ pub enum Task {
     Take(NodeId, u32),
     /// The node's corosync notices that its ring must change.
     FormRing(NodeId),
-    /// The quorum service tells the daemon.
+    /// The quorum service notifies the daemon.
     TellQuorum {
         node: NodeId,
         pid: u32,
@@ -42,7 +42,7 @@ pub enum Task {
     },
     /// `next_timeout` of the engine.
     Timer(NodeId, u32, u64),
-    /// What an agent does takes effect.
+    /// An agent's operation takes effect.
     RunEffect(NodeId, u64),
     /// An agent ends.
     RunEnd(NodeId, u64),
@@ -50,7 +50,7 @@ pub enum Task {
     FenceEffect {
         victim: NodeId,
         boots: bool,
-        /// An agent that waits first dies with its node: which one, and in which of its lives.
+        /// The node and boot on which a delayed agent waits; the agent dies with that node.
         waited_on: Option<(NodeId, u32)>,
     },
     FenceEnd {
@@ -58,7 +58,7 @@ pub enum Task {
         pid: u32,
         id: FenceId,
         succeeded: bool,
-        /// The devices that were asked, and whether they did it.
+        /// The devices that were tried, and whether each succeeded.
         devices: Vec<(String, bool)>,
     },
     /// `fence_node` on a node ends.
@@ -70,7 +70,7 @@ pub enum Task {
     },
     Boot(NodeId),
     StartCorosync(NodeId),
-    /// A corosync that was told to stop is gone.
+    /// corosync finishes its shutdown.
     StopCorosync(NodeId),
     StartDaemon(NodeId),
     ConfStored {
@@ -82,7 +82,7 @@ pub enum Task {
     },
     /// The daemon notices that its corosync is gone.
     TellCorosyncLost(NodeId, u32),
-    /// The kernel tells of a dead resource.
+    /// The kernel reports a dead resource.
     Notice {
         node: NodeId,
         pid: u32,
@@ -90,11 +90,11 @@ pub enum Task {
         resource: ResourceName,
     },
     Thaw(NodeId),
-    /// The driver of a daemon says which connectivity targets it reaches.
+    /// The driver of a daemon reports which connectivity targets it reaches.
     LookAtTargets(NodeId, u32),
 }
 
-/// One machine, as it really is.
+/// The actual state of one machine.
 #[derive(Debug, Clone)]
 pub struct Node {
     pub power: bool,
@@ -104,24 +104,24 @@ pub struct Node {
     pub frozen: bool,
     /// The cable of its service network is plugged in.
     pub plugged: bool,
-    /// What it reaches outside the cluster.
+    /// The connectivity targets that it reaches.
     pub view: View,
     /// Tasks that came due while it was frozen.
     pub frozen_tasks: Vec<Task>,
     /// Resources that really run.
     pub running: BTreeSet<(ServiceName, ResourceName)>,
     pub runs: BTreeMap<u64, AgentRun>,
-    /// What its daemons have kept of what they started; gone with the power.
+    /// The daemons' record of started services; lost on power-off.
     pub started: BTreeMap<ServiceName, Vec<Service>>,
     pub disk: Disk,
     pub daemon: Option<Daemon>,
     /// Whether corosync and the daemon are started again when they are not running.
     pub starts: bool,
-    /// The protocol that its installed release speaks.
+    /// The protocol version of its installed release.
     pub speaks: u8,
     /// corosync still waits to see all nodes once (`wait_for_all`).
     pub waits_for_all: bool,
-    /// What its votequorum says now: ring and whether quorate.
+    /// Current votequorum state: the ring and whether it is quorate.
     pub quorum: (u64, bool),
     pub quorum_told_at: u64,
 }
@@ -136,15 +136,16 @@ pub struct Disk {
     pub history: Option<History>,
 }
 
-/// Names one history of the cluster: its number, and when it was founded. Two halves may found one with the same number.
+/// Names one history of the cluster: its number, and when it was founded. Two halves may found one with the same
+/// number.
 pub type History = (u64, Time);
 
 /// A service that an operator has disabled.
 #[derive(Debug, Clone)]
 pub struct Disabled {
     pub request: RequestId,
-    /// Members that know of it, by history. Another history may not know: what is accepted by a half that is then fenced, and
-    /// that the other half never heard of, is lost with it (decisions.md#intents-of-a-fenced-half).
+    /// Members that have received the disable, by history. A disable accepted by only one half is lost if that half is
+    /// fenced (decisions.md#intents-of-a-fenced-half).
     pub known: BTreeMap<History, BTreeSet<NodeId>>,
 }
 
@@ -156,14 +157,14 @@ pub struct Daemon {
     pub timer: Option<u64>,
     pub runs: BTreeMap<RunId, u64>,
     pub joined: bool,
-    /// The last word it got on quorum.
+    /// The last quorum state reported to it.
     pub quorate_told: bool,
     /// Place of the last event it took from its group.
     pub position: Option<Position>,
     pub in_force: ConfVersion,
 }
 
-/// One execution of an agent, as it really goes.
+/// The actual state of one agent run.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct AgentRun {
     pub service: ServiceName,
@@ -174,12 +175,12 @@ pub struct AgentRun {
     /// `None`: its daemon is gone.
     pub asked_by: Option<(u32, RunId)>,
     pub takes_effect: bool,
-    /// A stop of what another service on the node still uses: nothing is run.
+    /// A stop of a resource that another service on the node still uses: no agent runs.
     pub only_released: bool,
     pub code: Option<i32>,
 }
 
-/// What was asked, and how it went on.
+/// A request and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Asked {
     pub node: NodeId,
@@ -196,11 +197,11 @@ pub enum Behaviour {
     Works,
     /// Fails and changes nothing.
     Fails,
-    /// The same, with this exit code.
+    /// Like `Fails`, with this exit code.
     Says(i32),
-    /// Fails, but what was wanted has happened.
+    /// Reports failure, but the operation takes effect.
     FailsAfterEffect,
-    /// Works, and takes a few seconds for it.
+    /// Succeeds after a few seconds.
     Slow,
     /// Does not end before its timeout.
     Hangs,
@@ -224,11 +225,11 @@ pub struct Sim {
     next_pid: u32,
     pub asked: BTreeMap<RequestId, Asked>,
     pub offers: BTreeMap<u64, bool>,
-    /// Agents that behave otherwise than the parameters say: by node (or all), resource, operation.
+    /// Overrides of agent behaviour, by node (or all), resource and operation.
     pub behaviours: BTreeMap<(Option<NodeId>, ResourceName, Operation), Behaviour>,
     /// Fence methods that do not work, by victim (or all).
     pub broken_fences: BTreeSet<Option<NodeId>>,
-    /// Fence agents that say that they are done and do nothing, by victim (or all).
+    /// Fence agents that report success without fencing, by victim (or all).
     pub lying_fences: BTreeSet<Option<NodeId>>,
     /// Fence devices that do nothing, for one node or for all.
     pub broken_devices: BTreeSet<(Option<NodeId>, String)>,
@@ -236,7 +237,7 @@ pub struct Sim {
     pub fences_leave_off: bool,
     /// Nodes that cannot store a configuration.
     pub full_disks: BTreeSet<NodeId>,
-    /// Nodes that take long to store one.
+    /// Nodes that store a configuration slowly.
     pub slow_disks: BTreeSet<NodeId>,
     /// Hash of the replicated state by branch and position.
     pub states: BTreeMap<(u64, Position), u64>,
@@ -245,25 +246,25 @@ pub struct Sim {
     pub disabled: BTreeMap<ServiceName, Disabled>,
     /// Histories that have begun.
     pub(crate) founded: BTreeSet<History>,
-    /// The cluster was founded by fewer daemons than would be quorate: newer intents and configurations of the others may be
-    /// lost (they are lost with the others anyway if those never come back).
+    /// The cluster was founded by fewer daemons than would be quorate: newer intents and configurations of the others
+    /// may be lost (they are lost with the others anyway if those never come back).
     pub founded_by_few: bool,
-    /// Failover domains that have been changed: what runs stays where the old one had it.
+    /// Failover domains that have changed; running services stay where the old definition placed them.
     pub changed_domains: BTreeSet<String>,
     pub(crate) target_moves: TargetMoves,
     confs: BTreeMap<ConfDigest, Arc<Conf>>,
-    /// Histories of nodes that were demoted or founded anew: what was accepted there may be lost.
+    /// Nodes were demoted or founded a new history, so accepted requests may be lost.
     pub histories_lost: bool,
     pub messages_second: (u64, u64),
     /// More messages than this within one second are a violation.
     pub messages_max: u64,
-    /// After every event the engine is held against one that looks at everything again.
+    /// After every event, compare the engine with one that does a full evaluation.
     pub compares: bool,
-    /// What the engines cost; `None`: not measured.
+    /// CPU time of the engines; `None`: not measured.
     pub meter: Option<Meter>,
-    /// What was sent, as it travels; `None`: not kept.
+    /// The sent messages, encoded; `None`: not recorded.
     pub heard: Option<Vec<Vec<u8>>>,
-    /// How often it might have been looked at what nodes tell.
+    /// Number of opportunities so far to check the nodes' status output.
     pub(crate) looks: u64,
     pub violation: Option<String>,
     pub trace: Option<Trace>,
@@ -271,11 +272,11 @@ pub struct Sim {
     pub ambush: Option<crate::faults::Ambush>,
 }
 
-/// Lines for people.
+/// The human-readable trace.
 #[derive(Debug, Clone, Default)]
 pub struct Trace {
     pub lines: Vec<(u64, String)>,
-    /// With every message and agent, not only facts and what befell the world.
+    /// Include every message and agent run, not only facts and faults.
     pub detailed: bool,
     /// With the starts and stops of agents.
     pub agents: bool,
@@ -366,7 +367,7 @@ impl Sim {
 
     // Time and tasks.
 
-    /// Puts a task `delay` milliseconds ahead.
+    /// Schedules a task `delay` milliseconds ahead.
     pub fn later(&mut self, delay: u64, task: Task) {
         self.task_count += 1;
         self.tasks.insert((self.now + delay, self.task_count), task);
@@ -386,7 +387,7 @@ impl Sim {
         }
     }
 
-    /// Does one task now.
+    /// Runs one task now.
     pub fn perform_task(&mut self, task: Task) {
         self.steps += 1;
         if let Some(node) = task.node().and_then(|id| self.nodes.get_mut(&id)).filter(|node| node.frozen)
@@ -441,7 +442,7 @@ impl Sim {
         }
     }
 
-    /// Whether this very daemon still runs.
+    /// Whether the daemon with this pid still runs.
     pub fn lives(&self, node: NodeId, pid: u32) -> bool {
         self.nodes.get(&node).and_then(|node| node.daemon.as_ref()).is_some_and(|daemon| daemon.pid == pid)
     }
@@ -484,7 +485,7 @@ impl Sim {
         Some(conf)
     }
 
-    /// The configuration that the engine of a node has in force.
+    /// The active configuration of a node's engine.
     pub(crate) fn conf_in_force(&mut self, id: NodeId) -> Option<Arc<Conf>> {
         let text = &self.daemon(id)?.engine.replicated()?.conf;
         match self.confs.get(&text.digest) {
@@ -493,9 +494,9 @@ impl Sim {
         }
     }
 
-    // For people.
+    // Trace output.
 
-    /// A line of the transcript: a fact, or something that befell the world.
+    /// Adds a transcript line: a fact or an external event.
     pub fn tell(&mut self, line: impl FnOnce() -> String) {
         let now = self.now;
         if let Some(trace) = &mut self.trace {
@@ -510,7 +511,7 @@ impl Sim {
         }
     }
 
-    /// A line that several members tell alike and that is shown once.
+    /// Adds a line only once, even if several members report it.
     pub fn tell_once(&mut self, key: String, line: impl FnOnce() -> String) {
         let now = self.now;
         if let Some(trace) = &mut self.trace
@@ -520,7 +521,7 @@ impl Sim {
         }
     }
 
-    /// Something that must never be is.
+    /// Records an invariant violation.
     pub fn violate(&mut self, what: impl FnOnce() -> String) {
         if self.violation.is_none() {
             let what = what();
@@ -626,7 +627,7 @@ impl Sim {
         Event::Delivered { from, message: Box::new(message) }
     }
 
-    /// Whoever's ring no longer fits the network will notice, each at its own time.
+    /// Each node whose ring no longer matches the network detects that after its own delay.
     pub fn network_changed(&mut self) {
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         for node in nodes {
@@ -641,7 +642,7 @@ impl Sim {
 
     fn form_ring(&mut self, node: NodeId) {
         if !self.cpg.needs_ring(node) {
-            // The cut was shorter than the token's patience: the old ring goes on.
+            // The outage was shorter than the token timeout, so the old ring continues.
             self.later(0, Task::Token(node));
             self.later(0, Task::Receive(node));
             return;
@@ -672,7 +673,7 @@ impl Sim {
         let Some((RingId { seq, .. }, _)) = members.first().and_then(|node| self.cpg.ring(*node)) else { return };
         let expected = self.nodes.len();
         let all = members.len() == expected;
-        // Who has seen all nodes tells the others.
+        // One member that has seen all nodes ends the wait for the whole ring.
         let seen = all || members.iter().any(|id| self.nodes.get(id).is_some_and(|node| !node.waits_for_all));
         let quorate = is_quorate(members.len(), expected, self.params.two_node, seen);
         let votes = u32::try_from(members.len()).unwrap_or(0);
@@ -685,7 +686,7 @@ impl Sim {
         }
     }
 
-    /// The quorum service will tell the daemon, in its own time but in its own order.
+    /// Schedules a quorum notification. Notifications have their own delay but stay in order.
     pub fn plan_quorum(&mut self, id: NodeId, votes: u32) {
         let delay = self.rng.between(self.params.quorum_ms);
         let at = self.now + delay;
@@ -714,7 +715,7 @@ impl Sim {
         self.happen(node, Event::QuorumChanged { ring_seq, quorate, votes, votes_expected, members: Vec::new() });
     }
 
-    // Starting and ending of programs.
+    // Starting and stopping processes.
 
     /// A node gets power and boots.
     pub fn boot(&mut self, id: NodeId) {
@@ -768,7 +769,7 @@ impl Sim {
             position: None,
             in_force: node.disk.conf.version,
         });
-        // Agents of an earlier daemon are killed before the new one looks.
+        // Agents of an earlier daemon are killed before the new one probes.
         for key in orphans {
             if self.rng.chance(500) {
                 self.run_effect(id, key);
@@ -785,7 +786,7 @@ impl Sim {
         self.begin_to_look(id);
     }
 
-    /// The daemon is gone, in whatever way; its agents go on.
+    /// Removes the daemon, however it ended; its agents keep running.
     pub fn drop_daemon(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id) else { return };
         node.daemon = None;
@@ -810,7 +811,7 @@ impl Sim {
         self.network_changed();
     }
 
-    /// corosync dies under a living daemon.
+    /// corosync dies while the daemon runs.
     pub fn stop_corosync(&mut self, id: NodeId) {
         if !self.cpg.is_up(id) {
             return;
@@ -824,7 +825,7 @@ impl Sim {
         self.network_changed();
     }
 
-    /// corosync is told to stop under a living daemon: the group hears that the process is gone before the node is.
+    /// corosync shuts down while the daemon runs: the group sees the process leave before the node does.
     pub fn shut_down_corosync(&mut self, id: NodeId) {
         if !self.cpg.is_up(id) {
             return;
@@ -837,7 +838,7 @@ impl Sim {
         self.later(delay, Task::StopCorosync(id));
     }
 
-    /// The node stands still: nothing runs on, nothing is forgotten.
+    /// Freezes the node: nothing executes and no state is lost.
     pub fn freeze(&mut self, id: NodeId, for_ms: u64) {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.power && !node.frozen) else { return };
         node.frozen = true;
@@ -875,7 +876,7 @@ impl Sim {
 }
 
 impl Task {
-    /// The node on which it happens; `None` for what happens in the world.
+    /// The node of this task; `None` for external events.
     pub fn node(&self) -> Option<NodeId> {
         match self {
             Self::Token(node)

@@ -1,4 +1,4 @@
-//! Connectivity targets as they really are, what each node's driver says of them, and what a service may do because of them.
+//! Connectivity targets: their actual state, each driver's reports, and checks of the resulting service moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,26 +10,26 @@ use shared::status::{Fact, FactKind, MoreTargets, Reason, Subject, TargetStatus}
 
 use crate::sim::{History, Sim, Task};
 
-/// Until a driver believes that a target is lost, or back.
+/// Delay until a driver reports a target as lost or recovered.
 const LOST_AFTER_MS: u64 = 10_000;
 const BACK_AFTER_MS: u64 = 4_000;
-/// Until it says that no target answers.
+/// Delay until a driver reports that no target responds.
 const SILENT_AFTER_MS: u64 = 4_000;
 /// The first answer after the start of a daemon.
 const FIRST_MS: u64 = 1_000;
-/// That a node was better must have been said within this time before a service moves there: members can be slow to hear it.
+/// A node must have been reported as better within this time before a service moves there; reports can arrive late.
 const MEMORY_MS: u64 = 60_000;
 
 /// What a node reaches.
 #[derive(Debug, Clone, Default)]
 pub struct View {
-    /// Targets that it cannot reach, and since when; of the others only those that it could not reach before.
+    /// Reachability of each target and the time of its last change. Omits targets that have never failed.
     really: BTreeMap<String, (bool, u64)>,
-    /// What its driver has said, with the time.
+    /// The driver's reports, with their times.
     said: Vec<(u64, BTreeMap<String, bool>)>,
 }
 
-/// Moves for targets that were decided, as all members tell them.
+/// Moves decided because of targets, as reported by all members.
 pub(crate) type TargetMoves = BTreeMap<(History, ServiceName), BTreeSet<Time>>;
 
 impl View {
@@ -37,7 +37,7 @@ impl View {
         self.really.get(target).copied().unwrap_or((true, 0))
     }
 
-    /// How many of these targets it had said to reach at some time.
+    /// How many of these targets the node had reported as reachable at the given time.
     fn count(&self, targets: &[&str], at: u64) -> Option<usize> {
         let said = self.said.iter().rev().find(|(from, _)| *from <= at)?;
         Some(said.1.iter().filter(|(name, reached)| **reached && targets.contains(&name.as_str())).count())
@@ -45,7 +45,7 @@ impl View {
 }
 
 impl Sim {
-    /// A node loses the way to a target, or finds it again.
+    /// Makes a target reachable or unreachable from a node.
     pub fn set_target(&mut self, id: NodeId, target: &str, reached: bool) {
         let now = self.now;
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.view.reaches(target).0 != reached) else { return };
@@ -76,7 +76,7 @@ impl Sim {
         }
     }
 
-    /// Only where there are targets, so that the other seeds stay what they are.
+    /// Only if there are targets, so that other seeds are unaffected.
     pub(crate) fn plan_look(&mut self, id: NodeId, delay: u64) {
         let has_targets = self.conf_of(id).is_some_and(|conf| !conf.connectivity.targets.is_empty());
         if let Some(pid) = self.daemon(id).map(|daemon| daemon.pid).filter(|_| has_targets) {
@@ -84,13 +84,13 @@ impl Sim {
         }
     }
 
-    /// What the driver of a node goes by.
+    /// The configuration that the driver of a node uses.
     fn conf_of(&mut self, id: NodeId) -> Option<Arc<Conf>> {
         let text = self.nodes.get(&id)?.disk.conf.clone();
         self.conf(&text)
     }
 
-    /// A daemon has started: its driver begins to ask the targets.
+    /// A daemon has started: its driver begins to probe the targets.
     pub(crate) fn begin_to_look(&mut self, id: NodeId) {
         if let Some(node) = self.nodes.get_mut(&id) {
             node.view.said.clear();
@@ -121,11 +121,11 @@ impl Sim {
         self.happen(id, Event::TargetsSeen { targets: targets.map(status).collect(), silent });
     }
 
-    /// A member tells that a service moves for its targets: the other node must have been better, and it must not do so too often.
+    /// Checks a move caused by targets: the new node must have been better, and the service must not move too often.
     pub(crate) fn check_target_move(&mut self, id: NodeId, fact: &Fact) {
         let Some(Reason::BetterNode { targets: Some(more), .. }) = &fact.reason else { return };
         let Subject::Service(service) = &fact.subject else { return };
-        // Of other services, this kind says that the next node is prepared; they stop afterwards.
+        // For other services this fact means that the next node is being prepared; they stop afterwards.
         let migrates = fact.kind == FactKind::ServiceMigrating && service.0.starts_with("vm:");
         if !migrates && fact.kind != FactKind::ServiceStopping {
             return;

@@ -1,5 +1,4 @@
-//! What people are told must agree with what is done: the reasons of `clustat --why` and the states of `clustat`, asked of the
-//! engines of the simulation while everything happens.
+//! Checks during the simulation that status output (`clustat`, `clustat --why`) agrees with the engines' actions.
 
 use engine::{Decision, Message, why};
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
@@ -9,12 +8,12 @@ use shared::why::{Assumption, Outcome, Test, Verdict};
 
 use crate::sim::Sim;
 
-/// Of so many events of the group, one is followed by a look at what the node tells. A look takes longer than most events, and much
-/// longer with many services.
+/// Status output is checked once per this many group events. A check takes longer than most events, and much longer
+/// with many services.
 const LOOK_EVERY: u64 = 16;
 
 impl Sim {
-    /// A node has decided something: if it starts a service, then its own explanation lets the service run there.
+    /// If a node decides to start a service, its own explanation must allow the service on the target node.
     pub(crate) fn check_reasons(&mut self, id: NodeId, message: &Message) {
         let Message::Decide(decide) = message else { return };
         let Decision::Start { service, on, .. } = &decide.decision else { return };
@@ -31,7 +30,7 @@ impl Sim {
         }
     }
 
-    /// What a node tells after an event of the group.
+    /// Checks a node's status output after a group event.
     pub(crate) fn check_told(&mut self, id: NodeId) {
         self.looks += 1;
         let Some(engine) = self.daemon(id).map(|daemon| &daemon.engine) else { return };
@@ -55,7 +54,7 @@ impl Sim {
         }
     }
 
-    /// What a member shows, a line per node and service (`clustat`, `fence_tool ls`).
+    /// Prints a member's status, a line per node and service (`clustat`, `fence_tool ls`).
     pub(crate) fn tell_status(&mut self, id: NodeId) -> Option<()> {
         let status = self.daemon(id)?.engine.status(Time(self.now));
         let mut lines = vec![format!("{:?}, quorate {}", status.phase, status.quorum.quorate)];
@@ -86,7 +85,7 @@ impl Sim {
         Some(())
     }
 
-    /// How far the resources of a service are, as a member shows them.
+    /// Prints the resource states of a service, as a member shows them.
     pub(crate) fn tell_resources(&mut self, id: NodeId, service: &ServiceName) -> Option<()> {
         let status = self.daemon(id)?.engine.status(Time(self.now));
         let service = status.services.into_iter().find(|shown| shown.name == *service)?;
@@ -96,7 +95,7 @@ impl Sim {
         Some(())
     }
 
-    /// What is known of the fence methods of a node, as a member shows it.
+    /// Prints the test status of a node's fence methods, as a member shows it.
     pub(crate) fn tell_proofs(&mut self, id: NodeId, node: &NodeName) -> Option<()> {
         let status = self.daemon(id)?.engine.status(Time(self.now));
         let shown = status.nodes.into_iter().find(|shown| shown.name == *node)?;
@@ -107,7 +106,7 @@ impl Sim {
         Some(())
     }
 
-    /// What a member answers when asked why a service is as it is (`clustat --why`).
+    /// Prints a member's explanation of a service's state (`clustat --why`).
     pub(crate) fn tell_why(&mut self, id: NodeId, service: &ServiceName) -> Option<()> {
         let explanation = self.daemon(id)?.engine.explain(Time(self.now), service)?;
         let tested = |tests: &[Test]| -> String {
@@ -129,7 +128,7 @@ impl Sim {
         Some(())
     }
 
-    /// What a member answers when asked what would happen (`clusvcadm --plan`, the page What if).
+    /// Prints a member's prediction (`clusvcadm --plan`, the What if page).
     pub(crate) fn tell_prediction(&mut self, id: NodeId, assumption: &Assumption) -> Option<()> {
         let prediction = self.daemon(id)?.engine.predict(Time(self.now), assumption);
         let mut lines: Vec<String> =
@@ -153,7 +152,7 @@ fn place((state, owner): &(ServiceState, Option<NodeName>)) -> String {
     format!("{}{}", state.name(), owner.as_ref().map(|owner| format!(" on {owner}")).unwrap_or_default())
 }
 
-/// What contradicts itself in a service that a node shows.
+/// Finds an inconsistency in the status of a service.
 fn wrong_about(status: &ClusterStatus, service: &ServiceStatus) -> Option<String> {
     let name = &service.name;
     let owned = matches!(service.state, ServiceState::Started | ServiceState::Starting | ServiceState::Stopping);

@@ -1,4 +1,4 @@
-//! What agents really do on a node: which resources run, whatever anybody believes.
+//! The effects of agents on a node: which resources actually run, regardless of the engines' state.
 
 use engine::{Event, Operation, Run, RunId};
 use shared::conf::model::Service;
@@ -65,7 +65,7 @@ impl Sim {
             Operation::Start => {
                 node.running.insert(what);
             }
-            // Resources of one name are one thing on the node: one agent's stop takes it from every service.
+            // Resources with the same name are shared on a node: a stop affects every service that uses one.
             Operation::Stop if !run.only_released => {
                 node.running.retain(|(_, resource)| *resource != what.1);
             }
@@ -85,7 +85,7 @@ impl Sim {
         }
     }
 
-    /// A guest goes over to the other node, if that is there; from one moment to the next it runs there and not here.
+    /// Moves a guest atomically to the other node, if that node is available.
     fn guest_moves(
         &mut self,
         id: NodeId,
@@ -129,7 +129,7 @@ impl Sim {
         }
     }
 
-    /// A resource ends by itself.
+    /// Makes a resource die.
     pub fn resource_dies(&mut self, id: NodeId, service: &ServiceName, resource: &ResourceName) {
         let Some(node) = self.nodes.get_mut(&id) else { return };
         if !node.running.remove(&(service.clone(), resource.clone())) {
@@ -143,14 +143,14 @@ impl Sim {
         }
     }
 
-    /// What the kernel says beyond doubt of a resource that has ended: only of addresses and mounts, and not if it is back already.
+    /// The kernel's conclusive report of a dead resource: only for addresses and mounts that have not come back.
     pub(crate) fn evidence(&self, id: NodeId, service: &ServiceName, resource: &ResourceName) -> Option<String> {
         let known = ["ip:", "fs:"].iter().any(|kind| resource.as_str().starts_with(kind));
         let runs = self.nodes.get(&id)?.running.contains(&(service.clone(), resource.clone()));
         (self.params.notices_certain && known && !runs).then(|| format!("the kernel says that {resource} is gone"))
     }
 
-    /// Whether anything of the service runs on the node, or may soon: an agent that starts it is at work.
+    /// Whether any resource of the service is running or starting on the node.
     pub fn is_busy(&self, id: NodeId, service: &ServiceName) -> bool {
         let Some(node) = self.nodes.get(&id).filter(|node| node.power) else { return false };
         let starts = |run: &AgentRun| run.operation == Operation::Start && run.service == *service && run.takes_effect;
@@ -158,7 +158,7 @@ impl Sim {
         running.next().is_some_and(|(name, _)| name == service) || node.runs.values().any(starts)
     }
 
-    /// The same, without what can run on two nodes.
+    /// Like `is_busy`, ignoring resources that can run on two nodes.
     pub(crate) fn is_busy_alone(&self, id: NodeId, service: &ServiceName) -> bool {
         let Some(node) = self.nodes.get(&id).filter(|_| self.is_busy(id, service)) else { return false };
         let starting = node.runs.values().filter(|run| run.operation == Operation::Start && run.takes_effect);

@@ -1,5 +1,5 @@
-//! Every order of events that a small cluster allows, up to a bound of time: three nodes, one service, one request, two faults.
-//! The states are those of the same simulation that the random runs step.
+//! Every order of events that a small cluster allows, up to a bound of time: three nodes, one service, one request, two
+//! faults. The states are those of the same simulation that the random runs step.
 
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,7 +13,7 @@ use sim::rng::Rng;
 use sim::sim::{Sim, Task};
 use stateright::{Checker, Model, Property};
 
-/// How long the search may take. Whatever has not been looked at by then is left to the random runs.
+/// Time limit of the search. The remaining states are left to the random runs.
 const BOUND: Duration = Duration::from_secs(25);
 
 #[derive(Clone)]
@@ -82,7 +82,7 @@ struct SmallCluster;
 
 const CONF: &str = include_str!("../../scenarios/conf/three-nodes.conf");
 
-/// A world in which everything takes no time, so that the order is free.
+/// All delays are zero, so that events can occur in any order.
 fn params() -> Params {
     Params {
         wire: false,
@@ -132,7 +132,7 @@ impl Model for SmallCluster {
         due.sort();
         due.dedup();
         if due.is_empty() {
-            // Time goes on only when nothing is left to do now.
+            // The clock advances only when no task is due.
             due.extend(sim.tasks.values().next().cloned());
         }
         actions.extend(due.into_iter().map(Step::Do));

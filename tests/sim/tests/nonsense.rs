@@ -1,5 +1,6 @@
-//! What comes over the group is not always what a member sent: a bug, another release, another program in the group. Every kind of message that the
-//! engine knows is kept in `fuzz/corpus/message`; here they and their mutations are handed to members on stable Rust, what `cargo fuzz` does without end on nightly.
+//! Group messages can be invalid because of a bug, another release or another program in the group.
+//! `fuzz/corpus/message` has a sample of every message kind. This test delivers the samples and their mutations to
+//! members on stable Rust; `cargo fuzz` does the same indefinitely on nightly.
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 
@@ -13,7 +14,7 @@ use shared::status::{Command, Request};
 use sim::nonsense::{Listener, Situation, Talk, collect, deliver, kind_of, listeners, talk};
 use sim::rng::Rng;
 
-/// Enough to meet every kind of message in every way of being spoilt; `NONSENSE=1000000` for a night.
+/// Enough to cover every message kind with every mutation. Use `NONSENSE=1000000` for an overnight run.
 const TALKS: u64 = 6_000;
 
 static LISTENERS: LazyLock<Vec<Listener>> = LazyLock::new(listeners);
@@ -32,9 +33,9 @@ fn kept() -> Vec<Vec<u8>> {
     files.into_iter().map(|file| std::fs::read(file).unwrap()).collect()
 }
 
-/// `UPDATE_EXPECT=1` writes them anew.
+/// `UPDATE_EXPECT=1` regenerates the corpus.
 #[test]
-fn every_kind_of_message_is_kept_and_can_be_read() {
+fn corpus_has_a_readable_sample_of_every_message_kind() {
     let seen = collect(0..400);
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         for (kind, bytes) in &seen {
@@ -55,7 +56,7 @@ fn every_kind_of_message_is_kept_and_can_be_read() {
 }
 
 #[test]
-fn a_member_drops_or_survives_whatever_it_is_told() {
+fn member_drops_or_survives_any_message() {
     let (listeners, kept) = (&*LISTENERS, kept());
     let talks = std::env::var("NONSENSE").map_or(TALKS, |count| count.parse().unwrap());
     let mut rng = Rng::new(7);
@@ -72,7 +73,7 @@ fn a_member_drops_or_survives_whatever_it_is_told() {
 }
 
 #[test]
-fn what_is_longer_than_corosync_delivers_is_no_message() {
+fn message_above_the_corosync_size_limit_is_rejected() {
     let mut bytes = Message::Leaving { incarnation: Incarnation(1) }.encode();
     bytes.resize(MESSAGE_MAX_BYTES, b' ');
     assert!(Message::decode(&bytes).is_ok());
@@ -81,7 +82,7 @@ fn what_is_longer_than_corosync_delivers_is_no_message() {
 }
 
 #[test]
-fn a_joiner_that_is_told_more_than_it_can_keep_asks_anew() {
+fn joiner_requests_the_state_again_after_overflow() {
     let mut talk = Talk::with(listener(Situation::Joins));
     for _ in 0..10_001 {
         talk.tell(NodeId(1), &Message::Leaving { incarnation: Incarnation(1) });
@@ -98,7 +99,7 @@ fn a_joiner_that_is_told_more_than_it_can_keep_asks_anew() {
 }
 
 #[test]
-fn requests_that_have_ended_are_forgotten_and_those_under_way_are_not() {
+fn finished_requests_are_dropped_and_pending_ones_kept() {
     let listener = listener(Situation::Calm);
     let mut talk = Talk::with(listener);
     let ask = |talk: &mut Talk<'_>, id: &str, command| {
@@ -124,7 +125,7 @@ fn requests_that_have_ended_are_forgotten_and_those_under_way_are_not() {
 }
 
 #[test]
-fn an_event_that_does_not_fit_is_told_nobody() {
+fn unexpected_event_sends_no_fence_or_configuration_message() {
     let mut rng = Rng::new(7);
     for listener in &*LISTENERS {
         for event in Talk::with(listener).unfitting(&mut rng) {

@@ -1,5 +1,5 @@
-//! What the engine predicts is what happens, and what it gives as the reason is the reason: in a calm world every prediction is
-//! compared with the course of things, and every service that does not run must have a test that blocks it.
+//! Tests predictions and explanations. Without random faults, every prediction must match the outcome, and every
+//! service that is not running must have a check that blocks it.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ fn calm(seed: u64) -> (Sim, Rng, Spec) {
     let mut rng = Rng::new(seed);
     let spec = Spec::draw(&mut rng);
     let mut params = Params::calm(spec.nodes == 2);
-    // What is fenced stays down until the test gives it power.
+    // Fenced nodes stay off until the test powers them on.
     params.reboot_ms = (1_000_000_000, 1_000_000_000);
     let mut sim = Sim::new(params, Rng::calm(), law::check, spec.nodes, &spec.render(false));
     for id in 1..=spec.nodes {
@@ -83,7 +83,7 @@ fn draw(rng: &mut Rng, sim: &Sim, at: NodeId) -> Assumption {
     Assumption::Request { command }
 }
 
-/// Makes it true.
+/// Applies the assumption to the simulation.
 fn carry_out(sim: &mut Sim, at: NodeId, assumption: &Assumption) {
     match assumption {
         Assumption::Request { command } => {
@@ -103,7 +103,7 @@ fn carry_out(sim: &mut Sim, at: NodeId, assumption: &Assumption) {
     }
 }
 
-/// Nothing that could run stands still, according to its own explanation.
+/// No service is stopped although its explanation allows it to run.
 fn check_explanations(sim: &Sim, at: NodeId) {
     let engine = &sim.daemon(at).expect("it is a member").engine;
     for (name, record) in &state(sim, at).services {
@@ -123,7 +123,7 @@ fn check_explanations(sim: &Sim, at: NodeId) {
 }
 
 #[test]
-fn what_is_predicted_is_what_happens() {
+fn prediction_matches_outcome() {
     let (mut compared, mut refused) = (0, 0);
     for seed in 0..30 {
         let (mut sim, mut rng, _) = calm(seed);
@@ -163,7 +163,7 @@ fn what_is_predicted_is_what_happens() {
 }
 
 #[test]
-fn what_is_predicted_of_a_new_configuration_is_what_happens() {
+fn prediction_for_new_configuration_matches_outcome() {
     let (mut compared, mut moved) = (0, 0);
     for seed in 100..120 {
         let (mut sim, mut rng, mut spec) = calm(seed);
@@ -193,7 +193,7 @@ fn what_is_predicted_of_a_new_configuration_is_what_happens() {
 }
 
 #[test]
-fn a_configuration_that_would_not_be_taken_is_refused_in_the_prediction() {
+fn prediction_refuses_invalid_configuration() {
     let (sim, _, mut spec) = calm(1);
     let at = members(&sim)[0];
     let ask = |text: String| {
@@ -208,7 +208,7 @@ fn a_configuration_that_would_not_be_taken_is_refused_in_the_prediction() {
 }
 
 #[test]
-fn whether_the_rest_is_quorate_is_predicted_by_the_votes_that_corosync_expects_now() {
+fn quorum_prediction_uses_current_expected_votes() {
     let conf = sim::conf::from_text(include_str!("../../scenarios/conf/five-nodes.conf"));
     let mut params = Params::calm(false);
     params.reboot_ms = (1_000_000_000, 1_000_000_000);
@@ -241,7 +241,7 @@ fn whether_the_rest_is_quorate_is_predicted_by_the_votes_that_corosync_expects_n
     assert!(!everything_stops(&sim), "two of three votes are");
 }
 
-/// As many nodes as are named, up and calm.
+/// A settled cluster with the given number of nodes.
 fn running(nodes: u32, text: &str) -> Sim {
     let mut params = Params::calm(false);
     params.reboot_ms = (1_000_000_000, 1_000_000_000);
@@ -254,7 +254,7 @@ fn running(nodes: u32, text: &str) -> Sim {
 }
 
 #[test]
-fn what_was_wrong_before_refuses_no_newer_version_in_the_prediction_either() {
+fn prediction_accepts_new_version_with_existing_error() {
     let text = include_str!("../../scenarios/conf/five-nodes.conf");
     let old = text.replacen("</rm>", "<service name=\"old\" domain=\"gone\"/></rm>", 1);
     assert!(shared::conf::load(&old).has_errors());
@@ -271,7 +271,7 @@ fn what_was_wrong_before_refuses_no_newer_version_in_the_prediction_either() {
 }
 
 #[test]
-fn with_a_quorum_device_one_of_two_nodes_is_predicted_to_go_on() {
+fn one_of_two_nodes_is_predicted_quorate_with_quorum_device() {
     let of = |device: &str| {
         format!(
             "<cluster name=\"c\" config_version=\"1\">{device}<clusternodes><clusternode name=\"n1\" nodeid=\"1\"/>\

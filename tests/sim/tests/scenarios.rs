@@ -1,4 +1,4 @@
-//! Runs every story of tests/scenarios and compares its transcript. `UPDATE_EXPECT=1` writes the transcripts anew.
+//! Runs every scenario in tests/scenarios and compares its transcript. `UPDATE_EXPECT=1` updates the transcripts.
 
 use std::path::{Path, PathBuf};
 
@@ -16,11 +16,11 @@ fn stories() -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_story_goes_as_it_is_written() {
+fn every_scenario_matches_its_transcript() {
     let update = std::env::var_os("UPDATE_EXPECT").is_some();
     let files = stories();
     assert!(files.len() >= 150, "only {} stories were found", files.len());
-    // Each story is a world of its own; two at a time halve the wait.
+    // Scenarios are independent; running two at a time halves the run time.
     let (even, odd): (Vec<_>, Vec<_>) = files.iter().enumerate().partition(|(index, _)| index % 2 == 0);
     let wrong: Vec<String> = std::thread::scope(|scope| {
         let halves = [even, odd].map(|half| {
@@ -31,7 +31,7 @@ fn every_story_goes_as_it_is_written() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// What is wrong with a story; with `update` what came out is written instead.
+/// Describes why a scenario fails. With `update`, writes the actual transcript instead.
 fn complaint(file: &Path, update: bool) -> Option<String> {
     let text = std::fs::read_to_string(file).expect("a story can be read");
     let story = Story::parse(&text).expect("a story begins with its sentence");

@@ -1,4 +1,4 @@
-//! Short random runs, and the proof that the simulator sees what it should see.
+//! Short random runs, and tests that the simulator detects violations.
 
 use sim::laws;
 use sim::random::{Options, Verdict, run_seed};
@@ -14,15 +14,15 @@ fn describe(verdict: &Verdict) -> String {
 }
 
 #[test]
-fn a_cluster_survives_whatever_a_seed_brings() {
+fn cluster_survives_random_faults() {
     if let Some(verdict) = first_violation(0..200, Options::default()) {
         panic!("{}", describe(&verdict));
     }
 }
 
-/// A guest that migrates is there for those who depend on it, and their explanation says so.
+/// A migrating guest satisfies dependencies, and the explanations of its dependents agree.
 #[test]
-fn who_depends_on_a_guest_that_migrates_is_explained_as_it_is_decided() {
+fn explanation_matches_decision_for_dependent_of_migrating_guest() {
     let verdict = run_seed(8137, Options::default());
     assert!(verdict.violation.is_none(), "{}", describe(&verdict));
 }
@@ -43,7 +43,7 @@ fn a_seed_runs_the_same_every_time() {
 }
 
 #[test]
-fn a_member_gone_wrong_does_no_harm_under_the_whole_law() {
+fn faulty_member_is_harmless_under_the_complete_law() {
     let options = Options { rogue: Some(Rogue(None)), ..Options::default() };
     if let Some(verdict) = first_violation(0..100, options) {
         panic!("{}", describe(&verdict));
@@ -51,7 +51,7 @@ fn a_member_gone_wrong_does_no_harm_under_the_whole_law() {
 }
 
 #[test]
-fn a_law_with_a_hole_is_noticed() {
+fn disabled_rule_of_the_law_is_detected() {
     for rule in 1..=7 {
         let law = laws::broken(rule).unwrap();
         let options = Options { law, rogue: Some(Rogue(u8::try_from(rule).ok())), ..Options::default() };
@@ -60,7 +60,7 @@ fn a_law_with_a_hole_is_noticed() {
 }
 
 #[test]
-fn a_fence_agent_that_lies_does_no_harm_where_a_witness_is_required() {
+fn false_fence_success_is_harmless_with_require_witness() {
     let believed = Options { lying_fences: true, ..Options::default() };
     assert!(first_violation(0..1000, believed).is_some(), "no seed has met a lie; this test shows nothing");
     if let Some(verdict) = first_violation(0..300, Options { require_witness: true, ..believed }) {
@@ -68,9 +68,9 @@ fn a_fence_agent_that_lies_does_no_harm_where_a_witness_is_required() {
     }
 }
 
-/// Nor does a service move to a node that was no better, or more often than allowed.
+/// Also checks that services move only to better nodes, and no more often than allowed.
 #[test]
-fn a_cluster_survives_connectivity_targets_that_come_and_go() {
+fn cluster_survives_flapping_connectivity_targets() {
     if let Some(verdict) = first_violation(0..300, Options { targets: true, ..Options::default() }) {
         panic!("{}; with --targets", describe(&verdict));
     }
@@ -78,7 +78,7 @@ fn a_cluster_survives_connectivity_targets_that_come_and_go() {
 
 /// Only one node has an address, also while the rest of its service runs on two.
 #[test]
-fn a_cluster_survives_moves_of_services_that_run_on_two_nodes_meanwhile() {
+fn cluster_survives_overlapping_moves() {
     if let Some(verdict) = first_violation(0..300, Options { moves: true, ..Options::default() }) {
         panic!("{}; with --moves", describe(&verdict));
     }

@@ -1,6 +1,6 @@
-//! An address, a disk or a volume is never in use on two nodes, whatever the configuration: definitions that several services refer
-//! to, references below references, several notations of one address or device, and changes while everything runs. Judged by
-//! what agents have started, not by what engines believe.
+//! An address, a disk or a volume is never in use on two nodes, whatever the configuration: definitions that several
+//! services refer to, references below references, several notations of one address or device, and changes while
+//! everything runs. Checked against what agents have started, not against the engines' state.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
 
@@ -17,7 +17,7 @@ use sim::rng::Rng;
 use sim::sim::{EPOCH_MS, Sim, Task};
 
 const NODES: u32 = 3;
-/// Simulated time of one life.
+/// Simulated time of one run.
 const LIFE_MS: u64 = 120_000;
 
 /// Three things that only one node may have, with the notations of each.
@@ -41,7 +41,7 @@ const HARMLESS: &[&str] = &[
     "<clusterfs name='NAME' fstype='gfs2' mountpoint='/g' device='/dev/g'",
 ];
 
-/// A configuration as an administrator in a hurry writes it. Most are refused.
+/// A random, carelessly written configuration. Most are refused.
 fn draw(rng: &mut Rng) -> String {
     let mut text = "<cluster name='sim' config_version='1'><clusternodes>".to_owned();
     let (mut domains, mut resources, mut services) = (String::new(), String::new(), String::new());
@@ -72,7 +72,7 @@ fn draw(rng: &mut Rng) -> String {
                 None => resource(&format!("s{number}x{place}"), rng).0,
             };
             let kind = element[1..].split(' ').next().unwrap().to_owned();
-            // The next one stands below it.
+            // Nest the next resource in this one.
             if rng.chance(500) {
                 let _ = write!(services, "{element}>");
                 open.push(kind);
@@ -89,7 +89,7 @@ fn draw(rng: &mut Rng) -> String {
     )
 }
 
-/// An element without its end, and one that refers to it.
+/// An unclosed element, and a reference to it.
 fn resource(name: &str, rng: &mut Rng) -> (String, String) {
     let text = if rng.chance(750) { EXCLUSIVE[rng.index(EXCLUSIVE.len())] } else { HARMLESS };
     let element = text[rng.index(text.len())].replace("NAME", name);
@@ -99,12 +99,12 @@ fn resource(name: &str, rng: &mut Rng) -> (String, String) {
     (element, reference)
 }
 
-/// What agents have started on which node, and what it takes up.
+/// The started resources on each node, and what they occupy.
 #[derive(Default)]
 struct Held(BTreeMap<(NodeId, ServiceName, ResourceName), Vec<Thing>>);
 
 impl Held {
-    /// Takes over what has changed; says what is now in use on two nodes.
+    /// Updates from the simulation; returns anything that is now in use on two nodes.
     fn follow(&mut self, sim: &Sim) -> Option<String> {
         self.0.retain(|(id, service, resource), _| {
             sim.nodes.get(id).is_some_and(|node| node.running.contains(&(service.clone(), resource.clone())))
@@ -115,7 +115,7 @@ impl Held {
                 if self.0.contains_key(&key) {
                     continue;
                 }
-                // The newest tree of those that were started stands last.
+                // The most recently started tree is last.
                 let trees = node.started.get(service).into_iter().flatten().rev();
                 let found = trees.flat_map(tree::start_order).find(|known| known.name == *resource);
                 let taken: Vec<Thing> =
@@ -133,7 +133,7 @@ impl Held {
     }
 }
 
-/// Whether the daemon of this node would take the version now.
+/// Whether the daemon of this node would accept the version now.
 fn is_taken(sim: &Sim, node: NodeId, next: &str) -> bool {
     let holds = |service: &ServiceName| {
         let state = sim.daemon(node).and_then(|daemon| daemon.engine.replicated());
@@ -143,14 +143,14 @@ fn is_taken(sim: &Sim, node: NodeId, next: &str) -> bool {
     load(next).accept_after(present).is_ok() && handover::refused(present, next, holds).is_empty()
 }
 
-/// The first configurations of a seed that are wanted.
+/// The first `count` generated configurations that satisfy `wanted`.
 fn some(count: usize, wanted: impl Fn(&str) -> bool) -> Vec<String> {
     let mut rng = Rng::new(1);
     std::iter::repeat_with(|| draw(&mut rng)).filter(|text| wanted(text)).take(count).collect()
 }
 
-/// One life of a cluster that begins with this configuration and is given others while it runs: the first thing in use on two
-/// nodes, and how many changes it saw.
+/// Runs a cluster that starts with `first` and receives `others` while running. Returns the first resource in use on
+/// two nodes, and the number of changes.
 fn live(seed: u64, first: &str, others: &[String]) -> (Option<String>, u32) {
     let mut rng = Rng::new(seed);
     let params = Params::draw(false, &mut rng);
@@ -200,9 +200,9 @@ fn no_accepted_configuration_puts_an_address_disk_or_volume_on_two_nodes() {
     assert!(changes > 0, "no configuration changed while the clusters ran");
 }
 
-/// It may be in force since a release that accepted it, or have been copied to the disk.
+/// An older release may have accepted it, or it may have been copied to the disk.
 #[test]
-fn a_refused_configuration_that_is_in_force_does_not_either() {
+fn active_invalid_configuration_puts_no_resource_on_two_nodes() {
     let accepted = some(20, |text| !load(text).has_errors());
     let refused = some(20, |text| load(text).findings.iter().any(|finding| finding.rule == "shared-by-services"));
     let mut changes = 0;

@@ -1,5 +1,5 @@
-//! `engine_bench`: what the engines of a simulated cluster cost while it forms and loses nodes. Started by
-//! `cargo xtask bench engine`; fails when a figure is above its limit.
+//! `engine_bench`: measures the engines of a simulated cluster while it forms and loses nodes. Run by
+//! `cargo xtask bench engine`; fails when a figure exceeds its limit.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -24,7 +24,7 @@ const EVENT_MAX: Duration = Duration::from_micros(100);
 const LOSS_MAX: Duration = Duration::from_millis(50);
 /// All engines together, from the start of the nodes until a lost one has been recovered from.
 const ALL_MAX: Duration = Duration::from_secs(60);
-/// How many times as much twice the services may cost.
+/// Maximum cost factor when the number of services doubles.
 const DOUBLING_MAX: f64 = 2.2;
 
 /// Measures the engines of simulated clusters.
@@ -52,7 +52,7 @@ fn parse_size(text: &str) -> Result<Size> {
     Ok(size)
 }
 
-/// What came of one size.
+/// Results for one cluster size.
 struct Figures {
     size: Size,
     events: usize,
@@ -98,7 +98,7 @@ fn measure(size: Size, losses: usize) -> Result<Figures> {
     let mut all = read_meter(&mut sim, &mut events)?.total();
     let mut lost = Vec::new();
     for loss in 0..losses {
-        // Never the lowest node, which decides: it has to see the loss from its beginning to its end.
+        // Never the lowest node: it is the coordinator and must see the whole recovery.
         let victim = 2 + u32::try_from(loss)? % (size.nodes - 1);
         sim.power_off(NodeId(victim));
         run_until(&mut sim, size, false)?;
@@ -125,7 +125,7 @@ fn read_meter(sim: &mut Sim, events: &mut Vec<Duration>) -> Result<Meter> {
     Ok(meter)
 }
 
-/// Until every node is a member and every service has started, or no longer.
+/// Runs until all nodes are members and all services have started or, without `whole`, until that no longer holds.
 fn run_until(sim: &mut Sim, size: Size, whole: bool) -> Result<()> {
     let end = sim.now + PATIENCE_MS;
     let mut look_at = sim.now + 1000;
@@ -203,7 +203,7 @@ fn millis(time: Duration) -> String {
     format!("{:.1}", time.as_secs_f64() * 1e3)
 }
 
-/// The memory that this process has now.
+/// Current resident memory of this process.
 fn resident_mib() -> Result<f64> {
     let status = std::fs::read_to_string("/proc/self/status").context("cannot read /proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("/proc has no VmRSS")?;

@@ -1,4 +1,4 @@
-//! `sim`: runs seeds and tells the first that breaks something, or replays one with its whole trace.
+//! `sim`: runs seeds and reports the first violation, or replays one seed with its full trace.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -19,42 +19,42 @@ struct Arguments {
     /// How many seeds to run.
     #[arg(long, default_value_t = 1000)]
     seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// Run only this one.
+    /// Run only this seed.
     #[arg(long)]
     seed: Option<u64>,
     /// Print everything that happens.
     #[arg(long)]
     trace: bool,
-    /// Take rule 1 to 7 out of the law, and have a member try to break it.
+    /// Disable one rule of the law (1 to 7), and have a member try to break it.
     #[arg(long)]
     break_law: Option<u8>,
-    /// A member sends wrong messages, but the law is whole.
+    /// A member sends invalid messages, with all rules of the law enabled.
     #[arg(long)]
     rogue: bool,
-    /// Fence agents say half of the time that they are done when they have done nothing.
+    /// Fence agents falsely report success half of the time.
     #[arg(long)]
     lying_fences: bool,
-    /// cluster.conf asks for a witness of each fencing.
+    /// cluster.conf requires a witness of each fencing.
     #[arg(long)]
     require_witness: bool,
-    /// Services follow connectivity targets, which come and go.
+    /// Services follow connectivity targets that fail and recover.
     #[arg(long)]
     targets: bool,
-    /// Operators move services often, which can run on two nodes but for their addresses, and use `fence_node`.
+    /// Operators often move services and use `fence_node`. Except for their addresses, services can run on two nodes.
     #[arg(long)]
     moves: bool,
-    /// Go on after a violation and list all.
+    /// Continue after a violation and list all violations.
     #[arg(long)]
     all: bool,
     #[arg(long, default_value_t = 2)]
     threads: usize,
-    /// Run a story of tests/scenarios and print its transcript; `--trace` for every message.
+    /// Run a scenario from tests/scenarios and print its transcript; `--trace` for every message.
     #[arg(long)]
     story: Vec<std::path::PathBuf>,
-    /// With `--story`: print nothing, and fail at the first that goes otherwise than its transcript.
+    /// With `--story`: print nothing, and fail at the first scenario that differs from its transcript.
     #[arg(long)]
     check: bool,
 }

@@ -1,5 +1,5 @@
-//! Messages that fit the member they are handed to, so that they come past the first gate: the service is one that it knows, the
-//! epoch that of its record, the sender one who could have said it. And each now and then not quite.
+//! Adapts messages to the receiving member so that they pass the first validation: a known service, the epoch of its
+//! record, a plausible sender. Each field is occasionally wrong on purpose.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +16,10 @@ use crate::rng::Rng;
 /// A node that no cluster.conf has.
 pub(super) const STRANGER: NodeId = NodeId(77);
 
-/// More than a joiner takes.
+/// More than a joiner accepts.
 const PIECES_TOO_MANY: u32 = 20_000;
 
-/// What must be known of a member to tell it something that fits.
+/// The member's state that is needed to adapt a message.
 pub(super) struct Fitting<'a> {
     pub(super) rng: &'a mut Rng,
     pub(super) me: NodeId,
@@ -30,7 +30,7 @@ pub(super) struct Fitting<'a> {
 }
 
 impl Fitting<'_> {
-    /// The message made to fit, with whatever must come before it, each with who sends it.
+    /// The adapted message and any messages that must precede it, each with its sender.
     pub(super) fn fit(&mut self, message: Message) -> Vec<(NodeId, Message)> {
         let from = self.member();
         let one = |from, message| vec![(from, message)];
@@ -127,7 +127,7 @@ impl Fitting<'_> {
             Message::ConfStored { failed, .. } => {
                 let conf = self.state.offer.as_ref().map_or(&self.state.conf, |offer| &offer.conf);
                 let (version, digest) = (conf.version, conf.digest.clone());
-                // All say so, and the last of them perhaps not.
+                // All members send it, except sometimes the last.
                 let members: Vec<NodeId> = self.state.members.keys().copied().collect();
                 let mut told: Vec<_> = members
                     .into_iter()
@@ -159,7 +159,7 @@ impl Fitting<'_> {
         }
     }
 
-    /// A member, one that is or was lost, or one that nobody knows.
+    /// A member, a node that is or was lost, or an unknown node.
     fn node(&mut self) -> NodeId {
         let lost: Vec<NodeId> = self.state.lost.keys().chain(self.state.last_fenced.keys()).copied().collect();
         let lost = self.rng.pick(&lost).copied().filter(|_| self.rng.chance(400));
@@ -194,14 +194,14 @@ impl Fitting<'_> {
         if self.rng.chance(150) { number.saturating_add(1) } else { number }
     }
 
-    // What is said.
+    // Message contents.
 
     fn hello(&mut self, from: NodeId, hello: Hello) -> Hello {
         let own = if from == self.me { Some(self.nonce) } else { None };
         let boot = self.state.lost.get(&from).and_then(|lost| lost.boot.clone());
         let boot = boot.or_else(|| self.state.members.get(&from).map(|member| member.boot.clone()));
         let history = self.state.history;
-        // What it speaks is no matter of opinion: the others go by it.
+        // The protocol version must be correct, because the other members rely on it.
         let speaks = self.state.members.get(&from).map(|member| member.protocol);
         let (service, record) = self.service();
         let claim = if self.rng.chance(500) { Claim::Full } else { Claim::Part };
@@ -216,7 +216,7 @@ impl Fitting<'_> {
             conf: hello.conf.map(|_| self.conf()),
             intents: self.rng.chance(500).then(|| {
                 let mut intents = hello.intents.unwrap_or_default();
-                // Newer than what this history began with, and of another one: nobody here has heard of it.
+                // Newer than the start of this history, and from a history unknown to these members.
                 (intents.history, intents.change) = (history.saturating_sub(1), self.state.inherited.1 + 1);
                 let intent = Intent { disabled: !record.frozen, frozen: true, enabled: false };
                 intents.services.insert(service, intent);
@@ -276,7 +276,7 @@ impl Fitting<'_> {
         told
     }
 
-    /// A state as a joiner gets it, or not quite.
+    /// A snapshot for a joiner, sometimes corrupted.
     fn snapshot(&mut self) -> Replicated {
         let mut state = self.state.clone();
         match self.rng.below(9) {
@@ -284,9 +284,9 @@ impl Fitting<'_> {
             1 => {
                 state.members.remove(&self.me);
             }
-            // As of a release that did not know of proofs.
+            // As sent by a release without fence proofs.
             2 => state.proofs.clear(),
-            // What is on offer is in force already.
+            // The offered configuration is already active.
             3 => {
                 let stored_by = state.members.keys().copied().collect();
                 state.offer = Some(Offer { conf: state.conf.clone(), origin: "nobody".into(), stored_by });
@@ -318,7 +318,7 @@ impl Fitting<'_> {
         let (to, nonce, view) = (self.me, self.nonce + u64::from(self.rng.chance(100)), self.view);
         let bytes = Message::Snapshot { to, nonce, view, state }.encode();
         let text = String::from_utf8_lossy(&bytes).into_owned();
-        // What stands behind the name of the field, up to the two braces that end the message.
+        // The text after the field name, up to the two braces that end the message.
         let text = text.split_once("\"state\":").map_or("", |(_, state)| state.trim_end_matches('}'));
         let text = format!("{text}}}");
         let middle = (0..=text.len() / 2).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
@@ -336,7 +336,7 @@ impl Fitting<'_> {
         numbered.map(|(number, text)| (from, Message::SnapshotPiece { to, nonce, number, count, text })).collect()
     }
 
-    /// One that could come next, or has something wrong with it.
+    /// A valid next configuration, or a faulty one.
     fn conf(&mut self) -> ConfText {
         let now = self.state.conf.version.0;
         let next = |version: u64| {
@@ -379,7 +379,7 @@ impl Fitting<'_> {
         }
     }
 
-    /// Any decision about what there is.
+    /// A random decision about existing nodes and services.
     fn decision(&mut self) -> Decision {
         let (service, record) = self.service();
         let epoch = self.epoch(record.epoch);
@@ -396,7 +396,7 @@ impl Fitting<'_> {
             6 => Decision::Settle { service, epoch, state: self.settled() },
             7 => {
                 let by = if self.rng.chance(300) { self.me } else { self.node() };
-                // The first, or one that the node perhaps does not have.
+                // The first method, or one that the node may not have.
                 let method = if self.rng.chance(400) { 2 } else { 0 };
                 let attempt = self.nearly(attempt).saturating_add(u32::from(self.rng.chance(850)));
                 Decision::Fence { victim, by, method, attempt }

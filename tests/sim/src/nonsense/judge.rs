@@ -1,12 +1,12 @@
-//! What no message may do to a state, whoever sends it: asked of the state before and after. Written without the engine's own law,
-//! so that a hole in the law shows.
+//! Detects state changes that no message may cause, regardless of its sender. Independent of the engine's law, so that
+//! gaps in the law are found.
 
 use engine::{AfterStop, Decide, Decision, Message, Record, Replicated, ReportOutcome};
 use shared::ids::{NodeId, ServiceName};
 use shared::status::Command;
 use shared::text::ServiceState;
 
-/// Holds the state after a message against the state before it. `Err`: what is wrong.
+/// Checks the state after a message against the state before it. `Err` describes the violation.
 pub(super) fn judge(before: &Replicated, after: &Replicated, from: NodeId, message: &Message) -> Result<(), String> {
     check_whole(after)?;
     if (after.branch, after.history, after.inherited) != (before.branch, before.history, before.inherited) {
@@ -39,14 +39,14 @@ pub(super) fn judge(before: &Replicated, after: &Replicated, from: NodeId, messa
     Ok(())
 }
 
-/// What holds of every state by itself.
+/// Invariants of a single state.
 fn check_whole(state: &Replicated) -> Result<(), String> {
     if let Some(node) = state.members.keys().find(|node| state.lost.contains_key(node)) {
         return Err(format!("n{node} is a member and lost"));
     }
     for (name, record) in &state.services {
         let held = match record.state {
-            // With one, it has not stopped there.
+            // A holder means that the service has not stopped on that node.
             ServiceState::Disabled => record.holder.is_some(),
             ServiceState::Stopped | ServiceState::Recovering => false,
             ServiceState::Uninitialized | ServiceState::Checking => {
@@ -65,7 +65,7 @@ fn check_whole(state: &Replicated) -> Result<(), String> {
     Ok(())
 }
 
-/// What members are asked to store can be used, and who comes is a node of the cluster.
+/// An offered configuration must be valid, and a joiner must be a node of the cluster.
 fn check_admitted(before: &Replicated, after: &Replicated) -> Result<(), String> {
     if let Some(offer) = after.offer.as_ref().filter(|_| after.offer != before.offer) {
         let readable = shared::conf::load(&offer.conf.text).conf.is_some();
@@ -112,7 +112,7 @@ fn check_decided(before: &Replicated, after: &Replicated, from: NodeId, message:
     Ok(())
 }
 
-/// What a lost node held is free only when its fate is known.
+/// The services of a lost node are released only once the node's state is known.
 fn check_accounted(before: &Replicated, node: NodeId, from: NodeId, message: &Message) -> Result<(), String> {
     let known = match message {
         Message::FenceReport(report) => {
@@ -123,7 +123,7 @@ fn check_accounted(before: &Replicated, node: NodeId, from: NodeId, message: &Me
         Message::FencedByHand { victim, tried, .. } => {
             *victim == node && before.members.contains_key(&from) && tried.last().is_some_and(|last| last.succeeded)
         }
-        // It is back and tells what it runs.
+        // The node has reconnected and reports its services.
         Message::Hello(hello) => from == node && hello.state.is_none(),
         Message::Decide(decide) => matches!(decide.decision, Decision::Assume { node: assumed, .. } if assumed == node),
         Message::Request { request, .. } => matches!(request.command, Command::AcknowledgeFence { .. }),
@@ -151,7 +151,7 @@ fn check_service(
     let disabled = was.order.as_ref().is_some_and(|order| matches!(order.request.command, Command::Disable { .. }));
     let disables = matches!(message, Message::Decide(decide)
         if matches!(decide.decision, Decision::Stop { after: AfterStop::Disabled, .. }));
-    // Whoever could free it has been asked about above; what is left is that it goes on as if nothing had failed.
+    // The release was checked above. What remains to check is a service that continues as if it had not failed.
     let freed = is.holder != was.holder;
     let goes_on = is.state != ServiceState::Failed && !freed && !(disabled && disables);
     if was.state == ServiceState::Failed && goes_on {
@@ -160,7 +160,7 @@ fn check_service(
     Ok(())
 }
 
-/// Laws 1, 2 and 5: what is given to a node is held by nobody, nobody is lost, and the node may be given something.
+/// Laws 1, 2 and 5: a service is assigned only if it has no holder, no node is lost, and the target is eligible.
 fn check_started(before: &Replicated, name: &ServiceName, on: NodeId, message: &Message) -> Result<(), String> {
     let Message::Decide(decide) = message else { return Err(format!("law 1: {name} was given to n{on} undecided")) };
     let Decide { decision: Decision::Start { service, .. }, .. } = &**decide else {
@@ -177,7 +177,7 @@ fn check_started(before: &Replicated, name: &ServiceName, on: NodeId, message: &
     Ok(())
 }
 
-/// Whether this message may take the service from its holder: the holder says so itself, or its fate is known now.
+/// Whether this message may release the service: it comes from the holder, or it establishes the holder's state.
 fn may_free(
     before: &Replicated,
     after: &Replicated,

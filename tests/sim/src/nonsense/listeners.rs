@@ -1,5 +1,5 @@
-//! Who is told nonsense: members out of the middle of lives, each in a situation in which there is something to spoil. Beside the
-//! engine stands what one must know of it to tell it something that fits, as far as the member itself has told it.
+//! The members to fuzz: engines captured from simulation runs, each in a different vulnerable situation. Each comes
+//! with the data needed to adapt messages to it, taken from the member's own output.
 
 use std::collections::BTreeMap;
 
@@ -13,31 +13,31 @@ use crate::params::Params;
 use crate::rng::Rng;
 use crate::sim::{Daemon, EPOCH_MS, Sim, Task};
 
-/// Lives that have brought all situations when they were chosen.
+/// Seeds that covered all situations when they were chosen.
 const LIVES: [u64; 6] = [90, 19, 35, 1, 2, 289];
 
-/// So many more are looked through where these no longer do.
+/// How many more seeds to search if those no longer cover all situations.
 const LIVES_MORE: u64 = 200;
 
-/// A life is left after this many steps: by then it has seen its troubles.
+/// Step limit per run; the faults have occurred by then.
 const STEPS_MAX: u64 = 6_000;
 
-/// What a member is in the middle of lasts longer than so many steps.
+/// Sampling interval in steps; every situation lasts longer.
 const LOOK_EVERY: u64 = 4;
 
-/// What a member is in the middle of.
+/// The situation in which a member is captured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Situation {
     KnowsNothing,
-    /// The agents are being asked what runs here.
+    /// Agents are probing for running resources.
     Probes,
-    /// It has said hello and heard it, and waits for the state.
+    /// It has sent and received its own hello, and waits for the state.
     Joins,
-    /// The same, and who gives it the state is of a release that keeps no proofs of fence methods.
+    /// Like `Joins`, but the state comes from a release without fence proofs.
     JoinsOlder,
-    /// Nobody has a state yet.
+    /// No node has a state yet.
     Founds,
-    /// All is well.
+    /// Healthy and idle.
     Calm,
     NodeLost,
     /// It fences a node itself.
@@ -56,30 +56,30 @@ pub enum Situation {
     Frozen,
     Partial,
     Convalesces,
-    /// It gives a guest away.
+    /// It is the source of a migration.
     GuestLeaves,
-    /// It is to find out whether a guest has come.
+    /// It has to verify that a guest has arrived.
     GuestArrives,
-    /// A guest runs, and a member speaks protocol 1.
+    /// A guest runs, and a member uses protocol 1.
     OlderMember,
-    /// It speaks protocol 1 itself.
+    /// It uses protocol 1 itself.
     Older,
-    /// A member runs what it was not granted.
+    /// A member runs a service that was not assigned to it.
     Claims,
     NoQuorum,
-    /// It has said goodbye and not heard it.
+    /// It has sent its goodbye message and not received it yet.
     SaidGoodbye,
-    /// The same, without a state.
+    /// Like `SaidGoodbye`, without a state.
     JoinerSaidGoodbye,
     /// Its daemon is being replaced.
     Restarts,
-    /// corosync is gone, and its agents still stop what runs.
+    /// corosync is gone, and agents are still stopping resources.
     Cut,
 }
 
 use Situation as Is;
 
-/// The situations that lives bring by themselves.
+/// The situations that occur in simulation runs.
 const LIVED: [Situation; 22] = [
     Is::Probes,
     Is::Joins,
@@ -105,10 +105,10 @@ const LIVED: [Situation; 22] = [
     Is::NoQuorum,
 ];
 
-/// A situation, the one before it, and the event that leads from there to here.
+/// A situation, its predecessor, and the event that causes the transition.
 type Led = (Situation, Situation, fn() -> Event);
 
-/// The situations into which one event brings a member.
+/// The situations that are produced by injecting one event.
 const LED: [Led; 4] = [
     (Is::SaidGoodbye, Is::NodeLost, || Event::LeaveRequested),
     (Is::JoinerSaidGoodbye, Is::Joins, || Event::LeaveRequested),
@@ -116,7 +116,7 @@ const LED: [Led; 4] = [
     (Is::Cut, Is::Calm, || Event::CorosyncLost),
 ];
 
-/// A member to tell nonsense to.
+/// A member to fuzz.
 #[derive(Debug, Clone)]
 pub struct Listener {
     pub situation: Situation,
@@ -126,14 +126,14 @@ pub struct Listener {
     pub me: NodeId,
     pub now: Time,
     pub incarnation: Incarnation,
-    /// Of its last hello.
+    /// The nonce of its last hello.
     pub nonce: u64,
     pub view: ViewTag,
     /// The state of its group: its own, or the one that it would be given.
     pub group: Option<Replicated>,
 }
 
-/// A life and what was said in it.
+/// A simulation run and the messages sent in it.
 struct Life {
     sim: Sim,
     /// Nonce and view of the last hello of each daemon.
@@ -142,7 +142,7 @@ struct Life {
     views: BTreeMap<Branch, ViewTag>,
 }
 
-/// One member in each situation, and always the same ones.
+/// One member per situation, chosen deterministically.
 pub fn listeners() -> Vec<Listener> {
     let mut found: BTreeMap<Situation, Listener> = BTreeMap::new();
     for seed in LIVES.into_iter().chain(0..LIVES_MORE) {
@@ -180,7 +180,7 @@ pub fn listeners() -> Vec<Listener> {
     found.into_values().collect()
 }
 
-/// Where nobody has a state yet, and for a joiner to which an older release gives it, another life lends one.
+/// Borrows a state from another run for founders and for a joiner whose state comes from an older release.
 fn lend_states(found: &mut BTreeMap<Situation, Listener>) {
     let state_of = |situation| found.get(&situation).and_then(|listener: &Listener| listener.group.clone());
     let (calm, fenced) = (state_of(Is::Calm), state_of(Is::FencedUnseen));
@@ -218,7 +218,7 @@ impl Life {
         life
     }
 
-    /// An administrator will hand in a newer configuration on one of the nodes.
+    /// Schedules the submission of a newer configuration on one node.
     fn spec_changes(&mut self, mut spec: Spec) {
         while self.sim.steps < 800 {
             self.step();
@@ -295,7 +295,7 @@ impl Life {
         }
     }
 
-    /// `None`: it is not known which membership the member is in.
+    /// `None` if the member's view is unknown.
     fn listener(&self, situation: Situation, me: NodeId, daemon: &Daemon) -> Option<Listener> {
         let engine = daemon.engine.clone();
         let incarnation = Incarnation(u64::from(daemon.pid));
@@ -341,7 +341,7 @@ fn is_in(situation: Situation, state: &Replicated, me: NodeId) -> bool {
     };
     match situation {
         Is::Calm => state.lost.is_empty() && here(&|record| record.state == ServiceState::Started),
-        // One that holds nothing: told to leave it says goodbye at once.
+        // A member without services, so that it can leave at once.
         Is::NodeLost => !state.lost.is_empty() && state.owes(me).is_none(),
         Is::Fences => runner(&|by| by == me),
         Is::OtherFences => runner(&|by| by != me),
@@ -373,7 +373,7 @@ fn is_in(situation: Situation, state: &Replicated, me: NodeId) -> bool {
 }
 
 impl Listener {
-    /// The state that it would be given names it as a member.
+    /// Adds the node as a member to the state that it would receive.
     fn admit_to_group(&mut self) {
         let Some(group) = self.group.as_mut().filter(|group| !group.members.contains_key(&self.me)) else { return };
         let Some(mut member) = group.members.values().next().cloned() else { return };
@@ -383,12 +383,12 @@ impl Listener {
         group.members.insert(self.me, member);
     }
 
-    /// Whether nothing runs on it that it would have to stop first.
+    /// Whether it can leave without stopping anything first.
     fn can_leave(&self) -> bool {
         says_goodbye(&self.engine.clone().handle(self.now, Event::LeaveRequested))
     }
 
-    /// Whether it has heard its own hello: only then it takes the state that answers it.
+    /// Whether it has received its own hello; it accepts the matching snapshot only after that.
     fn takes_its_state(&self) -> bool {
         let (Some(group), mut engine) = (&self.group, self.engine.clone()) else { return false };
         let state = Box::new(group.clone());

@@ -1,8 +1,8 @@
-//! Whether the model of corosync (`sim::cpg`) can tell the processes exactly what a trace says they were told.
+//! Checks whether the corosync model (`sim::cpg`) can deliver exactly the events of a recorded trace.
 //!
-//! The trace says what befell the hosts, what was sent, and which rings there were; everything that corosync chooses is
-//! searched for: who gets the next place in the order, how much of a broken ring each side still receives. The model itself
-//! is driven; nothing here says what corosync does. What is pruned is only what the model could not lead out of again.
+//! The trace fixes the host faults, the sent messages and the rings. The search covers corosync's choices: which item
+//! is ordered next, and how much of a broken ring each side still receives. It drives the model itself and adds no
+//! corosync behaviour of its own. Only dead ends are pruned.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -14,10 +14,10 @@ use sim::cpg::{Cpg, Item, Told};
 
 use crate::trace::{Heard, Number, Ring, Step, Trace};
 
-/// A search that needs more states than this is given up loudly; the recorded stories need less than a tenth.
+/// The search fails beyond this many states; the recorded traces need less than a tenth.
 const STATES_MAX: usize = 200_000;
 
-/// Finds a run of the model that tells what the trace says; the error names the furthest point that was reached.
+/// Finds a run of the model that reproduces the trace; the error names the furthest point that was reached.
 pub(crate) fn accept(trace: &Trace) -> Result<(), String> {
     let mut rings: BTreeMap<NodeId, Vec<Ring>> = BTreeMap::new();
     for ring in trace.rings() {
@@ -88,11 +88,11 @@ impl Run {
     }
 
     fn is_done(&self, plan: &Plan<'_>) -> bool {
-        // A host that goes off last of all waits for a ring that nobody forms.
+        // The last host to go down waits for a ring that never forms.
         plan.trace.steps.keys().all(|&node| matches!(self.step(plan, node), None | Some(Step::Off)))
     }
 
-    /// Does all that leaves no choice.
+    /// Performs all steps that involve no choice.
     fn go_on(&mut self, plan: &Plan<'_>) -> Result<(), String> {
         loop {
             let mut moved = false;
@@ -112,11 +112,11 @@ impl Run {
         }
     }
 
-    /// Does the next step of the host, if that is a deed.
+    /// Performs the host's next step if it is an action.
     fn perform(&mut self, plan: &Plan<'_>, node: NodeId) -> bool {
         match self.step(plan, node) {
             Some(Step::Join(member)) => {
-                // As late as may be: in the ring it will be told of.
+                // As late as possible: in the ring that the process will see.
                 let ring = plan.steps(node)[self.done.get(&node).copied().unwrap_or(0)..].iter().find_map(heard_ring);
                 if ring.is_none_or(|ring| self.current(plan, node) != Some(ring)) {
                     return false;
@@ -138,7 +138,7 @@ impl Run {
         plan.rings.get(&node)?.get(count.checked_sub(1)?)
     }
 
-    /// Whether the process here is still to hear anything.
+    /// Whether the process still expects events.
     fn expects(&self, plan: &Plan<'_>, node: NodeId) -> bool {
         matches!(self.step(plan, node), Some(Step::Hear(_)))
     }
@@ -147,7 +147,7 @@ impl Run {
         self.cpg.next_item(node).is_some_and(|item| self.fits(plan, node, item))
     }
 
-    /// Whether what the process would be told of this is what it has to hear next.
+    /// Whether this item produces the events that the process expects next.
     fn fits(&self, plan: &Plan<'_>, node: NodeId, item: &Item<Number>) -> bool {
         let told = self.cpg.would_tell(node, item);
         let mut steps = plan.steps(node)[self.done.get(&node).copied().unwrap_or(0)..]
@@ -156,14 +156,14 @@ impl Run {
         told.iter().all(|told| matches!(steps.next(), Some(Step::Hear(heard)) if is(told, heard)))
     }
 
-    /// The process takes all that it is told, which must be what the trace says.
+    /// Reads all pending events of the process; they must match the trace.
     fn hear(&mut self, plan: &Plan<'_>, node: NodeId) -> Result<(), String> {
         while self.cpg.has_told(node) {
             while self.perform(plan, node) {}
             let Some((_, told)) = self.cpg.take_told(node) else { break };
             match self.step(plan, node) {
                 Some(Step::Hear(heard)) if is(&told, heard) => self.advance(node),
-                // A process that was killed, or whose corosync died, may not have come to what was there for it.
+                // A process that was killed, or whose corosync died, may have left events unread.
                 None | Some(Step::ShutDown | Step::Off) => {}
                 other => return Err(format!("n{node} is told {told:?}, but the trace says {other:?}")),
             }
@@ -172,7 +172,7 @@ impl Run {
         Ok(())
     }
 
-    /// If one item is what everybody in the ring has to hear next, it is ordered.
+    /// Orders an item if every member of the ring expects it next.
     fn order_what_all_want(&mut self, plan: &Plan<'_>) -> bool {
         for node in self.candidates(plan) {
             let Some(item) = self.cpg.next_outgoing(node) else { continue };
@@ -193,7 +193,7 @@ impl Run {
         self.cpg.process(node).is_some_and(|process| !self.cpg.would_tell(node, &probe(process)).is_empty())
     }
 
-    /// Nodes whose next item somebody has to hear next, or nobody at all; those first that most have to hear.
+    /// Nodes whose next item is expected next by some process, or never by any; the most widely expected first.
     fn candidates(&self, plan: &Plan<'_>) -> Vec<NodeId> {
         let mut found: Vec<(usize, NodeId)> = Vec::new();
         for &node in plan.trace.steps.keys() {
@@ -240,8 +240,8 @@ impl Run {
         runs
     }
 
-    /// Nobody whose ring goes on past what it has to hear next waits for something that can no longer come: after a gap only
-    /// what those of its next ring sent is received.
+    /// Whether every process can still get its next expected event. After a gap in a ring, a node receives only items
+    /// sent by members of its next ring.
     fn can_all_go_on(&self, plan: &Plan<'_>) -> bool {
         plan.trace.steps.keys().all(|&node| {
             self.cpg.next_item(node).is_none() || self.fits_next(plan, node) || self.only_own_is_left(plan, node)
@@ -263,7 +263,7 @@ impl Run {
         })
     }
 
-    /// Whether this is the next ring of all its members, and none has anything to hear first.
+    /// Whether this is the next ring of all its members, and none expects an event before it.
     fn may_form(&self, plan: &Plan<'_>, ring: &Ring) -> bool {
         ring.members.iter().all(|&node| {
             let count = self.rings.get(&node).copied().unwrap_or(0);
@@ -273,7 +273,7 @@ impl Run {
             let steps = &plan.steps(node)[self.done.get(&node).copied().unwrap_or(0)..];
             match steps.first() {
                 None | Some(Step::ShutDown | Step::Off | Step::Join(_)) => {
-                    // The process that will be told of this ring, if any, is yet to come.
+                    // The process that will see this ring, if any, has not started yet.
                     steps.iter().find_map(heard_ring).is_none_or(|heard| heard >= ring)
                 }
                 _ => {
@@ -321,7 +321,8 @@ impl Run {
         }
     }
 
-    /// Hosts whose last hour had come when this ring was formed: they were in an old ring of its members, or are in it anew.
+    /// Stops the hosts that must have gone down before this ring formed: they were in an old ring of its members, or
+    /// rejoin in it.
     fn switch_off(&mut self, plan: &Plan<'_>, ring: &Ring) {
         let old: BTreeSet<NodeId> = ring
             .members
@@ -375,7 +376,7 @@ fn member_of(item: &Item<Number>) -> GroupMember {
     }
 }
 
-/// Whether what the model told is what was heard.
+/// Whether the model's event equals the recorded one.
 fn is(told: &Told<Number>, heard: &Heard) -> bool {
     match (told, heard) {
         (Told::Message { from, message }, Heard::Message(number)) => **message == *number && *from == number.0.node,

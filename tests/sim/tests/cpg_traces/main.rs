@@ -1,5 +1,5 @@
-//! The model of corosync that the simulator runs on, held against what three true corosync nodes told: every recorded story
-//! must be one that the model can tell, and stories that no corosync tells must not be.
+//! Compares the simulator's corosync model with traces from three real nodes. The model must reproduce every recorded
+//! trace and reject impossible ones.
 
 #![expect(clippy::unwrap_used, reason = "a test ends where something is not as it says")]
 
@@ -13,7 +13,7 @@ use sim::quorum::is_quorate;
 use trace::{Heard, Ring, Step, Trace};
 
 #[test]
-fn the_model_can_tell_every_recorded_story() {
+fn model_reproduces_every_recorded_trace() {
     let folders = trace::folders();
     assert!(folders.len() >= 19, "only {} stories were found", folders.len());
     let wrong: Vec<String> = folders.iter().filter_map(|folder| accept(&trace::read(folder)).err()).collect();
@@ -34,7 +34,7 @@ fn message(step: &Step) -> Option<trace::Number> {
     }
 }
 
-/// Where a process hears the most messages without anything between them.
+/// The longest run of consecutive messages that a process receives.
 fn longest_run(steps: &[Step]) -> std::ops::Range<usize> {
     let mut longest = 0..0;
     let mut begin = None;
@@ -52,7 +52,8 @@ fn longest_run(steps: &[Step]) -> std::ops::Range<usize> {
     longest
 }
 
-/// A node of every story: where it hears a message with others of all senders after it. `turn` shifts which node.
+/// For each trace, a node and the position of a message that is followed by messages from all senders. `turn` selects
+/// the node.
 fn middles(turn: usize) -> Vec<(Trace, NodeId, usize)> {
     let mut found = Vec::new();
     for (index, folder) in trace::folders().iter().enumerate() {
@@ -80,7 +81,7 @@ fn a_message_lost_in_the_middle_is_refused() {
 }
 
 #[test]
-fn a_message_heard_twice_is_refused() {
+fn duplicate_delivery_is_refused() {
     for (mut trace, node, at) in middles(1) {
         let steps = trace.steps.get_mut(&node).unwrap();
         steps.insert(at, steps[at].clone());
@@ -89,7 +90,7 @@ fn a_message_heard_twice_is_refused() {
 }
 
 #[test]
-fn two_members_that_hear_in_different_orders_are_refused() {
+fn different_delivery_orders_are_refused() {
     let mut tried = 0;
     for (mut trace, node, at) in middles(2) {
         let steps = trace.steps.get_mut(&node).unwrap();
@@ -100,7 +101,7 @@ fn two_members_that_hear_in_different_orders_are_refused() {
             continue;
         };
         steps.swap(at, at + 1);
-        // Alone with these messages the process could have heard them so.
+        // If no other process received these messages, this order would be valid.
         let pair = [message(&steps[at]), message(&steps[at + 1])];
         let others = trace.steps.iter().filter(|(other, _)| **other != node);
         if others.flat_map(|(_, steps)| steps).any(|step| message(step).is_some() && pair.contains(&message(step))) {
@@ -112,14 +113,14 @@ fn two_members_that_hear_in_different_orders_are_refused() {
 }
 
 #[test]
-fn a_message_that_nobody_sent_and_one_heard_before_it_was_sent_are_refused() {
+fn delivery_without_or_before_send_is_refused() {
     let mut trace = trace::named("power_off_busy");
     let own = |step: &Step| matches!(step, Step::Send((from, 50)) if from.node == NodeId(2));
     let steps = trace.steps.get_mut(&NodeId(2)).unwrap();
     let send = steps.iter().position(own).unwrap();
     let sent = steps.remove(send);
     refused(&trace, "2 never sent its 50th message");
-    // After its own return at the earliest.
+    // At the earliest after the sender has received its own message.
     let Step::Send(number) = sent else { panic!("a message is sent") };
     let steps = trace.steps.get_mut(&NodeId(2)).unwrap();
     let heard = steps.iter().position(|step| message(step) == Some(number)).unwrap();
@@ -150,7 +151,7 @@ fn a_message_from_a_lost_node_is_refused() {
 }
 
 #[test]
-fn members_that_go_on_together_with_different_ends_are_refused() {
+fn survivors_with_different_final_deliveries_are_refused() {
     for story in ["power_off_busy", "split_1_23", "last_word", "hang", "corosync_killed"] {
         let mut trace = trace::named(story);
         let steps = trace.steps.get_mut(&NodeId(3)).unwrap();
@@ -162,8 +163,8 @@ fn members_that_go_on_together_with_different_ends_are_refused() {
 }
 
 #[test]
-fn comings_and_goings_told_in_two_orders_are_refused() {
-    // 1 leaves before 2; 3 is told so the other way round.
+fn joins_and_leaves_in_different_orders_are_refused() {
+    // Node 1 leaves before node 2; node 3 sees the reverse order.
     let mut trace = trace::named("clean_leave");
     let steps = trace.steps.get_mut(&NodeId(3)).unwrap();
     let leaves = |node: u32| {
@@ -187,7 +188,7 @@ fn comings_and_goings_told_in_two_orders_are_refused() {
 }
 
 #[test]
-fn a_loss_without_its_membership_and_one_that_is_told_in_two_events_are_refused() {
+fn node_loss_with_missing_or_split_membership_event_is_refused() {
     let original = trace::named("two_lost_in_a_row");
     let loss = |steps: &[Step]| steps.iter().position(|step| is_loss_of(step, NodeId(2))).unwrap();
     let mut silent = original.clone();
@@ -208,7 +209,7 @@ fn a_loss_without_its_membership_and_one_that_is_told_in_two_events_are_refused(
 }
 
 #[test]
-fn a_ring_told_otherwise_to_one_of_its_members_is_refused() {
+fn ring_that_differs_between_members_is_refused() {
     let mut trace = trace::named("cut_past_token");
     let steps = trace.steps.get_mut(&NodeId(2)).unwrap();
     let ring = steps.iter_mut().rev().find_map(|step| match step {
@@ -219,9 +220,9 @@ fn a_ring_told_otherwise_to_one_of_its_members_is_refused() {
     refused(&trace, "n2 was told another number of the ring it shares");
 }
 
-/// What `sim::quorum` claims about the words on quorum, on every life in every story.
+/// Checks the assumptions of `sim::quorum` for every process in every trace.
 #[test]
-fn quorum_is_told_in_the_order_of_rings_as_the_model_counts_it() {
+fn quorum_notifications_follow_ring_order_and_match_the_model() {
     let mut words = 0;
     for folder in trace::folders() {
         let trace = trace::read(&folder);

@@ -1,4 +1,4 @@
-//! The recorded traces (tests/fixtures/cpg, its README has the format) as what each host did and heard, in order.
+//! Parses the recorded traces (tests/fixtures/cpg; see its README) into each host's sequence of actions and events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -7,10 +7,10 @@ use engine::{GroupMember, LeftReason};
 use serde_json::Value;
 use shared::ids::NodeId;
 
-/// A message as it is known from outside: who sent it (node and pid) and its number.
+/// Identifies a message by its sender (node and pid) and number.
 pub(crate) type Number = (GroupMember, u64);
 
-/// What a process was told.
+/// An event that a process received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Heard {
     Membership { members: Vec<GroupMember>, left: Vec<(GroupMember, LeftReason)>, joined: Vec<GroupMember> },
@@ -18,7 +18,7 @@ pub(crate) enum Heard {
     Message(Number),
 }
 
-/// A ring as a process is told of it: `node` is its lowest.
+/// A ring as reported to a process; `node` is its lowest node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ring {
     pub(crate) seq: u64,
@@ -26,7 +26,7 @@ pub(crate) struct Ring {
     pub(crate) members: Vec<NodeId>,
 }
 
-/// What happens on one host, in its order.
+/// One action or event on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
     /// A process starts and asks to join.
@@ -37,13 +37,13 @@ pub(crate) enum Step {
     Leave(GroupMember),
     /// The process is killed.
     Killed(GroupMember),
-    /// corosync is told to stop under the process.
+    /// corosync is shut down while the process runs.
     ShutDown,
     /// corosync, or the whole host, is gone.
     Off,
 }
 
-/// What the quorum service told a process.
+/// A quorum notification.
 #[derive(Debug, Clone)]
 pub(crate) struct QuorumWord {
     pub(crate) ring_seq: u64,
@@ -51,16 +51,16 @@ pub(crate) struct QuorumWord {
     pub(crate) members: Vec<NodeId>,
 }
 
-/// One life of a process: what came over its two connections, each in its own order.
+/// The events of one process on its two connections, each in order.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Life {
     pub(crate) rings: Vec<Ring>,
     pub(crate) quorum: Vec<QuorumWord>,
-    /// It ended because it was asked to, in peace.
+    /// The process left cleanly on request.
     pub(crate) left: bool,
 }
 
-/// One recorded story.
+/// One recorded trace.
 #[derive(Debug, Clone)]
 pub(crate) struct Trace {
     pub(crate) name: String,
@@ -69,7 +69,7 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// All rings that anybody was told of.
+    /// All rings reported to any process.
     pub(crate) fn rings(&self) -> BTreeSet<Ring> {
         let heard = self.steps.values().flatten().filter_map(|step| match step {
             Step::Hear(Heard::Ring(ring)) => Some(ring.clone()),
@@ -79,7 +79,7 @@ impl Trace {
     }
 }
 
-/// The folders of all stories.
+/// The directories of all traces.
 pub(crate) fn folders() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures/cpg");
     let mut folders: Vec<PathBuf> =
@@ -88,12 +88,12 @@ pub(crate) fn folders() -> Vec<PathBuf> {
     folders
 }
 
-/// Reads one story by its name.
+/// Reads a trace by name.
 pub(crate) fn named(name: &str) -> Trace {
     read(folders().iter().find(|folder| folder.ends_with(name)).unwrap_or_else(|| panic!("no story {name}")))
 }
 
-/// Reads one story.
+/// Reads a trace.
 pub(crate) fn read(folder: &Path) -> Trace {
     let deeds = lines(&folder.join("story.jsonl"));
     let mut trace = Trace {
@@ -136,12 +136,12 @@ struct Reader {
     steps: Vec<Step>,
     lives: Vec<Life>,
     local: Option<GroupMember>,
-    /// Where what was sent since the last event (other than deliveries) belongs.
+    /// Where to insert the messages sent since the last event other than a delivery.
     interval: usize,
 }
 
 impl Reader {
-    /// What was done to the host ends what its process wrote.
+    /// A fault on the host ends the log of its process.
     fn befall(&mut self, deed: &str) {
         let local = self.local.take();
         match (deed.split(' ').next(), local) {
@@ -180,7 +180,7 @@ impl Reader {
                 return;
             }
             "sent" => {
-                // Its place among the deliveries around it means nothing: as early as may be.
+                // Its position among the adjacent deliveries is arbitrary, so insert it as early as possible.
                 let local = self.local.expect("only a process sends");
                 let numbers = event["first"].as_u64().unwrap()..=event["last"].as_u64().unwrap();
                 let sends: Vec<Step> = numbers.map(|number| Step::Send((local, number))).collect();
@@ -213,7 +213,7 @@ fn member(value: &Value) -> GroupMember {
     GroupMember { node: node(&value[0]), pid: u32::try_from(value[1].as_u64().unwrap()).unwrap() }
 }
 
-/// The order within the lists of a membership means nothing: who left or came with one ring is told as one.
+/// The order within a membership's lists is arbitrary: all joins and leaves of one ring form one event.
 fn membership(event: &Value) -> Heard {
     let list = |key: &str| event[key].as_array().unwrap().clone();
     let mut members: Vec<GroupMember> = list("members").iter().map(member).collect();
