@@ -76,7 +76,7 @@ impl Chromium {
         })
     }
 
-    /// Pages that do not fit a phone, as far as pictures were taken.
+    /// The pages with screenshots that are too wide for a phone.
     pub fn too_wide(&self) -> Vec<String> {
         self.too_wide.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -85,7 +85,7 @@ impl Chromium {
         self.too_wide.lock().unwrap_or_else(PoisonError::into_inner).push(page);
     }
 
-    /// A picture of the window, named.
+    /// Saves a screenshot under this name.
     pub async fn picture(&self, name: &str) -> Result<()> {
         let path = self.screenshots.join(format!("{name}.png"));
         self.driver.screenshot(&path).await?;

@@ -1,5 +1,4 @@
-//! A client of luci's pages: fills in forms as a browser without script would. For what has to be there before a test or
-//! the demo begins.
+//! A client of luci's pages: fills in forms as a browser without script would. Used to set up tests and the demo.
 
 use std::time::{Duration, Instant};
 
@@ -8,13 +7,13 @@ use anyhow::{Context, Result, bail};
 /// How long a task of luci may take.
 const TASK: Duration = Duration::from_secs(120);
 
-/// A person at the console.
+/// A console session.
 pub struct Console {
     http: reqwest::Client,
     base: String,
 }
 
-/// What came back.
+/// A response.
 pub struct Page {
     pub status: u16,
     /// Path after redirects.
@@ -49,8 +48,8 @@ impl Console {
         page_of(response).await
     }
 
-    /// Fills in the form of `form_path` (its hidden fields are kept) and sends it to `action`. A page with an error message of the
-    /// form is an error here.
+    /// Fills in the form of `form_path` (its hidden fields are kept) and sends it to `action`. A page with an error
+    /// message of the form is an error here.
     pub async fn submit(&self, form_path: &str, action: &str, fields: &[(&str, &str)]) -> Result<Page> {
         let form = self.page(form_path).await?;
         if form.status >= 400 {
@@ -69,14 +68,14 @@ impl Console {
         Ok(page)
     }
 
-    /// POST of exactly these fields; whatever comes back is given.
+    /// Posts exactly these fields and returns the response unchecked.
     pub async fn post(&self, action: &str, fields: &[(&str, &str)]) -> Result<Page> {
         let response =
             self.http.post(format!("{}{action}", self.base)).header("Origin", &self.base).form(fields).send().await?;
         page_of(response).await
     }
 
-    /// POST of these fields; the bytes of the file that comes back.
+    /// Posts these fields and returns the downloaded file.
     pub async fn bytes(&self, action: &str, fields: &[(&str, &str)]) -> Result<Vec<u8>> {
         let request = self.http.post(format!("{}{action}", self.base)).header("Origin", &self.base).form(fields);
         let response = request.send().await?;
@@ -94,14 +93,14 @@ impl Console {
         Ok(())
     }
 
-    /// The first administrator.
+    /// Creates the first administrator.
     pub async fn set_up(&self, token: &str, name: &str, password: &str) -> Result<()> {
         let form = format!("/setup?token={token}");
         self.submit(&form, "/setup", &[("name", name), ("password", password), ("again", password)]).await?;
         Ok(())
     }
 
-    /// A new cluster from nodes that prove themselves with one password; waits until it is there.
+    /// Creates a cluster from nodes that share one password, and waits for completion.
     pub async fn create_cluster(&self, name: &str, nodes: &[String], password: &str) -> Result<()> {
         let mut fields: Vec<(String, String)> = vec![("name".into(), name.into()), ("same-secret".into(), "on".into())];
         for (row, node) in nodes.iter().enumerate() {
@@ -116,7 +115,7 @@ impl Console {
         self.see_task_through(&page.path).await
     }
 
-    /// Confirms the fingerprints of a task when it asks, and waits for its end.
+    /// Waits for a task to finish, confirming fingerprints when prompted.
     pub async fn see_task_through(&self, path: &str) -> Result<()> {
         let end = Instant::now() + TASK;
         loop {
@@ -137,7 +136,7 @@ impl Console {
         }
     }
 
-    /// Replaces the cluster.conf of a cluster by what `change` makes of it, through the page for experts.
+    /// Applies `change` to a cluster's cluster.conf through the expert page.
     pub async fn change_conf(&self, cluster: &str, message: &str, change: impl Fn(&str) -> String) -> Result<()> {
         let path = format!("/clusters/{cluster}/configure/text");
         let form = self.page(&path).await?;
@@ -156,7 +155,7 @@ async fn page_of(response: reqwest::Response) -> Result<Page> {
     Ok(Page { status, path, html: response.text().await? })
 }
 
-/// The words of a page, for messages.
+/// The plain text of a page, for error messages.
 pub fn text_of(html: &str) -> String {
     let mut text = String::new();
     let mut inside = false;
@@ -171,7 +170,7 @@ pub fn text_of(html: &str) -> String {
     text.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
-/// What a browser makes of the text inside an element.
+/// Decodes HTML entities.
 pub fn unescape(html: &str) -> String {
     html.replace("&lt;", "<")
         .replace("&gt;", ">")

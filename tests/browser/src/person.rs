@@ -1,7 +1,7 @@
-//! What a person does at a browser: click, type, choose, look. Used by the browser tests on top of `chromium`.
+//! User actions in a browser: click, type, select, read. Used by the browser tests on top of `chromium`.
 //!
-//! Things on a page are named by their `data-test` or their id. Pages are redrawn while they are looked at, so every step is
-//! tried again until it succeeds or its time is over. Nothing here talks to luci except through the window.
+//! Elements are identified by `data-test` or id. Pages update live, so every step is retried until it succeeds or times
+//! out. All access to luci goes through the browser.
 
 use std::time::{Duration, Instant};
 
@@ -16,16 +16,16 @@ pub const SOON: Duration = Duration::from_secs(60);
 /// Width and height of a phone's window.
 const PHONE: (u32, u32) = (390, 844);
 
-/// How often an address is opened before it is given up.
+/// Maximum number of attempts to open a URL.
 const VISITS: usize = 5;
 
-/// After so long without a new page, a person clicks a link again.
+/// A link is clicked again if no new page has loaded after this time.
 const MISSED: Duration = Duration::from_secs(5);
 
-/// Pause between two looks.
+/// Polling interval.
 const LOOK_EVERY: Duration = Duration::from_millis(30);
 
-/// Looks until there is a value; fails with `what` when the time is over.
+/// Polls until there is a value; fails with `what` on timeout.
 pub async fn until<T>(what: &str, limit: Duration, mut look: impl AsyncFnMut() -> Option<T>) -> Result<T> {
     let start = Instant::now();
     loop {
@@ -39,14 +39,13 @@ pub async fn until<T>(what: &str, limit: Duration, mut look: impl AsyncFnMut() -
     }
 }
 
-/// The selector of what bears this `data-test`.
+/// The selector for this `data-test` value.
 pub fn test(name: &str) -> String {
     format!("[data-test=\"{name}\"]")
 }
 
 impl Chromium {
-    /// Opens an address by typing it into the address bar; again, where Chromium gave up because an interface of the machine
-    /// came or went at that moment.
+    /// Opens a URL. Retries if Chromium aborts because a network interface of the machine was added or removed.
     pub async fn visit(&self, url: &str) -> Result<()> {
         for _ in 0..VISITS {
             self.driver.goto(url).await.with_context(|| format!("{url} cannot be opened"))?;
@@ -61,43 +60,43 @@ impl Chromium {
         self.driver.find(By::Css(css)).await.ok()
     }
 
-    /// Waits until the page has something.
+    /// Waits until an element exists.
     pub async fn wait(&self, css: &str) -> Result<WebElement> {
         self.wait_within(css, SOON).await
     }
 
-    /// The same with a limit of one's own.
+    /// Like `wait`, with a custom timeout.
     pub async fn wait_within(&self, css: &str, limit: Duration) -> Result<WebElement> {
         until(&format!("{css} on the page"), limit, async || self.find(css).await).await
     }
 
-    /// Whether the page has something now.
+    /// Whether an element exists now.
     pub async fn has(&self, css: &str) -> bool {
         self.find(css).await.is_some()
     }
 
-    /// Text that a person sees there; `None` when it is not there.
+    /// The visible text of an element; `None` if it is missing.
     pub async fn text_at(&self, css: &str) -> Option<String> {
         self.find(css).await?.text().await.ok()
     }
 
-    /// Waits until something can be read there.
+    /// Waits until an element has text.
     pub async fn read(&self, css: &str) -> Result<String> {
         until(&format!("{css} to be read"), SOON, async || self.text_at(css).await).await
     }
 
-    /// Everything that a person can read on the page.
+    /// All visible text of the page.
     pub async fn page_text(&self) -> String {
         self.text_at("body").await.unwrap_or_else(|| "the page cannot be read".to_owned())
     }
 
-    /// Waits until a text stands somewhere on the page.
+    /// Waits until a text appears on the page.
     pub async fn wait_text(&self, text: &str) -> Result<()> {
         until(&format!("{text:?} on the page"), SOON, async || self.page_text().await.contains(text).then_some(()))
             .await
     }
 
-    /// Clicks something that stays on the page.
+    /// Clicks an element that does not load a new page.
     pub async fn click(&self, css: &str) -> Result<()> {
         until(&format!("a click on {css}"), SOON, async || self.find(css).await?.click().await.ok()).await
     }
@@ -112,7 +111,7 @@ impl Chromium {
             if page.tag_name().await.is_err() {
                 return Some(());
             }
-            // What stands above it grew at that moment, and the click went beside it.
+            // The layout shifted and the click missed.
             if link && clicked.elapsed() >= MISSED {
                 clicked = Instant::now();
                 let _ = self.find(css).await?.click().await;
@@ -124,7 +123,7 @@ impl Chromium {
         Ok(())
     }
 
-    /// Like `go`, for a button whose success is told in a green line.
+    /// Like `go`, and expects a green success message.
     pub async fn go_well(&self, css: &str) -> Result<()> {
         self.go(css).await?;
         if let Some(text) = self.text_at("[role=alert]").await {
@@ -133,7 +132,7 @@ impl Chromium {
         Ok(())
     }
 
-    /// Types into an empty or filled field.
+    /// Replaces the content of a field.
     pub async fn fill(&self, css: &str, text: &str) -> Result<()> {
         until(&format!("typing into {css}"), SOON, async || {
             let field = self.find(css).await?;
@@ -144,7 +143,7 @@ impl Chromium {
         .await
     }
 
-    /// Chooses the entry of a list whose value is this.
+    /// Selects the option with this value.
     pub async fn choose(&self, css: &str, value: &str) -> Result<()> {
         until(&format!("{value:?} in the list {css}"), SOON, async || {
             for option in self.find(css).await?.find_all(By::Tag("option")).await.ok()? {
@@ -157,7 +156,7 @@ impl Chromium {
         .await
     }
 
-    /// Ticks a box or takes its tick away.
+    /// Checks or unchecks a checkbox.
     pub async fn tick(&self, css: &str, wanted: bool) -> Result<()> {
         until(&format!("the tick {css}"), SOON, async || {
             let field = self.find(css).await?;
@@ -169,12 +168,12 @@ impl Chromium {
         .await
     }
 
-    /// What a log-in would show of the page that is open now: its path.
+    /// The path of the current page.
     pub async fn path(&self) -> Result<String> {
         Ok(self.driver.current_url().await?.path().to_owned())
     }
 
-    /// A picture of the window as it is and one as a phone shows it.
+    /// Takes screenshots at the current size and at phone size.
     pub async fn pictures(&self, name: &str) -> Result<()> {
         self.picture(name).await?;
         let tools = self.driver.cdp();

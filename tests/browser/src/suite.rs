@@ -1,4 +1,4 @@
-//! Machines as after `apt install`: hosts with ricci, and one with a luci that knows nothing yet.
+//! Machines as after `apt install`: hosts with ricci, and one with an unconfigured luci.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ pub const RICCI_PASSWORD: &str = "ricci-of-the-lab";
 /// Port of luci on its machine.
 pub const LUCI_PORT: u16 = 8084;
 
-/// Everything that runs; all of it ends when this is dropped.
+/// The running suite; shut down when dropped.
 pub struct Suite {
     pub lab: Lab,
     /// 127.0.0.1:port of the machine → luci.
@@ -28,7 +28,7 @@ impl Suite {
         Self::booting_within(hosts, port, Duration::ZERO)
     }
 
-    /// The same with hosts that take this long from power on until their systemd starts, as machines do.
+    /// Like `start`, with a delay between power-on and systemd, as on real machines.
     pub fn booting_within(hosts: usize, port: u16, boot: Duration) -> Result<Self> {
         let lab = Lab::create(LabOptions::hosts(hosts).with_console().boot_delay(boot))?;
         for host in 1..=hosts {
@@ -37,7 +37,7 @@ impl Suite {
             let password = format!("echo 'ricci:{RICCI_PASSWORD}' | chpasswd; systemctl disable --now corosync");
             lab.sh_ok(Place::Host(host), &password)?;
         }
-        // By way of the client, so that luci's machine can lose its power.
+        // Forward through the client, so that luci's machine can lose its power.
         let target = SocketAddr::from((Place::Luci.address(), LUCI_PORT));
         let forward = lab.forward(port, Place::Client, target)?;
         let setup_link = wait_for("luci's one-time link", Duration::from_secs(60), || {
@@ -75,7 +75,7 @@ impl Suite {
         })
     }
 
-    /// The last lines of every daemon's journal, for the reader of a failed run.
+    /// The last lines of every daemon's journal, for diagnosing a failed run.
     pub fn logs(&self) -> String {
         let nodes = (1..=self.lab.hosts()).map(Place::Host).flat_map(|node| [(node, "rgmanager"), (node, "ricci")]);
         let one = |(place, unit): (Place, &str)| {
@@ -86,7 +86,7 @@ impl Suite {
         [(Place::Luci, "luci")].into_iter().chain(nodes).map(one).collect()
     }
 
-    /// Everything luci has on its disk.
+    /// luci's state on disk.
     pub fn luci_state(&self) -> PathBuf {
         self.lab.disk_of(Place::Luci).join("var/lib/luci")
     }

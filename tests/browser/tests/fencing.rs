@@ -1,5 +1,5 @@
-//! Fencing and secrets with the whole suite on true hosts, without a window: the last step of the test ladder with its proof
-//! card, and a canary for secrets.
+//! Fencing and secrets with the whole suite on lab hosts, without a browser: the last step of the fence test with its
+//! result card, and a search for leaked secrets.
 
 #![expect(clippy::print_stdout, reason = "the counts are what is looked for in the output")]
 
@@ -16,16 +16,16 @@ use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use lab::{BMC_PASSWORD, BMC_USER, Place, bmc_address, host_name, wait_for};
 use tokio::sync::Mutex;
 
-/// Each needs most of the machine.
+/// Each test needs most of the machine.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 const USER: &str = "admin";
 const PASSWORD: &str = "admin-of-the-story";
 const CLUSTER: &str = "story";
-/// From an order until the cluster has carried it out, on a busy machine.
+/// Timeout for a cluster operation on a busy machine.
 const SOON: Duration = Duration::from_secs(120);
 
-/// No machine is back before the others have noticed that it is gone.
+/// Long enough for the other nodes to detect a loss before the node is back.
 const BOOT: Duration = Duration::from_secs(4);
 
 /// A cluster of the first `hosts` hosts that luci made, with nothing in it.
@@ -45,7 +45,7 @@ async fn import(console: &Console, options: &ClusterOptions) -> Result<()> {
     console.change_conf(CLUSTER, "imported", conf).await
 }
 
-/// Waits until a page of luci says something; the page.
+/// Waits until a page of luci contains a text, and returns the page.
 async fn page_saying(console: &Console, path: &str, what: &str) -> Result<String> {
     let wish = format!("{path} to say {what:?}");
     let said = until(&wish, SOON, async || {
@@ -75,7 +75,7 @@ async fn a_power_cycle_of_a_drained_node_proves_its_fence_method_and_fills_the_c
     suite.lab.down()
 }
 
-/// The node that runs the service is drained, fenced, and comes back; then the card and `fence_check` say so.
+/// The node that runs the service is drained, fenced, and comes back; then the card and `fence_check` confirm it.
 async fn climb_to_the_top(suite: &Suite, console: &Console) -> Result<()> {
     let owner = owner_of_web(suite)?;
     let watch = suite.lab.watch_address(SERVICE_ADDRESS.parse()?);
@@ -101,7 +101,7 @@ async fn climb_to_the_top(suite: &Suite, console: &Console) -> Result<()> {
     for part in ["status", "nonexistent outlet is rejected", "passed", "proven"] {
         ensure!(rungs.contains(part), "the ladder lacks {part:?}:\n{rungs}");
     }
-    // The service was moved away first, and the node takes services again: it may have come home.
+    // The service was moved away first, and the node accepts services again, so the service may have moved back.
     let elsewhere = watch.history().iter().any(|span| span.host != owner);
     ensure!(elsewhere, "the service was not moved away: {:?}", watch.history());
     ensure!(watch.overlaps().is_empty(), "two nodes had its address: {:?}", watch.overlaps());
@@ -112,7 +112,7 @@ async fn climb_to_the_top(suite: &Suite, console: &Console) -> Result<()> {
     Ok(())
 }
 
-/// The host that all members call the owner of the web service.
+/// The host that all members report as the owner of the web service.
 fn owner_of_web(suite: &Suite) -> Result<usize> {
     wait_for("web to run", SOON, || {
         let said = suite.lab.sh(Place::Host(1), "clustat -o json").ok()?;
@@ -126,11 +126,11 @@ fn owner_of_web(suite: &Suite) -> Result<usize> {
 
 /// Given to a resource agent.
 const RESOURCE_CANARY: &str = "canary-7hTq2Z";
-/// Given to a fence device by its form; no such device is there.
+/// Entered in the form of a fence device that does not exist.
 const FORM_CANARY: &str = "canary-9pXw4M";
 const CANARIES: [&str; 3] = [BMC_PASSWORD, RESOURCE_CANARY, FORM_CANARY];
 
-/// Tells what it was given, as agents in trouble do.
+/// Prints its input, as failing agents do.
 const ECHO: &str = r#"#!/bin/sh
 case $1 in
 meta-data) echo '<?xml version="1.0"?><resource-agent name="echo" version="1"><version>1.1</version><longdesc lang="en">x</longdesc><shortdesc lang="en">x</shortdesc><parameters><parameter name="password"><longdesc lang="en">x</longdesc><shortdesc lang="en">x</shortdesc><content type="string"/></parameter></parameters><actions><action name="start" timeout="20s"/><action name="stop" timeout="20s"/><action name="monitor" timeout="20s" interval="10s"/><action name="validate-all" timeout="20s"/><action name="meta-data" timeout="5s"/></actions></resource-agent>' ;;
@@ -166,7 +166,7 @@ async fn secrets_that_went_through_luci_are_found_only_on_the_nodes() -> Result<
             let (Seen::Arguments(program) | Seen::Environment(program)) = seen;
             ensure!(!ours.contains(&program.as_str()), "{canary}: a program of ours, {seen:?}");
         }
-        // fence_ipmilan calls ipmitool with the password as an argument: its own affair.
+        // fence_ipmilan calls ipmitool with the password as an argument, which is out of our control.
         let told = |seen: &Seen| matches!(seen, Seen::Arguments(program) if !program.starts_with("ipmitool") && program != "sh");
         ensure!(!seen.iter().any(told), "{canary} in arguments: {seen:?}");
     }
@@ -178,7 +178,8 @@ async fn secrets_that_went_through_luci_are_found_only_on_the_nodes() -> Result<
     suite.lab.down()
 }
 
-/// By import of a whole text, by the form of a device, and by a resource; then a fencing and a start that need them.
+/// Enters secrets through a text import, a device form and a resource, then triggers a fencing and a start that use
+/// them.
 async fn use_secrets(suite: &Suite, console: &Console) -> Result<()> {
     let mut options = ClusterOptions::web(3);
     let echo = format!("<ocf provider=\"test\" type=\"echo\" name=\"e\" password=\"{RESOURCE_CANARY}\"/>");
@@ -202,15 +203,15 @@ async fn use_secrets(suite: &Suite, console: &Console) -> Result<()> {
     owner_of_web(suite).map(|_| ())
 }
 
-/// Every page of the cluster that a link leads to, every answer of the API that tells of it, and what the nodes' commands and logs
-/// say; how many there were.
+/// Searches every linked page of the cluster, its API responses, and the nodes' command output and logs. Returns how
+/// many were searched.
 async fn look_at_everything(suite: &Suite, console: &Console) -> Result<usize> {
     let root = format!("/clusters/{CLUSTER}");
     let mut waiting: Vec<String> = ["/", "/audit", "/tasks", &root].map(str::to_owned).to_vec();
     waiting.extend(api_answers());
     let mut seen = BTreeSet::new();
     while let Some(path) = waiting.pop() {
-        // A stream has no end; the page that begins with it shows the same.
+        // Streams never end; the page that opens one shows the same data.
         if path.contains("/stream") || path.contains("/events/live") || !seen.insert(path.clone()) {
             continue;
         }
@@ -241,7 +242,7 @@ async fn look_at_everything(suite: &Suite, console: &Console) -> Result<usize> {
     Ok(told)
 }
 
-/// What a host can tell: commands, and what they print.
+/// Commands whose output is searched on each host.
 const COMMANDS: [&str; 8] = [
     "clustat -l",
     "clustat -x",
@@ -278,7 +279,7 @@ fn api_answers() -> Vec<String> {
     of_cluster.chain(["/api/v1/audit", "/api/v1/tasks"].map(str::to_owned)).collect()
 }
 
-/// Files of hosts, devices and luci that hold a secret, without those that must.
+/// Files of hosts, devices and luci that contain a secret but should not.
 fn leaks(suite: &Suite, canary: &str) -> Vec<PathBuf> {
     let must = |path: &Path| {
         let text = path.to_string_lossy();

@@ -1,6 +1,6 @@
-//! fence_xvm from the console to the virtual machine, in one run: luci has the key made and sent through ricci, the packaged
-//! fence_virtd is configured with the text that luci offers and with the key downloaded there, a key that the host does not
-//! have is told as such, and a node that loses its power is fenced (fencing.md#fence_xvm). libvirt's built-in test
+//! fence_xvm from the console to the virtual machine, in one run: luci generates and distributes the key through ricci,
+//! the packaged fence_virtd is configured with the text that luci offers and with the key downloaded there, a key
+//! mismatch is reported, and a node that loses its power is fenced (fencing.md#fence_xvm). libvirt's built-in test
 //! driver has the machines; nothing connects them with the hosts of the lab, so the test cuts the power of the host
 //! itself.
 
@@ -19,7 +19,7 @@ use shared::status::{ClusterStatus, FencedHow};
 const CLUSTER: &str = "virtual";
 const ROOT: &str = "/clusters/virtual";
 const DEVICE: &str = "/clusters/virtual/fence-devices/xvm";
-/// From an order until the cluster has carried it out, on a busy machine.
+/// Timeout for a cluster operation on a busy machine.
 const SOON: Duration = Duration::from_secs(120);
 
 /// libvirt's test driver with one running machine per node.
@@ -51,10 +51,10 @@ async fn from_key_to_fencing(suite: &Suite, console: &Console, host: &VirtualHos
     let ask = |command: &str| suite.lab.sh(Place::Host(1), command);
     wait_for("fence_virtd to answer", SOON, || ask("fence_xvm -o list -t 2").ok().filter(lab::Finished::ok))?;
     let rungs = climb(console).await?;
-    // fence_virtd calls a machine "off" that it does not have: luci says that this rung proves nothing.
+    // fence_virtd reports an unknown machine as "off", so luci marks this check as inconclusive.
     ensure!(rungs.contains("passed") && rungs.contains("inconclusive") && rungs.contains("vm2"), "{rungs}");
 
-    // Another key on the nodes, and the host does not know it.
+    // Give the nodes a new key that the host does not have.
     console.submit(DEVICE, &format!("{ROOT}/fence-key"), &[("device", "xvm"), ("replace", "1")]).await?;
     let second = key_of_all(suite, console).await?;
     ensure!(first != second, "the key was not replaced");
@@ -77,7 +77,7 @@ async fn from_key_to_fencing(suite: &Suite, console: &Console, host: &VirtualHos
     Ok(())
 }
 
-/// The device and a method per node, by the forms; `off`, so that a machine that was fenced can be told from one that was not.
+/// Adds the device and one method per node through the forms. Uses `off`, so that a fenced machine is recognizable.
 async fn configure(console: &Console) -> Result<()> {
     let add = format!("{ROOT}/add-fence-device");
     let fields = [("agent", "fence_xvm"), ("name", "xvm"), ("a-timeout", "5")];
@@ -93,8 +93,8 @@ async fn configure(console: &Console) -> Result<()> {
     Ok(())
 }
 
-/// The key, as luci hands it out for the host, after a look at both nodes: they have this one, for root alone, and luci's page
-/// says so.
+/// Downloads the host's key from luci. Checks that both nodes have it, readable only by root, and that luci's page
+/// confirms this.
 async fn key_of_all(suite: &Suite, console: &Console) -> Result<Vec<u8>> {
     let csrf = console.page(DEVICE).await?.hidden("csrf").context("a form")?;
     let key = console.bytes(&format!("{ROOT}/fence-key/file"), &[("csrf", &csrf)]).await?;
@@ -118,7 +118,7 @@ async fn key_of_all(suite: &Suite, console: &Console) -> Result<Vec<u8>> {
     Ok(key)
 }
 
-/// What the page offers for the host, as a browser shows it.
+/// The host configuration that the page offers, as a browser shows it.
 async fn host_text(console: &Console) -> Result<String> {
     let page = console.page(DEVICE).await?.html;
     let (_, text) = page.split_once("data-test=\"host-text\">").context("the page offers nothing for the host")?;
@@ -126,7 +126,7 @@ async fn host_text(console: &Console) -> Result<String> {
     Ok(unescape(text))
 }
 
-/// The harmless tests of node2's method, from the other node; what the page tells of them.
+/// Runs the non-disruptive tests of node2's method from the other node; returns the results on the page.
 async fn climb(console: &Console) -> Result<String> {
     let ladder = format!("{ROOT}/nodes/node2/fence-test");
     let task = console.submit(&ladder, &ladder, &[]).await?;
@@ -147,8 +147,8 @@ struct VirtualHost {
 }
 
 impl VirtualHost {
-    /// Starts the packaged daemon with what luci's page says and no word of it changed, but for the libvirt that is asked: this
-    /// machine has the test driver only. It finds key and file where they belong, for its /etc is its own.
+    /// Starts the packaged daemon with the configuration from luci's page. Only the libvirt URI is changed, because
+    /// this machine has only the test driver. A private /etc holds the key and the file at their standard paths.
     fn start(&self, lab: &Lab, key: &[u8], text: &str) -> Result<Running> {
         let place = self.folder.path();
         let (commands, conf) =

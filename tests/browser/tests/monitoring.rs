@@ -1,4 +1,4 @@
-//! Debian's Prometheus reads luci and the nodes as the manual says, with the rules that come with luci.
+//! Debian's Prometheus scrapes luci and the nodes as the manual says, with the rules that come with luci.
 
 use std::fs;
 use std::path::Path;
@@ -69,7 +69,7 @@ fn found(stage: &Stage, query: &str) -> Option<Vec<Value>> {
     answer["data"]["result"].as_array().cloned()
 }
 
-/// Names of what fires.
+/// Names of the firing alerts.
 fn firing(stage: &Stage) -> Option<Vec<String>> {
     let alerts = found(stage, "ALERTS{alertstate=\"firing\", severity=~\"critical|warning\"}")?;
     Some(alerts.iter().filter_map(|alert| alert["metric"]["alertname"].as_str().map(str::to_owned)).collect())

@@ -1,4 +1,4 @@
-//! What luci says of outages, held against a client that asks the service for its page every 10 ms.
+//! Compares the outages that luci reports with those seen by a client that requests a page every 10 ms.
 
 #![expect(clippy::print_stderr, reason = "the figures of each outage are worth reading")]
 
@@ -11,9 +11,9 @@ use browser::stage::{CLUSTER, FAILOVER, PASSWORD, SERVICE, Stage, USER, host_of,
 use lab::{Cut, Nic, Place};
 use serde_json::Value;
 
-/// How far the durations may be apart on a machine that has nothing else to do.
+/// Tolerance between the durations on an idle machine.
 const APART_S: f64 = 0.3;
-/// The same beside other tests, which delay the end of a start: as part of the outage.
+/// Tolerance as a fraction of the outage when concurrent tests delay the end of a start.
 const APART_SHARE: f64 = 0.25;
 /// The client's last page before a fault and the first after it may lie this far from the outage.
 const MARGIN: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ fn strike(stage: &Stage, fault: Fault, owner: usize) -> Result<()> {
     }
 }
 
-/// Begin and end of the outage since a moment, by luci's API, in milliseconds since 1970.
+/// Start and end of the outage after a given time according to luci's API, in Unix milliseconds.
 async fn by_api(console: &Console, since_ms: i64) -> Option<(i64, i64)> {
     let page = console.page(&format!("/api/v1/clusters/{CLUSTER}/availability?days=2")).await.ok()?;
     let body: Value = serde_json::from_str(&page.html).ok()?;
@@ -100,7 +100,7 @@ async fn hold_against_a_client(rounds: usize, share: f64) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn luci_says_how_long_a_service_was_down() -> Result<()> {
+async fn luci_reports_outage_duration() -> Result<()> {
     hold_against_a_client(FAULTS.len(), APART_SHARE).await
 }
 

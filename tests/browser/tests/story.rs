@@ -1,4 +1,4 @@
-//! A service that survives its node: the whole way from luci's one-time link to a failover, in a true browser on true hosts.
+//! End-to-end test from luci's one-time link to a failover, with a real browser and lab hosts.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use browser::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{Place, host_name};
 
-/// How long it is watched that a service does not go where it must not go.
+/// How long to verify that a service does not move.
 const STAYS: Duration = Duration::from_secs(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -81,7 +81,7 @@ async fn create_the_cluster(stage: &Stage) -> Result<()> {
     window.pictures("06-no-services-yet").await
 }
 
-/// Otherwise each loss would be noticed after ten seconds only.
+/// Otherwise detecting each node loss would take ten seconds.
 async fn shorten_the_token(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.go("[data-test=tab-configure]").await?;
@@ -167,7 +167,7 @@ async fn add_the_service(stage: &Stage) -> Result<()> {
     window.go_well("[data-test=use-shared]").await?;
     window.wait("[data-test=resource-apache-www]").await?;
     window.pictures("16-service").await?;
-    // What changes a tree is collected, looked at, and applied as one version.
+    // Changes to a resource tree are collected in a draft, reviewed, and applied as one version.
     window.go("[data-test=review-draft]").await?;
     window.pictures("16-service-draft").await?;
     window.go_well("[data-test=apply-draft]").await?;
@@ -186,8 +186,7 @@ async fn start_the_service(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Cuts node2, which runs the service, from power while the matrix is open, and looks at everything until the service answers
-/// from node1.
+/// Powers off node2, the owner, while the matrix is open, and checks each stage until the service answers from node1.
 async fn lose_the_owner(stage: &Stage, variant: &str) -> Result<()> {
     let window = &stage.browser;
     window.go("[data-test=tab-overview]").await?;
@@ -207,7 +206,7 @@ async fn lose_the_owner(stage: &Stage, variant: &str) -> Result<()> {
     Ok(())
 }
 
-/// The fence agent turned the power of node2 on again; it comes back, and the domain says that the service stays.
+/// The fence agent has powered node2 on again. It rejoins, and the domain prevents a failback.
 async fn stays_away(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     back_again(stage).await?;
@@ -244,7 +243,7 @@ async fn back_again(stage: &Stage) -> Result<()> {
     stage.wait_badge(2, "Cluster member").await
 }
 
-/// Page and `clustat -x` of every host say the same.
+/// The page agrees with `clustat -x` on every host.
 async fn agree(stage: &Stage, owner: &str) -> Result<()> {
     let wanted = Told { state: "started".to_owned(), owner: owner.to_owned() };
     for host in 1..=3 {
@@ -255,14 +254,14 @@ async fn agree(stage: &Stage, owner: &str) -> Result<()> {
     Ok(())
 }
 
-/// Takes nofailback away from the domain and brings the service home by hand.
+/// Removes nofailback from the domain and moves the service back manually.
 async fn allow_failback(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.go("[data-test=tab-failover-domains]").await?;
     window.go("[data-test=domain-prefer-node2] a").await?;
     window.tick("#nofailback", false).await?;
     window.go_well("[data-test=submit-domain]").await?;
-    // The domain of a running service: the effect is looked at first.
+    // A change to the domain of a running service is previewed first.
     window.pictures("20-failback-draft").await?;
     window.go_well("[data-test=apply-draft]").await?;
     window.go("[data-test=tab-services]").await?;

@@ -1,5 +1,5 @@
-//! What goes wrong around a service: the network of its owner, its fence devices, luci and ricci themselves, and people who send
-//! nonsense. Seen in a true browser on true hosts.
+//! Failures of the owner's network, of fence devices, of luci and of ricci, and invalid user input. Tested with a real
+//! browser and lab hosts.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use browser::stage::{CLUSTER, FAILOVER, PASSWORD, SERVICE, Stage, Told, USER, ho
 use browser::suite::RICCI_PASSWORD;
 use lab::{BMC_PASSWORD, Cut, Nic, Place, host_name};
 
-/// How long it is watched that nothing starts while a lost node is not fenced: several attempts of the fence agent.
+/// How long to verify that nothing starts while a lost node is not fenced: several attempts of the fence agent.
 const NOTHING_STARTS: Duration = Duration::from_secs(6);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -55,7 +55,7 @@ async fn an_owner_cut_from_every_network_is_fenced_before_its_service_answers_el
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn while_fencing_fails_nothing_starts_and_the_right_password_lets_it_go_on() -> Result<()> {
+async fn failed_fencing_blocks_recovery_until_the_password_is_corrected() -> Result<()> {
     tell(Stage::with_service(|wanted| wanted.fence_password = "not the password".into()), async |stage| {
         let window = &stage.browser;
         let row = stage.wait_matrix("web runs", |row| row.state == "started").await?;
@@ -143,7 +143,7 @@ async fn killing_luci_and_ricci_loses_nothing_that_was_accepted() -> Result<()> 
     .await
 }
 
-/// Up to the moment when luci asks whether the fingerprints are right.
+/// Starts creating a cluster, up to the fingerprint confirmation.
 async fn begin_to_create(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.visit(&stage.suite.setup_link).await?;
@@ -164,7 +164,7 @@ async fn begin_to_create(stage: &Stage) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nonsense_is_refused_with_a_sentence_and_nothing_is_stored() -> Result<()> {
+async fn invalid_input_is_refused_with_a_message_and_not_stored() -> Result<()> {
     tell(Stage::with_service(|_| ()), async |stage| {
         let window = &stage.browser;
         let before = window.read("[data-test=conf-version]").await?;
@@ -192,7 +192,7 @@ async fn nonsense_is_refused_with_a_sentence_and_nothing_is_stored() -> Result<(
     .await
 }
 
-/// A few lines that stand for ten to the ninth.
+/// An XML entity bomb ("billion laughs").
 const BOMB: &str = "<?xml version=\"1.0\"?><!DOCTYPE cluster [<!ENTITY a \"aaaaaaaaaa\"><!ENTITY b \"&a;&a;&a;&a;&a;&a;&a;&a;&a;&a;\">\
                     <!ENTITY c \"&b;&b;&b;&b;&b;&b;&b;&b;&b;&b;\">]><cluster name=\"&c;\" config_version=\"99\"/>";
 
@@ -207,7 +207,7 @@ async fn a_name_with_markup(stage: &Stage) -> Result<()> {
     window.pictures("41-markup").await
 }
 
-/// A form with another token, and one from a stranger's page.
+/// A form with a wrong token, and one from another origin.
 async fn a_form_of_nobody(stage: &Stage) -> Result<()> {
     let console = stage.console()?;
     console.log_in(USER, PASSWORD).await?;
@@ -243,7 +243,7 @@ async fn an_old_form(stage: &Stage) -> Result<()> {
 async fn without_script_the_matrix_is_right_and_its_buttons_work() -> Result<()> {
     tell(Stage::with_service_and(Script::Off, |_| ()), async |stage| {
         let window = &stage.browser;
-        // WebDriver gives no text of what stands there for browsers without script, but it takes room.
+        // WebDriver returns no text for no-script content, so check that it takes up space.
         let light = window.wait("[data-test=link-state]").await?;
         ensure!(light.text().await?.is_empty(), "the script runs: {:?}", light.text().await);
         ensure!(light.rect().await?.width > 100.0, "nothing says that the page is not live");

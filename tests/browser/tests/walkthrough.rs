@@ -1,6 +1,6 @@
-//! The web steps of an article that an administrator of Red Hat Cluster Suite once wrote about two virtual machines and a web
-//! server, followed in our console: docs/walkthrough.md is this test as a text, and its pictures are taken here. The article's
-//! `fence_xvm` is IPMI here.
+//! Follows in our console the web steps of an article on Red Hat Cluster Suite with two virtual machines and a web
+//! server. docs/walkthrough.md describes this test, which also takes its screenshots. IPMI replaces the article's
+//! `fence_xvm`.
 
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
@@ -79,8 +79,8 @@ async fn fence_devices_and_methods(stage: &Stage) -> Result<()> {
     picture(stage, "4-fence-method").await
 }
 
-/// "vm1 # fence_node server32 … success; the other machine then powers off and boots. The same on vm2." Each loses its power once,
-/// and its return proves its fence method.
+/// "vm1 # fence_node server32 … success; the other machine then powers off and boots. The same on vm2." Each loses its
+/// power once, and its return proves its fence method.
 async fn each_node_fences_the_other(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.go("[data-test=tab-overview]").await?;
@@ -90,7 +90,7 @@ async fn each_node_fences_the_other(stage: &Stage) -> Result<()> {
         let cuts =
             || -> Result<usize> { Ok(stage.suite.lab.events()?.matches(&format!("{name} bmc: set power 0")).count()) };
         let before = cuts()?;
-        // The cluster may fence it once more for having been away, until which its power is off for a moment.
+        // The cluster may fence the node again for its absence, so its power can be off briefly.
         let said = until(&format!("node{by} to have power"), FAILOVER, async || {
             stage.suite.lab.sh(Place::Host(by), &format!("fence_node {name}")).ok()
         })
@@ -101,7 +101,7 @@ async fn each_node_fences_the_other(stage: &Stage) -> Result<()> {
             stage.suite.lab.boot_id(victim).ok().filter(|boot| *boot != booted)
         })
         .await?;
-        // The victim's own word: what others say of it may still be of the time before.
+        // Query the victim itself: the other nodes' status may be stale.
         until(&format!("{name} to be back among the members"), FAILOVER, async || {
             let said = stage.suite.lab.sh(Place::Host(victim), "clustat -x").ok()?.stdout;
             (said.contains("groupmember=\"1\"") && said.matches(" rgmanager=\"1\"").count() == 2).then_some(())
@@ -163,7 +163,7 @@ async fn an_address_and_apache_are_one_service(stage: &Stage) -> Result<()> {
     window.go("[data-test=tab-overview]").await?;
     stage.wait_matrix("web runs on node1", |row| row.state == "started" && row.owner == "node1").await?;
     picture(stage, "8-running").await?;
-    // "Enter the virtual address in Firefox": each node's page bears its name.
+    // "Enter the virtual address in Firefox": each node's page shows its name.
     stage.poll_service()?.wait_page(std::time::UNIX_EPOCH, SOON, |page| page == "node1")?;
     window.go("[data-test=matrix] [data-test=why] a").await?;
     window.wait("[data-test=why-service]").await?;

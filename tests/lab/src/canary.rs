@@ -1,5 +1,5 @@
-//! Looks for a secret everywhere: in the files of a folder, in the output of commands, in the arguments and environments of
-//! all processes of the machine (the hosts' are among them).
+//! Searches for a leaked secret in files, in command output, and in the arguments and environment of every process on
+//! the machine, including those of the hosts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use crate::Lab;
 
-/// Between two looks at all processes. Agents live for tens of milliseconds at least.
+/// Interval between process scans. Agents run for at least tens of milliseconds.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 fn contains(bytes: &[u8], needle: &str) -> bool {
     bytes.windows(needle.len()).any(|window| window == needle.as_bytes())
 }
 
-/// Files below a folder that hold the secret; sockets and what vanishes meanwhile are passed over, links not followed.
+/// Files under a directory that contain the secret. Skips sockets and vanished files, and does not follow links.
 pub fn files_with(folder: &Path, needle: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut waiting = vec![folder.to_owned()];
@@ -48,14 +48,14 @@ pub enum Seen {
 /// A finding, with the control group of the process.
 type Found = BTreeSet<(String, Seen)>;
 
-/// The program that a process runs, by its arguments: its short name changes later than these when it starts another program.
+/// The program that a process runs, taken from its arguments: on exec, they change before the short name does.
 fn program(arguments: &[u8]) -> String {
     let mut words = arguments.split(|byte| *byte == 0).map(|word| {
         let name = word.rsplit(|byte| *byte == b'/').next().unwrap_or(word);
         String::from_utf8_lossy(name).into_owned()
     });
     let first = words.next().unwrap_or_default();
-    // What interprets an agent is not its name, unless the text of a program follows.
+    // Skip the interpreter's name, unless inline code follows.
     let interpreted = first.starts_with("python") || first == "sh" || first == "bash";
     words.next().filter(|second| interpreted && !second.starts_with('-')).unwrap_or(first)
 }
@@ -64,7 +64,8 @@ fn look(needle: &str, found: &mut Found) {
     for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let path = process.path();
         let read = |name: &str| fs::read(path.join(name)).unwrap_or_default();
-        // In this order: a process that starts another program meanwhile already has the arguments that go with its environment.
+        // Read the environment first: if the process calls exec in between, a new environment never pairs with old
+        // arguments.
         let environment = read("environ");
         let arguments = read("cmdline");
         let mut note = |seen: fn(String) -> Seen| {
@@ -79,14 +80,14 @@ fn look(needle: &str, found: &mut Found) {
     }
 }
 
-/// Looks at all processes again and again, until it is finished.
+/// Scans all processes repeatedly until `finish` is called.
 pub struct ProcessWatch {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Found>,
 }
 
 impl ProcessWatch {
-    /// Begins.
+    /// Starts scanning.
     pub fn start(needle: &str) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let (needle, stopped) = (needle.to_owned(), Arc::clone(&stop));
@@ -101,7 +102,7 @@ impl ProcessWatch {
         Self { stop, thread }
     }
 
-    /// What was seen since in a lab. Others on the machine use the same passwords.
+    /// Returns the findings for one lab only, because other labs on the machine use the same passwords.
     pub fn finish(self, lab: &Lab) -> BTreeSet<Seen> {
         self.stop.store(true, Ordering::Relaxed);
         let found = self.thread.join().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Control groups (version 2) of a lab: one per host and place, to freeze and to kill all of it at once.
+//! Control groups (version 2) of a lab: one per host and place, to freeze and to kill all its processes at once.
 //!
 //! No resource controllers are used. A host sees its own group as the root of its hierarchy and may make groups below.
 
@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// Tasks leave a group within milliseconds of SIGKILL; an emulated machine that writes to a busy disk takes several seconds.
+/// Tasks leave a group within milliseconds of SIGKILL; an emulated machine that writes to a busy disk takes several
+/// seconds.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Name of the group of a lab; the process id keeps labs of different folders apart.
@@ -17,7 +18,7 @@ pub(crate) fn lab_group(name: &str) -> Result<PathBuf> {
     Ok(mount_point()?.join(format!("cluster-lab-{name}-{}", std::process::id())))
 }
 
-/// Where the machine has its version 2 hierarchy.
+/// The mount point of the cgroup v2 hierarchy.
 fn mount_point() -> Result<PathBuf> {
     let mounts = fs::read_to_string("/proc/self/mounts").context("cannot read /proc/self/mounts")?;
     mounts
@@ -37,7 +38,7 @@ pub(crate) fn join(group: &Path) -> Result<()> {
         .with_context(|| format!("cannot enter the control group {}", group.display()))
 }
 
-/// Stops or continues every task of a group; returns when it is so.
+/// Freezes or thaws a group and waits for completion.
 pub(crate) fn freeze(group: &Path, frozen: bool) -> Result<()> {
     fs::write(group.join("cgroup.freeze"), if frozen { "1" } else { "0" })
         .with_context(|| format!("cannot freeze {}", group.display()))?;
@@ -67,7 +68,7 @@ fn settle(group: &Path, want: &str) -> Result<()> {
     }
 }
 
-/// Removes an empty group with all groups below it. A group that does not exist is removed.
+/// Removes an empty group with all groups below it. Succeeds if the group does not exist.
 pub(crate) fn remove(group: &Path) -> Result<()> {
     remove_below(group)?;
     match fs::remove_dir(group) {

@@ -1,4 +1,4 @@
-//! The disks of hosts: laying out a new one, putting files on it and reading them, with the host on or off.
+//! Host disks: creating them, and writing and reading files with the host on or off.
 //!
 //! The disk of a host is the upper side of its overlay. While the host has power, files go through the host's own root,
 //! as changes below a mounted overlay are undefined; paths are always resolved inside that root, never on the machine.
@@ -17,7 +17,7 @@ use crate::options::LabOptions;
 use crate::plan::CONSOLE;
 use crate::{image, plan};
 
-/// Top folders that are made anew at every boot.
+/// Top-level directories that are recreated at every boot.
 pub(crate) const VOLATILE: [&str; 7] = ["run", "tmp", "dev", "mnt", "media", "proc", "sys"];
 
 /// Makes a fresh disk for a host.
@@ -45,7 +45,7 @@ pub(crate) fn lay_out(folder: &Path, host: usize) -> Result<()> {
     for unit in &masked {
         disk.link(&Path::new("/etc/systemd/system").join(unit), Path::new("/dev/null"))?;
     }
-    // luci's machine is no node.
+    // luci's machine is not a cluster node.
     for (path, content, mode) in options.files.iter().filter(|_| host != CONSOLE) {
         disk.put(path, content.as_bytes(), *mode)?;
     }
@@ -86,7 +86,7 @@ impl Disk {
         .with_context(|| format!("cannot read {} from the host's disk", path.display()))
     }
 
-    /// Makes the folders above a path as the image has them, and removes what is there; where the path lies.
+    /// Creates the parent directories as in the image and removes any existing file. Returns the path on the machine.
     fn make_room(&self, path: &Path) -> Result<PathBuf> {
         let inner = inner(path)?;
         let top = inner.components().next().map(|top| top.as_os_str().to_owned()).unwrap_or_default();

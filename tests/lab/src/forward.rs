@@ -1,7 +1,7 @@
-//! A way from the machine's own loopback into a lab: a TCP forwarder.
+//! A TCP forwarder from the machine's loopback interface into a lab.
 //!
 //! The demo uses it so that the user's browser reaches luci, the browser tests so that they reach a driver inside.
-//! Connections are accepted on 127.0.0.1 and made anew from a thread inside the place's network.
+//! Connections are accepted on 127.0.0.1 and forwarded from a thread inside the place's network.
 
 use std::io;
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -16,10 +16,10 @@ use crate::handle::Lab;
 use crate::netns;
 use crate::plan::Place;
 
-/// Both ends are on this machine; who does not answer in this time is not there.
+/// Connection timeout; both ends are on this machine.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// A forwarder; ends when dropped (connections that are open live on).
+/// A forwarder; stops when dropped. Open connections stay open.
 #[derive(Debug)]
 pub struct Forward {
     local: SocketAddr,
@@ -37,7 +37,7 @@ impl Forward {
 impl Drop for Forward {
     fn drop(&mut self) {
         self.ending.store(true, Ordering::SeqCst);
-        // Wakes the listener, which then sees that it shall end.
+        // Wake the listener so that it sees the stop flag.
         let _ = TcpStream::connect(self.local);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
@@ -61,7 +61,7 @@ impl Lab {
                 }
                 let namespace = Arc::clone(&namespace);
                 std::thread::spawn(move || {
-                    // Who asked sees the connection end; the reason is that nobody listens inside.
+                    // If nothing listens inside the lab, the client sees the connection close.
                     let _ = carry(inbound, &namespace, target);
                 });
             }

@@ -1,7 +1,8 @@
-//! The handle of a lab: creates one or finds a running one, and does to its hosts what can happen to hosts.
+//! The handle of a lab: creates a lab or attaches to one, and injects faults into its hosts.
 //!
-//! Tests, demo and command line hold a `Lab`. All acts are requests to the keeper, so handles in several processes may be
-//! used side by side. The handle that created the lab owns it: when it is dropped, or its process dies, the lab ends.
+//! Tests, demo and command line hold a `Lab`. All operations are requests to the keeper, so handles in several
+//! processes may be used concurrently. The handle that created the lab owns it: when it is dropped, or its process
+//! dies, the lab ends.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, ErrorKind};
@@ -21,7 +22,7 @@ use crate::protocol::{BmcMode, Cut, LabState, Reply, Request, ask, fingerprint};
 use crate::run::ended_within;
 use crate::{disk, image, inside, netns, plan, process, sweep};
 
-/// A lab ends within a second; a machine under load gets more.
+/// A lab shuts down within a second; the margin is for loaded machines.
 const END_LIMIT: Duration = Duration::from_secs(30);
 
 /// The discard port: nothing listens there, so a live kernel refuses the connection at once.
@@ -35,7 +36,7 @@ const NAME_MAX: usize = 40;
 pub struct Lab {
     folder: PathBuf,
     group: PathBuf,
-    /// The `lab` binary as the keeper runs it, also when the file was replaced meanwhile.
+    /// The `lab` binary as the keeper runs it, even if the file was replaced meanwhile.
     binary: File,
     hosts: usize,
     /// luci has a machine of its own.
@@ -61,7 +62,7 @@ pub fn list() -> Vec<String> {
 }
 
 impl Lab {
-    /// Makes a lab that lives as long as this handle. Removes what dead labs left first.
+    /// Creates a lab that lives as long as this handle. First removes the leftovers of dead labs.
     pub fn create(options: LabOptions) -> Result<Lab> {
         Lab::start(options, true)
     }
@@ -134,7 +135,7 @@ impl Lab {
         fs::read_to_string(self.place(host).join("init")).ok()?.parse().ok()
     }
 
-    /// Has power, and its pid 1 runs. [`Lab::power_on`] returns when it has booted.
+    /// Whether the host is powered on and its pid 1 runs. [`Lab::power_on`] returns when it has booted.
     pub fn is_up(&self, host: usize) -> bool {
         self.init(host).is_some()
     }
@@ -171,22 +172,22 @@ impl Lab {
         }
     }
 
-    /// Gives a host power; returns when systemd has started everything that belongs to the boot.
+    /// Powers a host on and waits until systemd has finished booting.
     pub fn power_on(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::PowerOn { host })
     }
 
-    /// Pulls the plug; gives the moment when the host's last frame could leave. Nothing of the host is left on return.
+    /// Cuts the power and waits until the host is gone. Returns the last time at which it could send a frame.
     pub fn power_off(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::PowerOff { host })
     }
 
-    /// Off and on again.
+    /// Power-cycles a host.
     pub fn power_cycle(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Cycle { host })
     }
 
-    /// Gives all hosts power, at the same time, and luci's machine if there is one.
+    /// Powers on all hosts in parallel, and luci's machine if there is one.
     pub fn power_on_all(&self) -> Result<()> {
         std::thread::scope(|scope| {
             let machines = (1..=self.hosts).chain(self.console.then_some(CONSOLE));
@@ -203,39 +204,39 @@ impl Lab {
         self.act(&Request::Freeze { host })
     }
 
-    /// Lets a frozen host run on.
+    /// Resumes a frozen host.
     pub fn thaw(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Thaw { host })
     }
 
-    /// Makes a host look like one whose kernel hangs: nothing runs, nothing answers, the carrier stays.
+    /// Simulates a kernel hang: the host neither runs nor responds, but its links stay up.
     pub fn hang(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Hang { host })
     }
 
-    /// Ends a hang; the host runs on as if nothing had been.
+    /// Resumes a hung host.
     pub fn unhang(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Unhang { host })
     }
 
-    /// Cuts cables of a host; they stay cut over power off and on.
+    /// Cuts cables of a host; they stay cut across power cycles.
     pub fn cut(&self, host: usize, nics: &[Nic], how: Cut) -> Result<SystemTime> {
         self.act(&Request::Cut { host, nics: nics.to_vec(), how: Some(how) })
     }
 
-    /// Mends cables of a host.
+    /// Reconnects cables of a host.
     pub fn mend(&self, host: usize, nics: &[Nic]) -> Result<SystemTime> {
         self.act(&Request::Cut { host, nics: nics.to_vec(), how: None })
     }
 
-    /// Parts the hosts into groups that do not hear each other on these networks; replaces an earlier partition.
+    /// Partitions the hosts into groups that cannot reach each other on these networks; replaces an earlier partition.
     /// Client, luci and BMCs still reach all of them.
     pub fn partition(&self, groups: &[&[usize]], nics: &[Nic]) -> Result<SystemTime> {
         let groups = groups.iter().map(|group| group.to_vec()).collect();
         self.act(&Request::Partition { groups, nics: nics.to_vec() })
     }
 
-    /// Loses this share of a host's frames on a network, in each direction; 0 ends it.
+    /// Drops this percentage of a host's frames on a network, in each direction; 0 ends it.
     pub fn loss(&self, host: usize, nic: Nic, percent: u8) -> Result<SystemTime> {
         self.act(&Request::Loss { host, nic, percent })
     }
@@ -245,7 +246,7 @@ impl Lab {
         self.act(&Request::Heal)
     }
 
-    /// Makes a host whole: cables mended, thawed, its BMC working, power on.
+    /// Restores a host: reconnects its cables, thaws it, repairs its BMC and powers it on.
     pub fn restore(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Restore { host })
     }
@@ -276,7 +277,7 @@ impl Lab {
             loop {
                 let left = limit.saturating_sub(start.elapsed()).max(Duration::from_millis(1));
                 match TcpStream::connect_timeout(&target, left) {
-                    // The search for a neighbour that was away has just ended; the next one may find it.
+                    // Neighbour discovery has just failed; a retry may succeed.
                     Err(e) if e.kind() == ErrorKind::HostUnreachable && start.elapsed() < limit => {}
                     Err(e) => return Ok(e.kind() == ErrorKind::ConnectionRefused),
                     Ok(_) => return Ok(true),
@@ -285,12 +286,12 @@ impl Lab {
         })
     }
 
-    /// Adds a line of the caller's to events.log.
+    /// Appends a line to events.log.
     pub fn note(&self, text: &str) -> Result<SystemTime> {
         self.act(&Request::Note { text: text.into() })
     }
 
-    /// What was done to hosts so far: a line each, seconds since 1970 first.
+    /// The operations on hosts so far, one per line, each prefixed with the Unix time.
     pub fn events(&self) -> Result<String> {
         Ok(fs::read_to_string(self.folder.join("events.log"))?)
     }
@@ -320,7 +321,7 @@ impl Lab {
         Ok(String::from_utf8_lossy(&content).into_owned())
     }
 
-    /// The guest has read its disk before, and would not see what changes below it.
+    /// Writes through the guest, which caches its disk and would miss changes made from outside.
     fn put_in_guest(&self, host: usize, path: &Path, content: &[u8], mode: u32) -> Result<()> {
         let (path, content) = (path.display(), str::from_utf8(content).context("only text can be written in a guest")?);
         let script =
@@ -337,7 +338,7 @@ impl Lab {
         if self.has_kernels {
             return Ok(self.get(host, "/proc/sys/kernel/random/boot_id")?.trim().to_owned());
         }
-        // The file that is shown as the kernel's own; the kernel's shines through while a dying host's mounts go.
+        // Read the backing file: the machine's own boot id becomes visible while a dying host is being unmounted.
         Ok(self.get(host, inside::BOOT_ID)?.trim().to_owned())
     }
 
@@ -358,7 +359,7 @@ impl Lab {
         Ok(String::from_utf8_lossy(&read.context("cannot run journalctl")?.stdout).into_owned())
     }
 
-    /// Ends the lab and removes everything of it.
+    /// Shuts the lab down and removes it.
     pub fn down(mut self) -> Result<()> {
         let folder = self.folder.clone();
         match self.owned.take() {
@@ -378,7 +379,7 @@ impl Drop for Lab {
     }
 }
 
-/// Lets go of an owned keeper and waits until it has taken its lab down.
+/// Releases an owned keeper and waits until it has taken its lab down.
 fn end(mut keeper: Child, folder: &Path) -> Result<()> {
     drop(keeper.stdin.take());
     if !ended_within(&keeper, END_LIMIT)? {
@@ -422,7 +423,7 @@ fn check(options: &LabOptions) -> Result<()> {
 /// Makes the folder of a new lab.
 fn make_folder(name: &str) -> Result<PathBuf> {
     let base = sweep::base_folder();
-    // A lab that ends right now removes the empty base folder; then it is made once more.
+    // Retry, because another lab that is shutting down may remove the empty base directory.
     for _ in 0..3 {
         fs::create_dir_all(&base).with_context(|| format!("cannot make {}", base.display()))?;
         let Ok(base) = base.canonicalize() else { continue };
@@ -454,7 +455,7 @@ fn prepare(folder: &Path, options: &LabOptions) -> Result<()> {
     options.machines().try_for_each(|host| disk::lay_out(folder, host))
 }
 
-/// Starts the keeper and waits for its word that the lab is up.
+/// Starts the keeper and waits until it reports that the lab is up.
 fn start_keeper(folder: &Path, owned: bool) -> Result<Child> {
     let program = lab_binary()?;
     let mut child = Command::new(&program)

@@ -1,17 +1,18 @@
 //! The Debian system that all hosts boot: read-only layers made by `cargo xtask image`, the uppermost first.
 //!
-//! The lowest layer is Debian with everything that the tests need, the one above it holds our own packages as apt installed
-//! them. A host's disk is an overlay over both. A running lab locks its layers, so that a newer image does not remove them.
+//! The lowest layer is Debian with everything that the tests need, the one above it holds our own packages as apt
+//! installed them. A host's disk is an overlay over both. A running lab locks its layers, so that a newer image does
+//! not remove them.
 
 use std::fs::{self, File, Metadata};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-/// Where the image is described, below the folder that cargo builds into: the path of a layer per line.
+/// The file that lists the image's layers, one path per line. Relative to cargo's target directory.
 const LIST: &str = "lab/image";
 
-/// The same for the kernel of hosts that have their own: the path of its folder.
+/// The file with the path of the kernel directory, for hosts that run their own kernel.
 const KERNEL: &str = "lab/kernel";
 
 /// Finds the folder with kernel, initrd and modules.
@@ -21,7 +22,7 @@ pub(crate) fn find_kernel() -> Result<PathBuf> {
     Ok(fs::read_to_string(list)?.trim().into())
 }
 
-/// Finds the layers: `$LAB_IMAGE` names the list, otherwise it lies beside the build of this program.
+/// Finds the layers: `$LAB_IMAGE` names the list, otherwise it is next to the build of this program.
 pub(crate) fn find() -> Result<Vec<PathBuf>> {
     let list = match std::env::var_os("LAB_IMAGE") {
         Some(path) => PathBuf::from(path),
@@ -40,7 +41,7 @@ fn beside(program: &Path, list: &str) -> Option<PathBuf> {
     program.ancestors().skip(1).map(|folder| folder.join(list)).find(|path| path.is_file())
 }
 
-/// Whether the hosts' system has something at a path.
+/// Whether a path exists in the image.
 pub fn image_has(path: impl AsRef<Path>) -> bool {
     find().is_ok_and(|layers| look_up(&layers, path.as_ref()).is_some())
 }
@@ -55,7 +56,7 @@ pub(crate) fn lock(layers: &[PathBuf]) -> Result<Vec<File>> {
     layers.iter().map(lock).collect()
 }
 
-/// What the image has at a path: where it lies and what it is.
+/// Looks up a path in the image; returns its location and metadata.
 pub(crate) fn look_up(layers: &[PathBuf], path: &Path) -> Option<(PathBuf, Metadata)> {
     let inner = path.strip_prefix("/").unwrap_or(path);
     layers.iter().map(|layer| layer.join(inner)).find_map(|at| fs::symlink_metadata(&at).ok().map(|found| (at, found)))

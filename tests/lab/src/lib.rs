@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 //! The lab: several cluster hosts on one machine, made of namespaces.
 //!
-//! Each host is a Debian system with systemd as pid 1 and our packages installed by apt, at native speed. It has its own network,
-//! mounts, process tree, host name and boot id; a switch joins the hosts by two rings
-//! and a management network, where each has a BMC that speaks real IPMI. Hosts can be cut from power or network,
-//! frozen, hung and restored. Used by the tests of this crate, the browser tests, `cargo xtask demo` and the benches.
+//! Each host is a Debian system with systemd as pid 1 and our packages installed by apt, at native speed. It has its
+//! own network, mounts, process tree, host name and boot id; a switch joins the hosts by two rings and a management
+//! network, where each has a BMC that speaks real IPMI. Hosts can be cut from power or network, frozen, hung and
+//! restored. Used by the tests of this crate, the browser tests, `cargo xtask demo` and the benches.
 //!
 //! A [`Lab`] is a handle: the work is done by a *keeper* process (this crate's binary `lab`), which lives as long
 //! as its owner and takes everything down when the owner ends, however it ends. All namespaces are anonymous and held

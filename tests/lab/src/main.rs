@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-//! The command `lab`: labs by hand, with the same meanings as in the library.
+//! The `lab` command: the library's operations on the command line.
 //!
-//! The same binary is every inner process of a lab (keeper, pid 1 of hosts, the way into a host); those begin with two
-//! underscores and are handed to the library.
+//! The same binary also runs a lab's internal processes (keeper, pid 1 of hosts, entering a host). Their subcommands
+//! begin with two underscores and are passed to the library.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -38,13 +38,13 @@ enum Verb {
         #[arg(long)]
         foreground: bool,
     },
-    /// End a lab and remove everything of it.
+    /// Shut a lab down and remove it.
     Down,
-    /// Running labs.
+    /// List the running labs.
     List,
-    /// Hosts of the lab.
+    /// Show the state of the hosts.
     Status,
-    /// What was done to hosts.
+    /// Show the log of operations on hosts.
     Events,
     /// Run a command in a host (nodeN), the client or luci's place.
     Exec {
@@ -52,7 +52,7 @@ enum Verb {
         #[arg(trailing_var_arg = true, required = true)]
         command: Vec<String>,
     },
-    /// Give a host power.
+    /// Power a host on.
     On { host: String },
     /// Cut a host's power.
     Off { host: String },
@@ -62,7 +62,7 @@ enum Verb {
     Freeze { host: String },
     /// End a freeze.
     Thaw { host: String },
-    /// Nothing runs, nothing answers.
+    /// Simulate a kernel hang: the host neither runs nor responds.
     Hang { host: String },
     /// End a hang.
     Unhang { host: String },
@@ -70,23 +70,23 @@ enum Verb {
     Cut {
         host: String,
         nics: Vec<String>,
-        /// Frames vanish, the carrier stays.
+        /// Drop frames but keep the link up.
         #[arg(long)]
         silent: bool,
     },
-    /// Part the rings: groups of hosts, as in `1,2 3`.
+    /// Partition the rings into groups of hosts, as in `1,2 3`.
     Part { groups: Vec<String> },
-    /// Lose this percentage of a host's frames on an interface.
+    /// Drop this percentage of a host's frames on an interface.
     Loss { host: String, nic: String, percent: u8 },
     /// End all cuts, partitions and losses.
     Heal,
-    /// Make a host whole: network, power, thawed.
+    /// Restore a host: reconnect it, thaw it and power it on.
     Restore { host: String },
-    /// Fresh disk for a host without power.
+    /// Reset the disk of a powered-off host.
     Wipe { host: String },
     /// Forward 127.0.0.1:PORT of the machine to ADDRESS:PORT as seen from a place, until interrupted.
     Forward { port: u16, place: String, target: SocketAddr },
-    /// Remove what labs left whose processes were killed.
+    /// Remove the leftovers of killed labs.
     Sweep,
 }
 

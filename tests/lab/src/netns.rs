@@ -1,4 +1,4 @@
-//! Network namespaces without names: made, held as files, entered by threads.
+//! Anonymous network namespaces, held as open files and entered by threads.
 //!
 //! A namespace lives as long as a process or an open file holds it; nothing is mounted in /run/netns, so nothing stays
 //! behind when the holders die. Tools (`ip`, `nft`) are run from a thread that entered the namespace.
@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags};
 
-/// Leaves namespaces of the calling thread for new ones.
+/// Moves the calling thread into new namespaces.
 #[expect(
     deprecated,
     reason = "the successor is unsafe only for the shared file table, which is never among the flags here"
@@ -57,17 +57,17 @@ pub(crate) fn ip(namespace: &File, lines: &[String]) -> Result<()> {
     inside(namespace, || ip_here(lines))
 }
 
-/// Runs lines of ip(8) where the calling thread is.
+/// Runs lines of ip(8) in the calling thread's namespace.
 pub(crate) fn ip_here(lines: &[String]) -> Result<()> {
     feed("ip", &["-batch", "-"], &(lines.join("\n") + "\n"))
 }
 
-/// Runs lines of ip(8) inside a namespace, those that it refuses without effect.
+/// Runs lines of ip(8) inside a namespace, ignoring those that fail.
 pub(crate) fn ip_as_far_as_possible(namespace: &File, lines: &[String]) {
     let _ = inside(namespace, || feed("ip", &["-force", "-batch", "-"], &(lines.join("\n") + "\n")));
 }
 
-/// Loads a ruleset inside a namespace; it takes effect as a whole.
+/// Loads a ruleset atomically inside a namespace.
 pub(crate) fn nft(namespace: &File, ruleset: &str) -> Result<()> {
     inside(namespace, || feed("nft", &["-f", "-"], ruleset))
 }
@@ -82,7 +82,7 @@ fn feed(program: &str, args: &[&str], input: &str) -> Result<()> {
         .spawn()
         .with_context(|| format!("cannot run {program}"))?;
     let mut stdin = child.stdin.take().context("the child has no input")?;
-    // A program that refuses the first line closes its input; its own words below say more than a broken pipe.
+    // A program that rejects the first line closes its input. Its error message is more useful than the broken pipe.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
     let output = child.wait_with_output()?;

@@ -1,7 +1,7 @@
 //! The address plan and the names of a lab: which host, interface and place has which address.
 //!
-//! One home for these facts; the switch, the hosts' /etc/hosts and the tests all read them here. Every lab has the
-//! same plan, since the networks of two labs never meet.
+//! The single source for the switch, the hosts' /etc/hosts and the tests. Every lab has the same plan, since lab
+//! networks are isolated.
 
 use std::net::Ipv4Addr;
 
@@ -15,7 +15,7 @@ pub(crate) const CONSOLE: usize = 191;
 
 /// User of every BMC.
 pub const BMC_USER: &str = "admin";
-/// Password of every BMC: a word that is nowhere else, so that tests can look where it has gone.
+/// Password of every BMC. It is unique, so that tests can search for leaks.
 pub const BMC_PASSWORD: &str = "canary-9vQ2xT";
 
 /// An interface of a host, and the network it is plugged into.
@@ -91,8 +91,8 @@ pub enum Place {
     Host(usize),
     /// A client on the service network (10.77.0.200): own network and host name, the machine's files.
     Client,
-    /// luci's place on the service network (10.77.0.201) and the management network (10.78.0.201): a machine of its own in a
-    /// lab with a console, otherwise a network with the machine's files.
+    /// luci's place on the service network (10.77.0.201) and the management network (10.78.0.201): a machine of its own
+    /// in a lab with a console, otherwise a network with the machine's files.
     Luci,
 }
 

@@ -1,6 +1,6 @@
-//! Small facts about processes of the machine: is one alive, and when did it start.
+//! Whether a process on the machine is alive, and when it started.
 //!
-//! A process is named by its id and its start time, because ids are used again.
+//! A process is identified by its id and start time, because ids are reused.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +16,7 @@ fn started(pid: u32) -> Option<u64> {
     fields.nth(18)?.parse().ok()
 }
 
-/// Writes who this process is, so that others can tell whether it still lives.
+/// Writes an identity file, so that other processes can check whether this one is alive.
 pub(crate) fn write_identity(path: &Path, pid: u32) -> std::io::Result<()> {
     fs::write(path, format!("{pid} {}\n", started(pid).unwrap_or(0)))
 }

@@ -1,5 +1,5 @@
-//! What the handle, the command line and the BMCs say to the keeper: one request, one reply, each a line of JSON,
-//! over the unix socket `control` in the lab's folder.
+//! The keeper's protocol, used by the handle, the command line and the BMCs: one request, one reply, each a line of
+//! JSON, over the unix socket `control` in the lab's folder.
 //!
 //! Parsing and framing only; the keeper carries requests out, the handle sends them.
 
@@ -40,30 +40,30 @@ pub(crate) fn fingerprint() -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// Longer than the keeper waits for a host to boot; nothing that it does takes more.
+/// Longer than the boot timeout, which bounds the keeper's slowest operation.
 const REPLY_LIMIT: Duration = Duration::from_secs(200);
 
 /// How a host's cable is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cut {
-    /// The cable is pulled: the host sees its carrier go.
+    /// The cable is pulled: the host loses its carrier.
     Carrier,
-    /// Frames vanish in both directions, the carrier stays.
+    /// Frames are dropped in both directions; the link stays up.
     Silent,
 }
 
 /// How a BMC behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BmcMode {
-    /// Does what it is told.
+    /// Executes commands normally.
     Works,
-    /// Answers nothing.
+    /// Does not respond.
     Silent,
     /// Accepts power commands and reports them done, but the host's power does not change.
     Lies,
 }
 
-/// What the keeper can be asked to do.
+/// A request to the keeper.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     PowerOn { host: usize },
@@ -86,10 +86,11 @@ pub(crate) enum Request {
     Down,
 }
 
-/// What the keeper answers.
+/// The keeper's reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Reply {
-    /// Done; the moment it took effect (for a power cut: when the last frame could leave), seconds since 1970.
+    /// Done, with the Unix time at which it took effect (for a power cut: the last time at which a frame could be
+    /// sent).
     Done {
         at: f64,
     },
@@ -111,7 +112,7 @@ pub struct HostState {
     pub frozen: bool,
     /// Cut interfaces.
     pub cuts: Vec<(Nic, Cut)>,
-    /// Times it booted.
+    /// Number of boots.
     pub boots: u32,
     /// How its BMC behaves.
     pub bmc: BmcMode,
@@ -141,7 +142,7 @@ pub(crate) fn ask(folder: &Path, request: &Request) -> Result<Reply> {
     }
 }
 
-/// Reads one request; `None` when the other side said nothing.
+/// Reads one request; `None` when the peer sent nothing.
 pub(crate) fn receive(stream: &UnixStream) -> Result<Option<Request>> {
     stream.set_read_timeout(Some(REPLY_LIMIT))?;
     let mut line = String::new();

@@ -21,7 +21,7 @@ use crate::plan::Place;
 /// PATH of the machine's own tools, and of a host.
 pub(crate) const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Limit of a run whose caller gives none.
+/// Default timeout of a command.
 const RUN_LIMIT: Duration = Duration::from_secs(60);
 /// The process in the host enforces the limit; if it is frozen, the caller does, this much later.
 const FROZEN_GRACE: Duration = Duration::from_secs(1);
@@ -29,11 +29,11 @@ const FROZEN_GRACE: Duration = Duration::from_secs(1);
 /// A command that has ended.
 #[derive(Clone, Debug)]
 pub struct Finished {
-    /// Exit code; 128 + signal when a signal ended it, 124 when its time was over, 127 when it could not be started.
+    /// Exit code; 128 + signal when a signal ended it, 124 on timeout, 127 when it could not be started.
     pub code: i32,
-    /// What it wrote until it ended.
+    /// Standard output up to the exit.
     pub stdout: String,
-    /// The same of standard error.
+    /// Standard error up to the exit.
     pub stderr: String,
     /// Wall time.
     pub took: Duration,
@@ -45,7 +45,7 @@ impl Finished {
         self.code == 0
     }
 
-    /// The command was stopped because its time was over.
+    /// Whether the command timed out.
     pub fn timed_out(&self) -> bool {
         self.code == TIMED_OUT
     }
@@ -63,19 +63,19 @@ impl Running {
         self.child.id()
     }
 
-    /// Has not ended.
+    /// Whether the command is still running.
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Kills it (SIGKILL) and waits for its end.
+    /// Kills it (SIGKILL) and waits for it to exit.
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// Waits for its end.
+    /// Waits for it to exit.
     pub fn wait(&mut self, limit: Duration) -> Result<ExitStatus> {
         if !ended_within(&self.child, limit)? {
             bail!("process {} did not end within {limit:?}", self.child.id());
@@ -132,7 +132,7 @@ impl Lab {
         self.exec(place, &["sh", "-c", script])
     }
 
-    /// Runs a shell script; a failure is an error that holds what it wrote.
+    /// Runs a shell script; on failure the error contains its output.
     pub fn sh_ok(&self, place: Place, script: &str) -> Result<String> {
         let done = self.sh(place, script)?;
         if !done.ok() {
@@ -163,7 +163,7 @@ impl Lab {
         Ok(Finished { code, stdout: text(&mut stdout)?, stderr: text(&mut stderr)?, took: start.elapsed() })
     }
 
-    /// Starts a command that runs on, its output appended to `log`.
+    /// Starts a background command, its output appended to `log`.
     pub fn spawn<S: AsRef<OsStr>>(&self, place: Place, words: &[S], log: &Path) -> Result<Running> {
         let (program, args) = words.split_first().context("no command given")?;
         let log = File::options().create(true).append(true).open(log)?;

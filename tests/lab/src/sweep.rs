@@ -1,6 +1,6 @@
-//! Where labs live on disk, and the removal of what dead ones left.
+//! The location of labs on disk, and cleanup after dead labs.
 //!
-//! Normally the keeper takes a lab down, also when its owner was killed. Only when the keeper itself was killed do its
+//! Normally the keeper takes a lab down, even if its owner was killed. Only when the keeper itself was killed do its
 //! folder and control groups remain (its processes and namespaces die with it); this module removes them.
 
 use std::fs;
@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 
 use crate::{cgroup, process};
 
-/// A folder this young without an owner's name is one that is being made.
+/// A directory without an owner that is younger than this is still being created.
 const NEWBORN: Duration = Duration::from_secs(10);
 
 /// Folder that holds one folder per lab: `$LAB_DIR`, otherwise `cluster-lab` in the folder for temporary files.
@@ -24,7 +24,7 @@ pub(crate) fn keeper_of(folder: &Path) -> Option<u32> {
     process::read_identity(&folder.join("keeper"))
 }
 
-/// Removes what dead labs left; gives the names of those removed.
+/// Removes the leftovers of dead labs and returns their names.
 pub fn sweep() -> Result<Vec<String>> {
     let Ok(entries) = fs::read_dir(base_folder()) else { return Ok(Vec::new()) };
     let mut swept = Vec::new();
@@ -57,12 +57,12 @@ pub(crate) fn remove(folder: &Path) -> Result<()> {
     remove_folder(folder)
 }
 
-/// Removes the folder of a lab; two who try at the same time both succeed.
+/// Removes the folder of a lab; concurrent calls all succeed.
 pub(crate) fn remove_folder(folder: &Path) -> Result<()> {
     match fs::remove_dir_all(folder) {
         Err(e) if folder.exists() => Err(e).with_context(|| format!("cannot remove {}", folder.display())),
         _ => {
-            // Succeeds for the last lab of the machine only; the folder is made anew with the next one.
+            // Succeeds for the last lab of the machine only; the next lab recreates the directory.
             let _ = folder.parent().map(fs::remove_dir);
             Ok(())
         }

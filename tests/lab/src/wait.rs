@@ -6,10 +6,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail};
 
-/// Pause between two looks at a condition that has no event of its own.
+/// Polling interval for conditions without an event.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Looks until `look` gives a value; fails with `what` when the time is over.
+/// Polls until `look` returns a value; fails with `what` on timeout.
 pub fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Option<T>) -> Result<T> {
     let start = Instant::now();
     loop {
@@ -23,7 +23,7 @@ pub fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Option
     }
 }
 
-/// Seconds since 1970 of a moment, as in events.log.
+/// Unix time in seconds, as in events.log.
 pub fn epoch_s(at: SystemTime) -> f64 {
     at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 const SEED: u64 = 1;
 
 #[test]
-fn nothing_is_held_twice_and_everything_runs_again_whatever_happens_to_the_hosts() {
+fn random_faults_cause_no_double_holder_and_services_recover() {
     let report = lab::chaos::run(SEED, Duration::from_secs(120), |line| eprintln!("{line}")).unwrap();
     assert!(report.total() > 0, "{report:?}");
 }

@@ -1,5 +1,4 @@
-//! The commands as an administrator uses them over a day, on true hosts: what they print to the byte, and the exit codes that
-//! scripts check.
+//! Everyday commands on lab hosts: their exact output, and the exit codes that scripts check.
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 
@@ -48,7 +47,7 @@ fn row(owner: &str, state: &str) -> String {
 }
 
 #[test]
-fn services_are_moved_stopped_frozen_and_told_of() {
+fn commands_move_stop_freeze_and_show_services() {
     let mut options = ClusterOptions::web(3);
     options.rm = SERVICES.to_owned();
     let day = Day { cluster: Cluster::boot(options).unwrap() };
@@ -102,7 +101,7 @@ fn services_are_moved_stopped_frozen_and_told_of() {
 }
 
 #[test]
-fn fencing_and_membership_are_told_and_a_node_is_fenced_by_hand() {
+fn commands_show_fencing_and_membership_and_fence_a_node() {
     let mut options = ClusterOptions::web(3);
     options.rm = SERVICES.to_owned();
     let day = Day { cluster: Cluster::boot(options).unwrap() };
@@ -119,7 +118,7 @@ fn fencing_and_membership_are_told_and_a_node_is_fenced_by_hand() {
     assert_eq!((code, nodes.lines().next()), (0, Some("Node  Sts   Inc   Joined               Name")));
     for (number, line) in (1..).zip(nodes.lines().skip(1)) {
         assert_eq!((&line[..10], &line[39..]), (format!("{number:>4}   M  ").as_str(), host_name(number).as_str()));
-        // A member remembers only who joined after it.
+        // A member has join times only for nodes that joined after it.
         let joined = line[18..37].trim_end();
         assert!(joined == "unknown" || joined.starts_with("20"), "when it joined: {line}");
     }
@@ -153,7 +152,7 @@ fn fencing_and_membership_are_told_and_a_node_is_fenced_by_hand() {
     wait_for("the fence domain to tell of it", SOON, || {
         let (_, domain, _) = day.run(2, "fence_tool ls -n");
         let row = domain.lines().find(|line| line.starts_with("nodeid 3 member 1 victim 0 last fence master "))?;
-        // A node that is back within the second was seen to come back before the agent had ended.
+        // A node that reboots within a second can rejoin before the agent exits.
         (row.ends_with(" how agent") || row.ends_with(" how member")).then_some(())
     })
     .unwrap_or_else(|error| panic!("{error:#}\n{}", day.run(2, "fence_tool ls -n").1));

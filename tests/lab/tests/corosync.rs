@@ -1,4 +1,5 @@
-//! True corosync 3 in the lab: three hosts, knet with encryption on two rings, through partition, power cut and healing.
+//! Real corosync 3 in the lab: three hosts, knet with encryption on two rings, through partition, power cut and
+//! healing.
 
 mod common;
 

@@ -1,4 +1,4 @@
-//! What can happen to hosts: power cut by a real fence agent, cables, partitions, loss, freeze, hang.
+//! Host faults: power cut by a real fence agent, cables, partitions, loss, freeze, hang.
 
 mod common;
 
@@ -87,7 +87,7 @@ fn a_fence_agent_fails_on_a_wrong_password_a_silent_bmc_and_a_lying_one() {
 }
 
 #[test]
-fn a_pulled_cable_is_seen_by_the_host_a_silent_one_is_not_and_both_outlive_a_reboot() {
+fn only_a_pulled_cable_drops_the_carrier_and_cuts_survive_a_reboot() {
     let lab = lab(2);
     let carrier = |device: &str| {
         lab.sh_ok(Place::Host(1), &format!("cat /sys/class/net/{device}/carrier")).unwrap().trim().to_owned()
@@ -110,7 +110,7 @@ fn a_pulled_cable_is_seen_by_the_host_a_silent_one_is_not_and_both_outlive_a_reb
 }
 
 #[test]
-fn a_partition_parts_the_rings_it_names_and_clients_still_reach_all() {
+fn partition_affects_only_the_named_rings_and_not_clients() {
     let lab = lab(3);
     lab.partition(&[&[1], &[2, 3]], &[Nic::Ring0]).unwrap();
     assert!(deaf(&lab, 1, 2) && deaf(&lab, 3, 1) && hears(&lab, 2, 3));
@@ -123,10 +123,10 @@ fn a_partition_parts_the_rings_it_names_and_clients_still_reach_all() {
 }
 
 #[test]
-fn loss_loses_about_its_share_of_frames() {
+fn packet_loss_matches_the_configured_percentage() {
     let lab = lab(2);
     let lost = || {
-        // One datagram each, answered by nobody: the receiver's counter tells how many arrived.
+        // One-way datagrams: the receiver's counter shows how many arrived.
         let count = "awk '/^Udp:/ {n = $3} END {print n}' /proc/net/snmp";
         let before: u32 = lab.sh_ok(Place::Host(2), count).unwrap().trim().parse().unwrap();
         let send = "python3 -c 'import socket; s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); [s.sendto(b\"x\", (\"10.77.0.12\", 9)) for _ in range(400)]'";
@@ -144,7 +144,7 @@ fn loss_loses_about_its_share_of_frames() {
 }
 
 #[test]
-fn a_frozen_host_answers_but_does_nothing_and_a_hung_one_does_not_even_answer() {
+fn frozen_host_is_reachable_and_hung_host_is_not() {
     let lab = lab(2);
     lab.freeze(1).unwrap();
     assert!(hears(&lab, 2, 1));

@@ -1,4 +1,4 @@
-//! Pairs of Heartbeat come over by the steps of the manual. Each is then tested as the article that it is from tests it.
+//! Migrates Heartbeat pairs by following the manual, then tests each pair as its source article does.
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 
@@ -54,7 +54,7 @@ impl Pair {
         told
     }
 
-    /// What the manual says, with the names and fence devices of the hosts. `mistakes` are those that the report must name.
+    /// Runs the manual's steps with the hosts' names and fence devices. The report must list `mistakes`.
     fn import(&self, names: &str, mistakes: &[&str]) {
         let report = self.type_in(&format!("ccs --import-heartbeat ha.d -f new.conf {names}"));
         for rule in mistakes {
@@ -99,7 +99,7 @@ impl Pair {
 }
 
 #[test]
-fn a_web_server_with_a_serial_cable_returns_to_its_home() {
+fn web_server_with_serial_cable_fails_back() {
     let pair = Pair::boot("serial", "192.168.2", 9, |options| options);
     pair.import("ha1.bogus.sh.cn=node1 ha2.bogus.sh.cn=node2", &["failback-missing", "key-words"]);
     let watch = pair.watch("192.168.2.3");
@@ -150,11 +150,11 @@ fn nginx_follows_the_gateway_and_ignores_a_cable_that_heartbeat_did_not_use() {
 /// Clients may log in, and the server names its host.
 const MARIADB: &str = "[mariadbd]\nbind-address=0.0.0.0\ninit_file=/etc/mysql/client.sql\n";
 
-/// It has nothing to do, because the cluster moves the address.
+/// keepalived is idle, because the cluster moves the address.
 const KEEPALIVED: &str = "global_defs {\n}\n";
 
 #[test]
-fn a_database_moves_with_its_address_and_stays_when_its_home_returns() {
+fn database_moves_with_its_address_and_does_not_fail_back() {
     let pair = Pair::boot("mysql", "192.168.0", 254, |options| {
         options
             .file("/etc/mysql/mariadb.conf.d/90-client.cnf", MARIADB, 0o644)

@@ -1,4 +1,5 @@
-//! Hosts are hosts: own name, network, files, processes, boot id; they reboot, halt and keep their disk.
+//! Lab hosts behave like real machines: own name, network, files, processes, boot id; they reboot, halt and keep their
+//! disk.
 
 mod common;
 
@@ -20,7 +21,7 @@ fn a_host_is_a_debian_system_with_systemd_and_our_packages_and_nothing_failed() 
         let installed = lab.sh_ok(host, "dpkg-query -W -f '${db:Status-Status} ' ricci luci; dpkg --audit").unwrap();
         assert_eq!(installed, "installed installed ");
         assert_eq!(lab.sh_ok(host, "systemctl is-active ricci").unwrap(), "active\n");
-        // How the image was made is not in it.
+        // The image contains no leftovers from its build.
         assert!(!lab.sh(host, "ls /usr/sbin/policy-rc.d /etc/resolv.conf").unwrap().stdout.contains("/"));
     }
 }
@@ -131,7 +132,7 @@ fn reboot_inside_a_host_boots_it_again_and_poweroff_leaves_it_off() {
     assert!(hears(&lab, 2, 1));
     assert_eq!(lab.state().unwrap().hosts[0].boots, 2);
 
-    // systemd takes no order before its bus is there.
+    // systemd accepts no commands until its bus is up.
     lab.power_on(1).unwrap();
     lab.sh(Place::Host(1), "systemctl poweroff").unwrap();
     wait_for("the power to be off", SOON, || (!lab.state().unwrap().hosts[0].on).then_some(())).unwrap();
@@ -141,7 +142,7 @@ fn reboot_inside_a_host_boots_it_again_and_poweroff_leaves_it_off() {
 }
 
 #[test]
-fn a_run_ends_with_its_command_not_with_what_it_leaves_behind() {
+fn run_does_not_wait_for_background_processes() {
     let lab = lab(1);
     let left = lab.sh(Place::Host(1), "echo out; echo err >&2; (sleep 1000) & exit 3").unwrap();
     assert_eq!((left.code, left.stdout.as_str(), left.stderr.as_str()), (3, "out\n", "err\n"));
@@ -175,7 +176,7 @@ fn a_long_running_command_is_ended_by_its_handle_or_by_a_power_cut() {
 }
 
 #[test]
-fn two_labs_side_by_side_do_not_meet() {
+fn concurrent_labs_are_isolated() {
     let (one, two) = (lab(1), lab(2));
     assert_ne!(one.name(), two.name());
     assert!(lab::list().contains(&one.name()) && lab::list().contains(&two.name()));

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use common::{SOON, Traces};
 use lab::{Lab, LabOptions, Place};
 
-/// Starts a lab that another process owns; gives that process and the lab's folder.
+/// Starts a lab that another process owns; returns that process and the lab's folder.
 fn foreign_lab(name: &str) -> (std::process::Child, std::path::PathBuf) {
     let mut owner = Command::new(env!("CARGO_BIN_EXE_lab"))
         .args(["up", "2", "--foreground", "--name", name])
@@ -79,7 +79,7 @@ fn sweep_removes_what_a_killed_keeper_left() {
 #[test]
 fn a_lab_that_cannot_come_up_says_why_and_leaves_nothing() {
     let name = format!("no-boot-{}", std::process::id());
-    // A file cannot be shown at a place where the host has a folder.
+    // A file cannot be mounted over a directory.
     let options = LabOptions::hosts(1).without_bmcs().name(&name).bind("/etc/hostname", "/etc/apt");
     let refused = format!("{:#}", Lab::create(options).unwrap_err());
     assert!(refused.contains("node1 did not boot"), "{refused}");

@@ -1,4 +1,4 @@
-//! The probes tell the truth: who holds an address, what a client gets; and the forwarder leads into the lab.
+//! Tests the address watch, the HTTP poller and the forwarder.
 
 mod common;
 
@@ -14,7 +14,7 @@ const ADD: &str = "ip addr add 10.77.0.100/24 dev eth0";
 const DELETE: &str = "ip addr del 10.77.0.100/24 dev eth0";
 
 #[test]
-fn the_watch_knows_who_holds_an_address_until_power_is_gone_not_until_the_network_is() {
+fn watch_drops_a_holder_on_power_cut_but_not_on_network_cut() {
     let lab = lab(2);
     let watch = lab.watch_address(VIP.into());
     assert!(watch.holders().is_empty());
@@ -45,7 +45,7 @@ fn the_watch_flags_two_holders() {
 }
 
 #[test]
-fn the_watch_knows_addresses_of_the_sixth_version() {
+fn watch_supports_ipv6_addresses() {
     let lab = lab(1);
     let address = "fd00:77::100".parse().unwrap();
     assert!(lab.holders(address).is_empty());
@@ -71,7 +71,7 @@ fn the_poller_sees_pages_failures_and_the_outage_between() {
 
     let off = lab.power_off(1).unwrap();
     lab.sh_ok(Place::Host(2), ADD).unwrap();
-    // What the gratuitous ARP of a real address agent does.
+    // Has the effect of a real address agent's gratuitous ARP.
     lab.sh_ok(Place::Client, "ip neigh flush all").unwrap();
     let second = poller.wait_page(off, SOON, |page| page == "node2").unwrap();
     assert!(second.ended > off && second.ended > first.ended);
@@ -87,7 +87,7 @@ fn the_poller_sees_pages_failures_and_the_outage_between() {
 }
 
 #[test]
-fn the_forwarder_leads_from_the_machine_into_a_place() {
+fn forwarder_connects_the_machine_to_the_lab() {
     let lab = lab(1);
     let _server = serve(&lab, 1);
     let target = SocketAddr::from((Nic::Ring0.address(1), 80));

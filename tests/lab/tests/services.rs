@@ -1,5 +1,5 @@
-//! Services on true hosts: corosync, the packaged OCF agents, fencing over IPMI, our rgmanager and commands. Who holds the
-//! address is asked of the hosts themselves, not of the engine.
+//! Services on lab hosts: corosync, the packaged OCF agents, fencing over IPMI, our rgmanager and commands. The holder
+//! of the address is read from the hosts, not from the engine.
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 
@@ -75,7 +75,7 @@ fn a_host_cut_from_the_network_is_fenced_before_its_service_moves() {
 }
 
 #[test]
-fn nothing_starts_while_fencing_fails_and_an_acknowledgement_lets_it_go_on() {
+fn failed_fencing_blocks_recovery_until_acknowledged() {
     let mut options = ClusterOptions::web(3);
     options.fence_password = "wrong".into();
     let cluster = Cluster::boot(options).unwrap();

@@ -1,5 +1,5 @@
-//! A web server that can run on several hosts at once: clients must not notice a planned move, and after a power cut only the address
-//! starts.
+//! A web server that can run on several hosts at once: clients must not notice a planned move, and after a power cut
+//! only the address starts.
 
 #![expect(clippy::print_stdout, reason = "the measured gaps are printed")]
 
@@ -12,10 +12,10 @@ use shared::status::ReadyState;
 use shared::text::ServiceState;
 
 const FORMING: Duration = Duration::from_secs(120);
-/// As patient as a browser: a request for a connection that is lost while the address moves is repeated after a second.
+/// A browser-like timeout: a SYN that is lost while the address moves is retransmitted after a second.
 const PATIENCE: Duration = Duration::from_secs(5);
 const MOVES: usize = 6;
-/// TCP repeats a lost request for a connection after this time.
+/// TCP retransmits a lost SYN after this time.
 const REPEATED: Duration = Duration::from_secs(1);
 /// A page that takes 0.1 s.
 const SLOW: [(&str, &str, u32); 2] = [

@@ -1,5 +1,5 @@
-//! What the configuration and the operator want, on true hosts: corrected fencing, failover domains, recovery, failed stops,
-//! intents over a loss of quorum.
+//! Policies and operator requests on lab hosts: corrected fencing, failover domains, recovery, failed stops, intents
+//! across a loss of quorum.
 
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
@@ -12,7 +12,7 @@ use shared::text::ServiceState;
 const SOON: Duration = Duration::from_secs(120);
 
 #[test]
-fn a_wrong_fence_password_that_is_corrected_lets_the_recovery_go_on_by_itself() {
+fn recovery_resumes_after_fence_password_is_corrected() {
     let mut options = ClusterOptions::web(3);
     options.fence_password = "wrong".into();
     let mut cluster = Cluster::boot(options).unwrap();
@@ -38,7 +38,7 @@ fn a_wrong_fence_password_that_is_corrected_lets_the_recovery_go_on_by_itself() 
     watch.finish().unwrap();
 }
 
-/// An ordered domain that wants node1, then node2.
+/// An ordered domain that prefers node1, then node2.
 fn domain(name: &str, attributes: &str) -> String {
     format!(
         "<failoverdomain name=\"{name}\" ordered=\"1\"{attributes}>\
@@ -48,7 +48,7 @@ fn domain(name: &str, attributes: &str) -> String {
 }
 
 #[test]
-fn a_service_goes_home_to_the_better_node_of_its_domain_unless_the_domain_says_nofailback() {
+fn service_fails_back_unless_domain_has_nofailback() {
     let mut options = ClusterOptions::web(3);
     options.rm = format!(
         "<failoverdomains>{}{}</failoverdomains>\n\
@@ -149,7 +149,7 @@ fn services_stop_without_quorum_and_what_was_disabled_stays_disabled_when_it_is_
     cluster.lab.sh_ok(Place::Host(1), "clusvcadm -d spare").unwrap();
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     watch.wait_holder(owner, SOON).unwrap();
-    // Three times one host: nobody has quorum, and nobody may fence.
+    // Three single-host partitions: none has quorum or may fence.
     cluster.lab.partition(&[&[1], &[2], &[3]], &[Nic::Ring0, Nic::Ring1]).unwrap();
     wait_for("nobody to hold the address", SOON, || watch.holders().is_empty().then_some(()))
         .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(owner)));
@@ -182,7 +182,7 @@ fn a_host_whose_cables_are_all_pulled_while_its_bmc_is_silent_is_not_replaced_be
         status.node(&format!("node{owner}").into())?.fencing.as_ref().map(|_| ())
     })
     .unwrap();
-    // Without quorum the owner stops what it runs; still nobody else may start it.
+    // Without quorum the owner stops the service, but no other node may start it yet.
     wait_for("the owner to have stopped", SOON, || watch.holders().is_empty().then_some(())).unwrap();
     assert_ne!(cluster.service(survivor, "web").unwrap().state, ServiceState::Started);
     cluster.lab.set_bmc(owner, lab::BmcMode::Works).unwrap();
@@ -237,7 +237,7 @@ fn a_service_leaves_a_host_that_no_longer_reaches_the_gateway_and_nobody_is_fenc
     cluster.lab.sh_ok(Place::Host(owner), &format!("ip route add unreachable {client}/32")).unwrap();
     cluster.wait_owner(other, "web", other, SOON).unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(owner)));
     seen("gateway");
-    // Nobody reaches it now, so no place is better.
+    // No node reaches the gateway now, so none is better.
     cluster.lab.sh_ok(Place::Host(other), &format!("ip route add unreachable {client}/32")).unwrap();
     wait_for("the gateway to be lost to all", SOON, || {
         let status = cluster.status(other)?;

@@ -1,6 +1,6 @@
-//! Servers from the distribution's packages, one service tree each: started, checked, killed, moved by a power cut. The databases
-//! lie on file systems that all hosts reach (loop devices, as a shared disk is), and a client goes on writing until the power
-//! goes: no row that was committed may be missing afterwards.
+//! Servers from the distribution's packages, one service tree each: started, checked, killed, moved by a power cut. The
+//! databases are on file systems that all hosts reach (loop devices, as a shared disk is), and a client keeps writing
+//! until the power is cut: no row that was committed may be missing afterwards.
 
 #![expect(
     clippy::unwrap_used,
@@ -21,11 +21,11 @@ const MARIA: &str = "10.77.0.111";
 const POSTGRES: &str = "10.77.0.112";
 const NGINX: &str = "10.77.0.113";
 const CACHE: &str = "10.77.0.114";
-/// The host that no service prefers has the databases' clients.
+/// The database clients run on the host that no service prefers.
 const CLIENT: Place = Place::Host(3);
 const SERVICES: [&str; 6] = ["web", "maria", "postgres", "redis", "cache", "nginx"];
 
-/// An empty file system in a file behind a loop device, for as long as this lives.
+/// An empty file system on a loop device; detached when dropped.
 struct Disk {
     device: String,
     _image: tempfile::TempDir,
@@ -44,7 +44,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // A device that is still in use goes with its last user.
+        // A busy device is detached when its last user closes it.
         let _ = Command::new("losetup").args(["--detach", &self.device]).status();
     }
 }
@@ -97,7 +97,7 @@ fn options(maria: &Disk, postgres: &Disk) -> ClusterOptions {
         maria.device,
         postgres.device,
     );
-    // The agent reads the lines of it that begin with a word it knows.
+    // The agent parses only lines that begin with a known keyword.
     let nginx = "pid /run/nginx.pid;\nerror_log /var/log/nginx/error.log;\nevents {}\nhttp {\n access_log off;\n server {\n  listen 8080;\n  location / { return 200 \"nginx\\n\"; }\n }\n}\n";
     options.files = vec![
         ("/etc/lab-maria.cnf".into(), "[mysqld]\nskip-name-resolve\ninnodb_flush_log_at_trx_commit=1\n".into(), 0o644),
@@ -114,7 +114,7 @@ fn all_on(cluster: &Cluster, seen_by: usize, owner: usize) {
     }
 }
 
-/// The words that ask a database over the network; the statement follows.
+/// The client command for a remote query; the caller appends the statement.
 fn client(database: &str) -> String {
     match database {
         "maria" => format!("mariadb --skip-ssl --connect-timeout=3 -h {MARIA} -u lab -BN lab -e"),
@@ -136,7 +136,7 @@ fn prepare(cluster: &Cluster) {
     }
 }
 
-/// Writes rows one by one, each committed before the next, until the database is gone; what was committed.
+/// Writes rows one by one, each committed before the next, until the database is gone. Returns the committed rows.
 fn write_until_gone(cluster: &Cluster, database: &str) -> Vec<u32> {
     let write = format!(
         "n=1; while {} \"insert into t values ($n)\" 2>/dev/null; do echo $n; n=$((n+1)); done; true",
@@ -151,7 +151,7 @@ fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is
     let (maria, postgres) = (Disk::new(), Disk::new());
     let cluster = Arc::new(Cluster::boot(options(&maria, &postgres)).unwrap());
     cluster.formed().unwrap();
-    // A host sees no block devices of the machine by itself.
+    // By default a host sees none of the machine's block devices.
     for (host, disk) in (1..=3).flat_map(|host| [(host, &maria), (host, &postgres)]) {
         let number = disk.device.trim_start_matches("/dev/loop");
         cluster.lab.sh_ok(Place::Host(host), &format!("mknod {} b 7 {number}", disk.device)).unwrap();
@@ -163,14 +163,14 @@ fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is
         cluster.lab.sh_ok(Place::Host(1), &format!("clusvcadm -e {service} -m node1")).unwrap();
     }
     for service in SERVICES {
-        // The domain prefers node1, and nothing but its absence when the cluster was formed is a reason to begin elsewhere.
+        // The domain prefers node1. Services start elsewhere only if node1 was absent when the cluster formed.
         if !cluster.log(1).contains("formed by node1") {
             cluster.wait_state(1, service, ServiceState::Started, SOON).unwrap();
             cluster.lab.sh_ok(Place::Host(1), &format!("clusvcadm -r {service} -m node1")).unwrap();
         }
         cluster.wait_owner(1, service, 1, SOON).unwrap();
     }
-    // Killed: the kernel tells, the service is back before any interval would have found it.
+    // The kernel reports the kill, so the service recovers before the next periodic check.
     for (service, processes) in [
         ("maria", "pidof mariadbd"),
         ("postgres", "pidof postgres"),
@@ -180,8 +180,8 @@ fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is
         ("web", "pidof apache2"),
     ] {
         let before = cluster.service(1, service).unwrap().last_transition;
-        // A master that saw its worker die would start another, which would outlive it and hold the port: none acts any more
-        // when the first is killed. A helper may be gone before its turn comes; one of them has to be there.
+        // Stop all processes before killing any: otherwise a master would replace a dead worker, and the new worker
+        // would outlive it and hold the port. A helper may have exited already, but at least one process must exist.
         let kill = format!(
             "all=$({processes}); for one in $all; do kill -STOP $one; done\n\
              killed=; for one in $all; do kill -9 $one && killed=1; done; [ $killed ]"

@@ -1,4 +1,4 @@
-//! The daemon itself is killed or ends, on true hosts: nothing that was accepted is lost, and what runs goes on running.
+//! The daemon is killed or exits on lab hosts: no accepted request is lost, and services keep running.
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 
@@ -19,7 +19,7 @@ fn poll(cluster: &Cluster) -> HttpPoller {
     cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap()
 }
 
-/// The oldest of its name: what it forks bears the name, too, until it has become an agent.
+/// The oldest process with that name; forked children share the name until they execute an agent.
 fn daemon(cluster: &Cluster, host: usize) -> Option<String> {
     let found = cluster.lab.sh(Place::Host(host), "pgrep -o -x rgmanager").ok()?;
     found.ok().then(|| found.stdout.trim().to_owned())
@@ -53,7 +53,7 @@ fn a_daemon_killed_on_the_owner_takes_its_running_service_over_and_no_request_fa
     all_members(&cluster);
     cluster.wait_owner(owner, "web", owner, SOON).unwrap();
 
-    // A check by the new daemon, and pages after it.
+    // Wait for a check by the new daemon, and for pages served after it.
     poller.wait_page(SystemTime::now(), SOON, |page| page == name).unwrap();
     assert_eq!(poller.outage(at), Duration::ZERO, "requests failed\n{}", cluster.log(owner));
     assert_eq!(cluster.lab.boot_id(owner).unwrap(), boot);
@@ -61,8 +61,8 @@ fn a_daemon_killed_on_the_owner_takes_its_running_service_over_and_no_request_fa
     assert_eq!(watch.finish().unwrap().len(), 1, "the address stayed where it was");
 }
 
-/// Every node begins with a daemon that speaks the protocol of the release before; then each is replaced in turn, the coordinator
-/// and the owner among them.
+/// Every node begins with a daemon that uses the previous release's protocol; then each is replaced in turn, the
+/// coordinator and the owner among them.
 #[test]
 fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fails() {
     let old = "--protocol 1".to_owned();
@@ -72,7 +72,7 @@ fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fai
     let name = format!("node{owner}");
     poller.wait_page(SystemTime::UNIX_EPOCH, SOON, |page| page == name).unwrap();
     let at = SystemTime::now();
-    // Once from old to new, then once more with all of them new: only then it is announced.
+    // First from old to new, then from new to new. The restart is announced only in the second round.
     for round in 0..2 {
         for host in 1..=cluster.options.hosts {
             let before = daemon(&cluster, host).expect("a daemon runs");
@@ -96,10 +96,10 @@ fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fai
 }
 
 #[test]
-fn a_relocation_is_carried_to_its_end_although_the_coordinator_is_killed_in_the_middle() {
+fn relocation_completes_when_the_coordinator_is_killed() {
     let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
     let owner = cluster.formed().unwrap();
-    // The lowest node id coordinates; neither source nor target of the move is to be it.
+    // The lowest node id is the coordinator, which must be neither source nor target of the move.
     if owner != 2 {
         cluster.lab.sh_ok(Place::Host(2), "clusvcadm -r web -m node2").unwrap();
     }
@@ -142,8 +142,8 @@ fn a_stopped_daemon_moves_its_service_away_and_no_node_is_fenced() {
     watch.finish().unwrap();
 }
 
-/// Whose daemon is killed, in which state of the service, and how long after that state was seen. The web server takes about two
-/// seconds to stop and half a second to start.
+/// Whose daemon is killed, in which state of the service, and how long after that state was seen. The web server takes
+/// about two seconds to stop and half a second to start.
 const KILLS: [(Role, ServiceState, u64); 4] = [
     (Role::Source, ServiceState::Stopping, 200),
     (Role::Target, ServiceState::Stopping, 0),
@@ -158,7 +158,7 @@ enum Role {
 }
 
 #[test]
-fn a_relocation_comes_to_an_end_whichever_daemon_dies_that_carries_it_out() {
+fn relocation_ends_when_any_involved_daemon_dies() {
     let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
     let mut source = cluster.formed().unwrap();
     let watch = watch(&cluster);
@@ -193,7 +193,7 @@ fn a_relocation_comes_to_an_end_whichever_daemon_dies_that_carries_it_out() {
 }
 
 #[test]
-fn all_daemons_killed_at_once_come_back_to_what_runs_and_to_what_was_disabled() {
+fn running_and_disabled_services_survive_a_kill_of_all_daemons() {
     let mut options = ClusterOptions::web(3);
     options.rm += "<service name=\"spare\"><ip address=\"10.77.0.101/24\"/></service>\n";
     let cluster = Cluster::boot(options).unwrap();
@@ -235,7 +235,7 @@ fn a_node_whose_corosync_is_killed_stops_its_service_and_is_fenced_before_anothe
         .unwrap_or_else(|error| panic!("{error:#}\n{}", logs()));
     cluster.wait_state(survivor, "web", ServiceState::Started, SOON).unwrap();
     assert!(!cluster.fencings().unwrap().is_empty(), "{}", logs());
-    // Fenced means switched off and on: it comes back as a member by itself.
+    // Fencing power-cycles the node, so it rejoins automatically.
     all_members(&cluster);
     assert_ne!(cluster.lab.boot_id(owner).unwrap(), boot);
     watch.finish().unwrap();

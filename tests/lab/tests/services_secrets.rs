@@ -1,5 +1,5 @@
-//! A canary for secrets on true hosts: after a fencing and a start that need them, they are found in the nodes' own files of
-//! secrets, in the device itself, in an agent's environment, and nowhere else.
+//! Tests for leaked secrets on lab hosts. After a fencing and a start that use them, secrets appear only in the nodes'
+//! secret files, in the device itself and in an agent's environment.
 
 #![expect(clippy::print_stdout, reason = "the counts are what is looked for in the output")]
 
@@ -15,7 +15,7 @@ const SOON: Duration = Duration::from_secs(120);
 /// Given to a resource agent.
 const RESOURCE_CANARY: &str = "canary-3kLw8R";
 
-/// What a host can tell: commands, and what they print.
+/// Commands whose output is searched on each host.
 const COMMANDS: [&str; 9] = [
     "clustat -l",
     "clustat -x",
@@ -44,7 +44,7 @@ fn options() -> ClusterOptions {
     options
 }
 
-/// Tells what it was given, as agents in trouble do, and keeps its parameter in its environment for a moment.
+/// Prints its input, as failing agents do, and keeps its parameter in its environment for a moment.
 const ECHO: &str = r#"#!/bin/sh
 case $1 in
 meta-data) echo '<resource-agent name="echo"><parameters><parameter name="word"><content type="string"/></parameter></parameters><actions><action name="start" timeout="20s"/><action name="stop" timeout="20s"/><action name="monitor" timeout="20s" interval="10s"/></actions></resource-agent>' ;;
@@ -54,7 +54,7 @@ monitor) echo "looked with $OCF_RESKEY_word"; [ -e /run/echo ] || exit 7 ;;
 esac
 "#;
 
-/// Files of the lab's hosts and devices that hold a secret, without those that must.
+/// Files of the lab's hosts and devices that contain a secret but should not.
 fn leaks(folder: &Path, needle: &str) -> Vec<PathBuf> {
     let must = |path: &Path| {
         let text = path.to_string_lossy();
@@ -96,7 +96,8 @@ fn secrets_are_found_only_where_they_must_be() {
             }
             told += 1;
         }
-        // What a host has in memory only; a command in the host would have the canaries among its own arguments.
+        // Search the host's in-memory files from outside; a command in the host would have the canaries in its own
+        // arguments.
         let init = cluster.lab.init(host).unwrap();
         for folder in ["run", "tmp"] {
             let folder = PathBuf::from(format!("/proc/{init}/root/{folder}"));
@@ -108,7 +109,7 @@ fn secrets_are_found_only_where_they_must_be() {
     for canary in [BMC_PASSWORD, RESOURCE_CANARY] {
         assert_eq!(leaks(cluster.lab.folder(), canary), Vec::<PathBuf>::new(), "{canary}");
     }
-    // The canary can be found at all: in the nodes' own files.
+    // Positive control: the search finds the canary in the nodes' secret files.
     assert!(!files_with(&cluster.lab.folder().join("hosts"), BMC_PASSWORD).is_empty());
 
     let [of_device, of_resource] = watches.map(|watch| watch.finish(&cluster.lab));
@@ -117,8 +118,8 @@ fn secrets_are_found_only_where_they_must_be() {
         let (Seen::Arguments(program) | Seen::Environment(program)) = seen;
         assert!(!ours.contains(&program.as_str()), "a program of ours: {seen:?}");
     }
-    // A fence agent is not given its password so that a process list shows it; what it does with it is its own affair:
-    // fence_ipmilan calls ipmitool with it as an argument.
+    // We never pass a password in a fence agent's arguments. The agent's own use is out of our control: fence_ipmilan
+    // passes it to ipmitool as an argument.
     let foreign = |program: &str| program.starts_with("ipmitool") || program == "sh";
     let arguments = |seen: &Seen| matches!(seen, Seen::Arguments(program) if !foreign(program));
     assert!(!of_device.iter().any(arguments), "{of_device:?}");

@@ -1,5 +1,5 @@
-//! A fence agent that lies on true hosts: the BMC takes the command, reports the power as off, and switches nothing. With
-//! `require_witness` nothing is recovered on its word, and the node that shows itself again disproves it.
+//! False fencing success on lab hosts: the BMC accepts the command and reports the power as off, but does nothing. With
+//! `require_witness` that report starts no recovery, and the node disproves it when it reconnects.
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 #![expect(clippy::print_stdout, reason = "the counts are what is looked for in the output")]
@@ -21,14 +21,14 @@ fn verdict(cluster: &Cluster, host: usize, of: usize) -> Option<FenceVerdict> {
     node(cluster, host, of)?.fence_proofs.first().map(|proof| proof.verdict)
 }
 
-/// How often the lie is told.
+/// How often the false success is tested.
 const ROUNDS: usize = 3;
 
 #[test]
-fn a_lying_fence_agent_recovers_nothing_and_is_found_out_when_the_node_shows_itself() {
+fn false_fence_success_starts_no_recovery_and_is_detected_on_reconnect() {
     let mut options = ClusterOptions::web(3);
     options.fence_daemon = "post_join_delay=\"10\" require_witness=\"1\"".into();
-    // With off and on the agent asks the BMC for the power afterwards; a cycle is believed.
+    // The agent verifies the power state after off and on, but not after a cycle.
     options.fence_extra = vec![" method=\"cycle\"".to_owned(); 3];
     let cluster = Cluster::boot(options).unwrap();
     cluster.formed().unwrap();
@@ -41,7 +41,7 @@ fn a_lying_fence_agent_recovers_nothing_and_is_found_out_when_the_node_shows_its
     assert!(watch.overlaps().is_empty(), "{:?}", watch.overlaps());
 }
 
-/// Whoever runs the service is cut off, its BMC lies, and is found out; then the BMC is true.
+/// Cuts off the owner while its BMC reports false success, waits until that is detected, then repairs the BMC.
 fn tell_a_lie_and_then_the_truth(cluster: &Cluster, watch: &HolderWatch) {
     let owner = cluster.formed().unwrap();
     let survivor = cluster.others(owner)[0];
@@ -49,7 +49,7 @@ fn tell_a_lie_and_then_the_truth(cluster: &Cluster, watch: &HolderWatch) {
     let before = watch.history().len();
     let boot = cluster.lab.boot_id(owner).unwrap();
     cluster.lab.set_bmc(owner, BmcMode::Lies).unwrap();
-    // The management network stays: the agent can be told, and lies.
+    // The management network stays up, so the agent reaches the BMC and reports false success.
     cluster.lab.cut(owner, &[Nic::Ring0, Nic::Ring1], Cut::Silent).unwrap();
     let unwitnessed = wait_for("an agent that says it is done", SOON, || {
         let fencing = node(cluster, survivor, owner)?.fencing?;
@@ -72,7 +72,7 @@ fn tell_a_lie_and_then_the_truth(cluster: &Cluster, watch: &HolderWatch) {
     let elsewhere = watch.history().into_iter().skip(before).any(|span| span.host != owner);
     assert!(!elsewhere, "the address was taken over on the word of the agent: {:?}", watch.history());
 
-    // The agent speaks the truth from here on: the next attempt resets the node, which proves it by its boot id.
+    // The BMC works from here on: the next attempt resets the node, and its new boot id proves it.
     cluster.lab.set_bmc(owner, BmcMode::Works).unwrap();
     cluster
         .wait_state(survivor, "web", ServiceState::Started, SOON)

@@ -1,5 +1,5 @@
-//! fence_xvm end to end: the packaged agent on hosts of the lab, the packaged fence_virtd on another machine of their network,
-//! and libvirt's built-in test driver for the virtual machines (fencing.md#fence_xvm).
+//! fence_xvm end to end: the packaged agent on hosts of the lab, the packaged fence_virtd on another machine of their
+//! network, and libvirt's built-in test driver for the virtual machines (fencing.md#fence_xvm).
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 
@@ -68,7 +68,7 @@ fn machines_are_fenced_over_multicast_by_the_packaged_programs() {
     let daemon = virtual_host(&lab, folder.path());
     let log = || std::fs::read_to_string(folder.path().join("log")).unwrap_or_default();
     let run = |command: &str| lab.sh(Place::Host(1), command).unwrap();
-    // The daemon listens when it answers; the ladder's list rung.
+    // Wait until the daemon answers the `list` step of the fence test.
     wait_for("fence_virtd to answer", SOON, || run("fence_xvm -o list -t 2").ok().then_some(()))
         .unwrap_or_else(|error| panic!("{error:#}\n{}", log()));
     let listed = run("fence_xvm -o list");
@@ -87,7 +87,7 @@ fn machines_are_fenced_over_multicast_by_the_packaged_programs() {
     assert!(run("fence_node -S node2").stderr.contains("success off"));
     let wrong = run("fence_node node2");
     assert_eq!((wrong.code, wrong.stderr.contains("fence node2 failed")), (1, true), "{wrong:?}");
-    // Another key: the host does not answer, and the agent says so within its timeout.
+    // With a wrong key the host does not answer, and the agent reports that within its timeout.
     lab.put(1, "/etc/cluster/cluster.conf", conf("vm2"), 0o600).unwrap();
     lab.put(1, "/etc/cluster/fence_xvm.key", "another key of thirty-two bytes and more", 0o600).unwrap();
     let strange = run("fence_node -v node2");

@@ -1,5 +1,5 @@
-//! What an administrator does to a node, and what the users of a service notice of it: the table in
-//! `docs/operating/maintenance.md`. `UPDATE_EXPECT=1` writes it with the seconds measured.
+//! Measures the service outage of each maintenance operation: the table in `docs/operating/maintenance.md`.
+//! `UPDATE_EXPECT=1` writes it with the seconds measured.
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
 #![expect(clippy::print_stderr, reason = "what was measured is shown when the test fails")]
@@ -19,11 +19,11 @@ const HEAD: &str = "| on the node that runs the service | outage | fenced |\n|--
 /// Where the hosts see the next version of the package.
 const NEXT: &str = "/opt/next";
 
-/// What is done on the owner of the service.
+/// The operation on the owner of the service.
 enum Act {
     /// A command, after which the node comes back by itself.
     Run(&'static str),
-    /// A command that leaves the node out, and another that brings it back.
+    /// A command that takes the node out of the cluster, and another that brings it back.
     RunAndUndo(&'static str, &'static str),
     PowerOff,
     /// The unit needs this many seconds to stop.
@@ -59,7 +59,7 @@ struct Scene {
     _next: tempfile::TempDir,
 }
 
-/// Today's package under a later version, as `apt` would bring it.
+/// The current package with a higher version number, as an upgrade for `apt`.
 fn next_package(folder: &Path) {
     let archives = fs::read_dir(built_programs().unwrap().join("debian")).unwrap();
     let mut archives = archives.map(|entry| entry.unwrap().path());
@@ -92,7 +92,7 @@ impl Scene {
         Self { cluster, poller, watches, _next: next }
     }
 
-    /// The rows of the table: outage in seconds, and whether somebody was fenced.
+    /// The rows of the table: outage in seconds, and whether a node was fenced.
     fn measure(&self, act: &Act) -> (f64, bool) {
         let owner = self.cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", self.logs()));
         let name = lab::host_name(owner);
@@ -146,8 +146,7 @@ impl Scene {
         }
     }
 
-    /// Runs a command that may take its own node away, and waits until it has had its effect: the node boots anew, or the command
-    /// ends.
+    /// Runs a command that may take its own node down, and waits until the node reboots or the command exits.
     fn run_and_see(&self, owner: usize, command: &str) {
         let lab = &self.cluster.lab;
         let (boot, log) = (lab.boot_id(owner).unwrap(), lab.folder().join("upkeep.out"));
@@ -176,7 +175,7 @@ fn document() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(DOCUMENT)
 }
 
-/// Two digits that count.
+/// Two significant digits.
 fn seconds(outage: f64) -> String {
     match outage {
         0.0 => "none".to_owned(),
@@ -186,7 +185,7 @@ fn seconds(outage: f64) -> String {
 }
 
 #[test]
-fn maintenance_costs_what_the_manual_says_and_fences_nobody() {
+fn maintenance_outages_match_the_manual_and_no_node_is_fenced() {
     let scene = Scene::set();
     let measured = CASES.iter().map(|(title, act)| {
         let (outage, fenced) = scene.measure(act);
@@ -209,7 +208,7 @@ fn maintenance_costs_what_the_manual_says_and_fences_nobody() {
         fs::write(document(), format!("{before}{HEAD}{made}{after}")).unwrap();
         return;
     }
-    // Seconds differ from machine to machine. What is said to interrupt nothing does not, and whether anybody is fenced does not differ.
+    // Durations vary between machines. Compare only the absence of an outage and whether a node is fenced.
     let told: Vec<_> = told.iter().map(|row| (row[0], row[1] == "none", row[2])).collect();
     let calm = |row: usize, outage: f64| outage == 0.0 && told.get(row).is_some_and(|(_, calm, _)| *calm);
     let seen = measured.iter().enumerate();

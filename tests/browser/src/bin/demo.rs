@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: a lab of true hosts, luci, and a working cluster with fencing, an address and a web server. Stays until
+//! `cargo xtask demo`: lab hosts, luci, and a working cluster with fencing, an address and a web server. Runs until
 //! Ctrl-C (or SIGTERM) and leaves nothing behind.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
@@ -25,7 +25,7 @@ struct Arguments {
     /// Port of luci on 127.0.0.1.
     #[arg(long, default_value_t = 8084)]
     port: u16,
-    /// End as soon as the cluster works, to see that it does.
+    /// Exit as soon as the cluster works (smoke test).
     #[arg(long)]
     once: bool,
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-//! Strikes random faults on three hosts and tells what came of them. Started by `cargo xtask chaos`.
+//! Injects random faults on three hosts and reports the results. Run by `cargo xtask chaos`.
 
 #![expect(clippy::print_stdout, reason = "the story goes to the person who asked for it")]
 
@@ -13,7 +13,7 @@ use clap::Parser;
 struct Arguments {
     #[arg(long, default_value_t = 10)]
     minutes: u64,
-    /// The same seed strikes the same faults.
+    /// The same seed injects the same faults.
     #[arg(long)]
     seed: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! The faults, each as likely as its number of entries.
+//! The faults, weighted by their number of entries.
 
 use anyhow::{Result, ensure};
 
@@ -6,7 +6,7 @@ use super::Chance;
 use crate::cluster::Cluster;
 use crate::{BmcMode, Cut, Nic, Place, Running, host_name};
 
-/// A fault that was struck.
+/// An injected fault.
 pub(super) struct Struck {
     pub kind: &'static str,
     pub told: String,
@@ -50,14 +50,14 @@ const FAULTS: [Fault; 16] = [
 const DAEMONS: [&str; 3] = ["rgmanager", "corosync", "ricci"];
 const SERVICES: [&str; 3] = ["web", "data", "queue"];
 
-/// Strikes one fault. Commands that were started in hosts are kept in `asked` until the round is over.
+/// Injects one fault. Commands that were started in hosts are kept in `asked` until the round is over.
 pub(super) fn strike(cluster: &Cluster, chance: &mut Chance, asked: &mut Vec<Running>) -> Result<Struck> {
     let lab = &cluster.lab;
     let fault = FAULTS[chance.below(FAULTS.len())];
     let (host, choice) = (chance.host(), chance.below(usize::MAX));
     let (name, other) = (host_name(host), 1 + host % lab.hosts());
     ensure!(lab.is_up(host), "{name} has no power");
-    // A host may hang: nobody waits for its answer.
+    // Do not wait for the command, because the host may hang.
     let mut run = |words: &[&str]| -> Result<()> {
         asked.push(lab.spawn(Place::Host(host), words, &lab.folder().join("chaos.out"))?);
         Ok(())

@@ -1,7 +1,8 @@
-//! Random faults on true hosts, again and again, while every host is asked what it holds: addresses, mounts, processes.
+//! Repeatedly injects random faults on lab hosts while monitoring their addresses, mounts and processes.
 //!
-//! A round strikes one to three faults, repairs everything, and waits until every service runs again. It fails when two hosts
-//! ever held the same, or when something does not run again in time. Used by `cargo xtask chaos` and a short test.
+//! A round injects one to three faults, repairs everything, and waits until every service runs again. It fails when two
+//! hosts ever held the same resource, or when a service does not recover in time. Used by `cargo xtask chaos` and a
+//! short test.
 
 mod fault;
 
@@ -16,7 +17,7 @@ use crate::{HolderWatch, Holding, host_name, wait_for};
 
 const HOSTS: usize = 3;
 const FORMING: Duration = Duration::from_secs(120);
-/// Everything runs again this long after the last repair.
+/// All services must recover within this time after the last repair.
 const RECOVERED: Duration = Duration::from_secs(60);
 /// Faults of a round are at most this far apart, and the repair comes at most this long after them.
 const PAUSE_MS: u64 = 6000;
@@ -25,7 +26,7 @@ const DATA_ADDRESS: &str = "10.77.0.101";
 const DATA: &str = "/srv/data";
 const SOURCE: &str = "/srv/source";
 
-/// Numbers that depend on the seed alone.
+/// A deterministic random number generator.
 struct Chance {
     seed: u64,
     drawn: u64,
@@ -48,7 +49,7 @@ impl Chance {
     }
 }
 
-/// What came of a run.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Report {
     /// Faults by kind.
@@ -83,7 +84,7 @@ fn services() -> (String, Vec<(&'static str, Holding)>) {
     (rm, held)
 }
 
-/// Strikes until the time is over. `say` gets a line for each round.
+/// Injects faults for the given time. `say` receives one line per round.
 pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Report> {
     let began = Instant::now();
     let (rm, held) = services();
@@ -121,7 +122,7 @@ fn round(cluster: &Cluster, chance: &mut Chance, report: &mut Report) -> Result<
     let mut story = Vec::new();
     let mut asked = Vec::new();
     for _ in 0..=chance.below(3) {
-        // A host that is being fenced at this moment can be struck no more.
+        // Injection can fail on a host that is being fenced.
         if let Ok(struck) = fault::strike(cluster, chance, &mut asked) {
             *report.faults.entry(struck.kind).or_default() += 1;
             story.push(struck.told);
@@ -136,7 +137,7 @@ fn round(cluster: &Cluster, chance: &mut Chance, report: &mut Report) -> Result<
     Ok(story.join(", "))
 }
 
-/// Waits until all hosts are members, every service is started, and its owner alone holds what belongs to it.
+/// Waits until all hosts are members, every service is started, and only its owner holds its resources.
 fn running(cluster: &Cluster, watches: &[(&str, HolderWatch)], limit: Duration) -> Result<()> {
     let all = wait_for("everything to run", limit, || {
         let owners: Vec<_> = watches.iter().map(|(service, watch)| (*service, watch.holders())).collect();

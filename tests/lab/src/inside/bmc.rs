@@ -17,7 +17,7 @@ use super::SELF;
 use crate::plan::{self, BMC_PASSWORD, BMC_USER};
 use crate::{cgroup, netns};
 
-/// The simulator listens within some ten milliseconds of its start.
+/// The simulator listens within tens of milliseconds of its start.
 const LISTEN_LIMIT: Duration = Duration::from_secs(5);
 
 /// Starts the BMC of a host. The caller's thread must outlive the child, which dies with it.
@@ -41,7 +41,7 @@ pub(super) fn start(folder: &Path, host: usize) -> Result<Child> {
         .with_context(|| format!("cannot start the BMC of {}", plan::host_name(host)))
 }
 
-/// Waits until the BMC of a host takes requests.
+/// Waits until the BMC of a host accepts requests.
 pub(super) fn wait_listening(child: &mut Child, host: usize) -> Result<()> {
     let [a, b, c, d] = plan::bmc_address(host).octets();
     // The kernel prints the address as the hexadecimal number it has in memory, and the port 623 as 026F.

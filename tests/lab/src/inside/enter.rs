@@ -1,7 +1,8 @@
-//! The way into a host or place: a process that joins its control group and namespaces and runs a command there.
+//! Enters a host or place: a process that joins its control group and namespaces and runs a command there.
 //!
 //! Started by the handle for every command. It belongs to the host: a power cut kills it and a freeze stops it. The
-//! command dies with it, so that killing this process ends the command. Daemons that the command leaves behind live on.
+//! command dies with it, so that killing this process ends the command. Daemons that the command leaves behind keep
+//! running.
 
 use std::fs::File;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -20,10 +21,11 @@ use crate::{cgroup, netns};
 
 /// Exit code when the command could not be started, as shells do.
 pub(super) const CANNOT_RUN: i32 = 127;
-/// Exit code when the time of the command was over, as timeout(1) does.
+/// Exit code after a timeout, as in timeout(1).
 pub(crate) const TIMED_OUT: i32 = 124;
 
-/// `host GROUP PID LIMIT_MS -- COMMAND…`, `machine GROUP PID LIMIT_MS HOST -- COMMAND…` or `place GROUP NAMESPACE HOSTS_FILE NAME -- COMMAND…`
+/// `host GROUP PID LIMIT_MS -- COMMAND…`, `machine GROUP PID LIMIT_MS HOST -- COMMAND…` or
+/// `place GROUP NAMESPACE HOSTS_FILE NAME -- COMMAND…`
 pub(super) fn main(words: &[String]) -> Result<i32> {
     match words {
         [kind, group, pid, limit_ms, dashes, command @ ..] if kind == "host" && dashes == "--" => {
@@ -46,7 +48,7 @@ pub(super) fn main(words: &[String]) -> Result<i32> {
 fn run_in_host(init: i32, limit: Duration, command: &[String]) -> Result<i32> {
     let pid = Pid::from_raw(init).context("a process id is not 0")?;
     let pidfd = rustix::process::pidfd_open(pid, PidfdFlags::empty()).context("the host lost power")?;
-    // Seen from inside the host, this program lies nowhere; its open file can still be run.
+    // This program has no path inside the host, but it can be run through its open file.
     let this = File::open(super::SELF)?;
     let all = ThreadNameSpaceType::MOUNT
         | ThreadNameSpaceType::HOST_NAME_AND_NIS_DOMAIN_NAME

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 //! pid 1 of a host until it becomes systemd: mounts the host's root, moves into it and runs /sbin/init.
 //!
-//! Started by the maker of the host in fresh namespaces. The root is an overlay: the Debian image below, the host's disk above.
-//! What is written there survives a power cut; /run, /tmp, /dev, /mnt and /media do not.
+//! Started by the maker of the host in fresh namespaces. The root is an overlay: the Debian image below, the host's
+//! disk above. What is written there survives a power cut; /run, /tmp, /dev, /mnt and /media do not.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -64,7 +64,7 @@ fn bind(from: &Path, at: &Path, read_only: bool) -> Result<()> {
     Ok(())
 }
 
-/// The part that is kept over a power cut.
+/// Mounts the part that survives a power cut.
 pub(super) fn mount_disk(options: &LabOptions, base: &Path, root: &Path) -> Result<()> {
     let layers: Vec<String> = options.image.iter().map(|layer| layer.display().to_string()).collect();
     let (upper, work) = (base.join("disk"), base.join("work"));
@@ -107,7 +107,7 @@ fn make_devices(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// /proc and /sys, with what belongs to the whole machine read-only or masked, and a boot id of this power-on.
+/// Mounts /proc and /sys with machine-wide entries read-only or masked, and a new boot id.
 fn mount_kernel(root: &Path) -> Result<()> {
     let safe = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
     let (proc, sys) = (root.join("proc"), root.join("sys"));
@@ -155,7 +155,7 @@ fn pivot(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Says that pid 1 is there and runs systemd, whose first words go to the console log.
+/// Reports that pid 1 is up and executes systemd, whose early output goes to the console log.
 fn become_systemd() -> Result<i32> {
     fs::create_dir_all("/var/log/lab")?;
     let console = OpenOptions::new().create(true).append(true).open("/var/log/lab/console.log")?;

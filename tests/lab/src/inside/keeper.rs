@@ -1,7 +1,9 @@
-//! The keeper of a lab: holds its namespaces, switches its hosts, answers requests, and takes everything down in the end.
+//! The keeper of a lab: holds its namespaces, switches its hosts, answers requests, and takes everything down in the
+//! end.
 //!
-//! Started by the handle that creates a lab. An owned keeper reads its standard input, which nobody writes to: its end is
-//! the end of the owner, also of a killed one. Every process of the lab dies with the keeper, and with them the namespaces.
+//! Started by the handle that creates a lab. An owned keeper reads its standard input, which nobody writes to: EOF
+//! means that the owner has exited or was killed. Every process of the lab dies with the keeper, and with them the
+//! namespaces.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -22,7 +24,7 @@ use crate::protocol::{self, BmcMode, Cut, HostState, LabState, Reply, Request};
 use crate::wait::epoch_s;
 use crate::{cgroup, image, plan, process, sweep};
 
-/// What all threads of the keeper share.
+/// State shared by the keeper's threads.
 pub(super) struct Shared {
     pub(super) folder: PathBuf,
     pub(super) group: PathBuf,
@@ -46,7 +48,7 @@ struct Keeper {
     shared: Arc<Shared>,
     hosts: Vec<Arc<Power>>,
     bmcs: Mutex<Vec<BmcMode>>,
-    /// Taken by whoever ends the lab, and kept: the lab ends once.
+    /// Locked at shutdown and never released, so that shutdown runs only once.
     ending: Mutex<()>,
 }
 
@@ -71,7 +73,7 @@ pub(super) fn main(folder: &Path, owned: bool) -> Result<i32> {
             keeper.end();
         });
     }
-    // The BMCs belong to this thread and would die with it, hence it serves for ever.
+    // This thread never exits, because the BMCs would die with it.
     for stream in listener.incoming() {
         let keeper = Arc::clone(&keeper);
         let stream = stream.context("the control socket failed")?;
@@ -154,7 +156,7 @@ impl Keeper {
         self.hosts.iter().try_for_each(|power| power.wait_booted(self.boot_delay).map(drop))
     }
 
-    /// Gives a host power; the moment when it has booted.
+    /// Powers a host on; returns the time at which it finished booting.
     fn boot(&self, host: usize) -> Result<f64> {
         let power = self.host(host)?;
         power.on(&self.shared)?;
@@ -173,7 +175,7 @@ impl Keeper {
             Ok(Some(request)) => self.carry_out(&request).unwrap_or_else(|e| Reply::Failed(format!("{e:#}"))),
             Err(e) => Reply::Failed(format!("{e:#}")),
         };
-        // The asker may be gone by now; what was asked is done all the same.
+        // The client may have disconnected; the request has been executed anyway.
         let _ = protocol::send(&mut stream, &reply);
     }
 
@@ -256,7 +258,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// What the BMC's emulator asks for; the answers are lines it reads.
+    /// Handles a chassis command from the BMC emulator and returns the lines that it expects.
     fn chassis(&self, host: usize, words: &[String]) -> Result<String> {
         let power = self.host(host)?;
         let words: Vec<&str> = words.iter().map(|word| word.trim_matches('"')).collect();
@@ -298,7 +300,7 @@ impl Keeper {
         self.end_with(|| {});
     }
 
-    /// Takes the lab down, tells who asked, and ends the keeper. Whoever comes second waits for that end.
+    /// Shuts the lab down, replies to the client, and exits. A second caller blocks until the exit.
     fn end_with(&self, tell: impl FnOnce()) {
         let _ending = self.ending.lock().unwrap_or_else(PoisonError::into_inner);
         std::thread::scope(|scope| {
@@ -318,7 +320,7 @@ impl Keeper {
     }
 }
 
-/// Keeps what hosts wrote to their logs, if `$LAB_KEEP_LOGS` names a folder for that.
+/// Saves the hosts' logs if `$LAB_KEEP_LOGS` names a directory.
 fn keep_logs(folder: &Path, name: &str) -> Result<()> {
     let Some(target) = std::env::var_os("LAB_KEEP_LOGS").map(|base| PathBuf::from(base).join(name)) else {
         return Ok(());

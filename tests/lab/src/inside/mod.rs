@@ -1,6 +1,7 @@
-//! What runs in the processes of the `lab` binary: the keeper, the makers and the pid 1 of hosts, the way into a host.
+//! The internal processes of the `lab` binary: the keeper, each host's maker and pid 1, and the helper that enters a
+//! host.
 //!
-//! `main` hands every first argument that begins with two underscores to [`dispatch`]; nobody types these by hand.
+//! `main` hands every first argument that begins with two underscores to [`dispatch`]; these subcommands are internal.
 //! Each is a new process of the same binary, since namespaces are best entered by a process with a single thread.
 
 mod bmc;
@@ -22,10 +23,10 @@ use crate::protocol::{Reply, Request, ask};
 pub(crate) use enter::TIMED_OUT;
 pub(crate) use init::BOOT_ID;
 
-/// This very binary, also when the file was replaced by a newer build meanwhile.
+/// The running binary, even if a newer build has replaced the file.
 pub(crate) const SELF: &str = "/proc/self/exe";
 
-/// Runs a hidden subcommand; gives the exit code, or `None` if `words` is not one.
+/// Runs a hidden subcommand; returns the exit code, or `None` if `words` is not one.
 pub fn dispatch(words: &[String]) -> Option<i32> {
     let (verb, rest) = words.split_first()?;
     let done = match (verb.as_str(), rest) {
@@ -51,7 +52,7 @@ fn number(text: &str) -> Result<usize> {
     text.parse().with_context(|| format!("not a host number: {text}"))
 }
 
-/// What a BMC's emulator calls: `get power`, `set power "0"`, …; prints the answer it expects.
+/// Called by the BMC emulator: `get power`, `set power "0"`, …; prints the answer it expects.
 fn chassis(folder: &Path, host: usize, words: &[String]) -> Result<i32> {
     match ask(folder, &Request::Chassis { host, words: words.to_vec() })? {
         Reply::Text(text) => {
@@ -62,7 +63,7 @@ fn chassis(folder: &Path, host: usize, words: &[String]) -> Result<i32> {
     }
 }
 
-/// A line in the log of the process, which is its standard error.
+/// Logs a line to standard error.
 pub(crate) fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }

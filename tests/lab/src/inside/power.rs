@@ -1,8 +1,9 @@
-//! The power of one host: on, off, and what happens when the host ends by itself.
+//! Power control of one host, including shutdowns and reboots from inside the host.
 //!
-//! A thread per powered host starts the host's maker and waits for its end; it also boots the host again after reboot(2).
-//! The keeper calls `on` and `off`, one at a time per host. Power off means: cables first, so that no dying host sends
-//! anything; then every process; then cables and namespaces are gone, so that nothing answers for a dead host.
+//! A thread per powered host starts the host's maker and waits for it to exit; it also boots the host again after
+//! reboot(2). The keeper calls `on` and `off`, one at a time per host. Power-off first blocks the network, so that no
+//! dying host sends anything; then it kills every process; then it removes cables and namespaces, so that nothing
+//! answers for a dead host.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -27,18 +28,18 @@ const DEATH_LIMIT: Duration = Duration::from_secs(15);
 /// A kill that came between two steps of a boot is repeated after this time.
 const KILL_AGAIN: Duration = Duration::from_millis(50);
 
-/// A host boots within seconds; one whose units take long, or a machine under load, gets more. Its boot delay comes on top.
+/// A host boots within seconds; the margin is for slow units and loaded machines. The boot delay is added.
 const BOOT_LIMIT: Duration = Duration::from_secs(150);
 
 /// Exit code of a host's maker when the host called reboot(2): the kernel ends pid 1 by SIGHUP.
 const REBOOTED: i32 = 128 + 1;
 
-/// One host as the keeper holds it.
+/// The keeper's state of one host.
 pub(super) struct Power {
     pub(super) host: usize,
     group: PathBuf,
     place: PathBuf,
-    /// Held while power is switched, so that two who switch do not meet.
+    /// Serializes power operations.
     switching: Mutex<()>,
     state: Mutex<State>,
     changed: Condvar,
@@ -46,18 +47,18 @@ pub(super) struct Power {
 
 #[derive(Default)]
 struct State {
-    /// A thread is there for the host.
+    /// The host's thread is running.
     running: bool,
-    /// The host shall have power; a host that ends while it shall is looked at for reboot(2).
+    /// The host should be on. If it exits while this is set, check for reboot(2).
     wanted: bool,
     /// Switched on while it was going down by itself.
     pressed: bool,
     init: Option<u32>,
-    /// systemd has started everything that belongs to the boot.
+    /// systemd has finished booting.
     booted: bool,
     frozen: bool,
     boots: u32,
-    /// Why the last boot came to nothing.
+    /// Why the last boot failed.
     failure: Option<String>,
 }
 
@@ -91,7 +92,7 @@ impl Power {
         self.state().boots
     }
 
-    /// Gives power and returns at once. A host that has power keeps it.
+    /// Powers the host on without waiting. Does nothing if it is already on.
     pub(super) fn on(self: &Arc<Self>, lab: &Arc<Shared>) -> Result<()> {
         let _switching = self.switching.lock().unwrap_or_else(PoisonError::into_inner);
         {
@@ -126,7 +127,7 @@ impl Power {
         Ok(epoch_s(SystemTime::now()))
     }
 
-    /// Takes power away; returns, when nothing of the host is left, the moment when its last frame could leave.
+    /// Cuts the power and waits until the host is gone. Returns the last time at which it could send a frame.
     pub(super) fn off(&self, lab: &Shared) -> Result<f64> {
         let _switching = self.switching.lock().unwrap_or_else(PoisonError::into_inner);
         {
@@ -136,7 +137,7 @@ impl Power {
             }
             state.wanted = false;
         }
-        // A host in the middle of its boot may lack a cable yet; the kill below ends it all the same.
+        // A booting host may not have all its cables yet; the kill below stops it anyway.
         if let Err(e) = lab.switch.silence(self.host) {
             super::note(&format!("{}: {e:#}", plan::host_name(self.host)));
         }
@@ -175,7 +176,7 @@ impl Power {
                     self.changed.notify_all();
                     lab.event(&format!("{name} booted"));
                 }
-                // systemd goes on reporting, and would wait for ever for somebody who no longer listens.
+                // systemd keeps sending notifications and would block on a socket that is not read.
                 drop(notices);
                 self.wait(maker, output)
             });
@@ -196,7 +197,7 @@ impl Power {
         }
     }
 
-    /// Starts the host; its maker with its output, and the socket to which its systemd reports.
+    /// Starts the host; returns its maker with its output, and the socket to which its systemd reports.
     fn boot(&self, lab: &Shared) -> Result<(Child, BufReader<ChildStdout>, UnixDatagram)> {
         let name = plan::host_name(self.host);
         let notify = self.place.join(NOTIFY_OUTSIDE);
@@ -232,17 +233,18 @@ impl Power {
         }
     }
 
-    /// Talks a new host through its boot; gives the process id of its pid 1.
+    /// Performs the boot handshake with a new host; returns the process id of its pid 1.
     fn bring_up(&self, lab: &Shared, maker: &mut Child, output: &mut impl BufRead) -> Result<u32> {
         expect(output, NAMESPACES_MADE)?;
         lab.switch.plug(self.host, maker.id())?;
-        // Power may have been taken while the cables were plugged in; the kill of `off` may have come too early.
+        // The power may have been cut while the cables were being connected, so the kill in `off` may have come too
+        // early.
         if !self.state().wanted {
             bail!("power was taken during the boot");
         }
         let mut input = maker.stdin.take().context("the maker has an input")?;
         writeln!(input, "{PLUGGED}")?;
-        // The maker tells the number of pid 1, and pid 1 that it is up, in whichever order they come to it.
+        // The maker reports the process id of pid 1, and pid 1 reports that it is up, in either order.
         let (first, second) = (word(output)?, word(output)?);
         let number = match (first == BOOTED, second == BOOTED) {
             (false, true) => first,
@@ -290,7 +292,7 @@ fn is_booted(output: &BufReader<ChildStdout>, notices: &UnixDatagram) -> bool {
                 return true;
             }
         } else if !watched[1].revents().is_empty() {
-            // The maker says nothing more: its output has ended with it.
+            // The maker writes nothing more, so this is EOF: it has exited.
             return false;
         }
     }

@@ -1,7 +1,8 @@
-//! The process between keeper and host: makes the host's namespaces, waits for its cables, starts its pid 1, waits for its end.
+//! The process between keeper and host: makes the host's namespaces, waits for its cables, starts its pid 1, waits for
+//! its end.
 //!
-//! Started by the keeper's power thread and killed with it. Its own end is the host's: a signal that ended pid 1 (which is
-//! how the kernel tells of reboot(2)) is carried on as exit code 128 + signal.
+//! Started by the keeper's power thread and killed with it. It exits with the host: a signal that ended pid 1 (which is
+//! how the kernel reports reboot(2)) is passed on as exit code 128 + signal.
 
 use std::io::{BufRead, Write};
 use std::os::unix::process::ExitStatusExt;
@@ -17,11 +18,11 @@ use crate::options::LabOptions;
 use crate::plan::{self, Nic};
 use crate::{cgroup, netns};
 
-/// What the maker of a host tells the keeper when its network namespace exists.
+/// Sent by the maker to the keeper when the network namespace exists.
 pub(super) const NAMESPACES_MADE: &str = "namespaces";
-/// What the keeper answers when the cables are plugged in.
+/// The keeper's reply when the cables are connected.
 pub(super) const PLUGGED: &str = "plugged";
-/// What pid 1 says when it is about to become systemd.
+/// Sent by pid 1 just before it executes systemd.
 pub(super) const BOOTED: &str = "up";
 
 /// Runs as the maker of a host.
@@ -45,7 +46,7 @@ pub(super) fn main(folder: &Path, host: usize) -> Result<i32> {
         bail!("the keeper did not plug the host in");
     }
     let options: LabOptions = serde_json::from_slice(&std::fs::read(folder.join("lab.json"))?)?;
-    // Firmware answers no ping.
+    // A real host does not answer ping while its firmware runs.
     std::thread::sleep(options.boot_delay);
     if let Some(kernel) = &options.kernel {
         let mut machine = machine::boot(folder, host, &options, kernel)?;

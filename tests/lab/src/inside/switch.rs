@@ -1,8 +1,8 @@
-//! The switch of a lab: three bridges in a namespace of their own, the cables of hosts, places and BMCs, and all that can
-//! go wrong with them.
+//! The switch of a lab: three bridges in a namespace of their own, the cables of hosts, places and BMCs, and their
+//! faults.
 //!
-//! The keeper calls it. What is cut stays cut when a host is powered off and on again. Losses, partitions and silence are
-//! one nft ruleset, replaced as a whole at every change; the STP port state is not used, since a late carrier event resets it.
+//! Called by the keeper. Cuts persist across power cycles. Losses, partitions and silence are one nft ruleset, replaced
+//! as a whole at every change; the STP port state is not used, since a late carrier event resets it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,9 +14,9 @@ use crate::netns;
 use crate::plan::{self, Nic, Place};
 use crate::protocol::Cut;
 
-/// The namespaces of a lab's network, and what is broken in it.
+/// The namespaces of a lab's network, and its active faults.
 pub(super) struct Switch {
-    /// Where the bridges are.
+    /// The namespace of the bridges.
     pub(super) switch: File,
     pub(super) client: File,
     pub(super) luci: File,
@@ -35,7 +35,8 @@ struct Faults {
 }
 
 impl Switch {
-    /// Makes bridges and places, with the BMCs' addresses of `hosts` hosts. luci's place stays empty when it has a machine.
+    /// Makes bridges and places, with the BMCs' addresses of `hosts` hosts. luci's place stays empty when it has a
+    /// machine.
     pub(super) fn create(hosts: usize, console: bool) -> Result<Switch> {
         let made = Switch {
             switch: netns::create()?,
@@ -101,13 +102,13 @@ impl Switch {
         netns::ip(&self.switch, &lines)
     }
 
-    /// Takes a dead host's cables away; those that the kernel removed already are no error.
+    /// Removes a dead host's cables, ignoring those that the kernel has already removed.
     pub(super) fn unplug(&self, host: usize) {
         let lines: Vec<_> = Nic::ALL.map(|nic| format!("link del {}", plan::port(host, nic))).into();
         netns::ip_as_far_as_possible(&self.switch, &lines);
     }
 
-    /// Cuts cables, or mends them with `None`.
+    /// Cuts cables, or reconnects them with `None`.
     pub(super) fn cut(&self, host: usize, nics: &[Nic], how: Option<Cut>, powered: bool) -> Result<()> {
         let mut faults = self.faults();
         for nic in nics {
@@ -126,7 +127,7 @@ impl Switch {
         netns::ip(&self.switch, &lines)
     }
 
-    /// Makes a host's frames vanish without a trace, as a hung kernel does, or lets them through again.
+    /// Starts or stops silently dropping a host's frames, as a hung kernel does.
     pub(super) fn hang(&self, host: usize, hung: bool) -> Result<()> {
         let mut faults = self.faults();
         faults.hung.retain(|other| *other != host);
@@ -136,7 +137,7 @@ impl Switch {
         self.load(&faults)
     }
 
-    /// Lets no frame through to or from a host's BMC, or lets them through again.
+    /// Blocks or unblocks all traffic of a host's BMC.
     pub(super) fn silence_bmc(&self, host: usize, silent: bool) -> Result<()> {
         let mut faults = self.faults();
         faults.silent_bmcs.retain(|other| *other != host);
@@ -146,7 +147,7 @@ impl Switch {
         self.load(&faults)
     }
 
-    /// Parts the hosts into groups that do not hear each other on some networks.
+    /// Partitions the hosts into groups that cannot reach each other on some networks.
     pub(super) fn partition(&self, groups: Vec<Vec<usize>>, nics: Vec<Nic>) -> Result<()> {
         let mut faults = self.faults();
         faults.groups = groups;
@@ -154,7 +155,7 @@ impl Switch {
         self.load(&faults)
     }
 
-    /// Loses this share of a host's frames, in both directions; 0 ends it.
+    /// Drops this percentage of a host's frames, in both directions; 0 ends it.
     pub(super) fn loss(&self, host: usize, nic: Nic, percent: u8) -> Result<()> {
         if percent > 100 {
             bail!("a loss of {percent} percent is not possible");
@@ -167,7 +168,7 @@ impl Switch {
         self.load(&faults)
     }
 
-    /// Ends partitions and losses, and gives the hosts with cut cables.
+    /// Ends partitions and losses, and returns the hosts with cut cables.
     pub(super) fn heal(&self) -> Result<Vec<usize>> {
         let mut faults = self.faults();
         faults.groups.clear();

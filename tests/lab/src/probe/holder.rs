@@ -1,6 +1,6 @@
-//! Which hosts really hold something, asked again and again. Two holders at one moment are flagged.
+//! Polls which hosts actually hold a resource, and flags simultaneous holders.
 //!
-//! A host without power holds nothing; a host cut from the network holds what it has.
+//! A host without power holds nothing; a host cut from the network keeps its resources.
 
 use std::fs;
 use std::net::IpAddr;
@@ -16,10 +16,10 @@ use crate::handle::Lab;
 use crate::probe::holding::Holding;
 use crate::wait::wait_for;
 
-/// One host held it without a break.
+/// A period in which one host held the resource continuously.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Span {
-    /// Who.
+    /// The holder.
     pub host: usize,
     /// First round that saw it.
     pub from: SystemTime,
@@ -27,12 +27,12 @@ pub struct Span {
     pub until: Option<SystemTime>,
 }
 
-/// Two hosts held it at the same moment.
+/// Two hosts held the resource at the same moment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Overlap {
     /// When it was seen.
     pub at: SystemTime,
-    /// Who.
+    /// The holders.
     pub hosts: Vec<usize>,
 }
 
@@ -110,7 +110,7 @@ impl HolderWatch {
         lock(&self.record).overlaps.clone()
     }
 
-    /// Who holds it, by the last round.
+    /// The holders in the last round.
     pub fn holders(&self) -> Vec<usize> {
         lock(&self.record).spans.iter().filter(|span| span.until.is_none()).map(|span| span.host).collect()
     }
@@ -167,7 +167,7 @@ fn round(places: &[PathBuf], holding: &Holding, record: &mut Record, last: &mut 
     let ask = |host: usize| init_of(&places[host - 1]).is_some_and(|init| holding.is_held_by(init));
     let mut holders: Vec<usize> = (1..=places.len()).filter(|host| ask(*host)).collect();
     if holders.len() > 1 {
-        // It may have moved while the hosts were asked one after another: those asked first must still hold it.
+        // The resource may have moved between the queries, so check that the earlier hosts still hold it.
         holders.retain(|host| ask(*host));
     }
     let now = SystemTime::now();

@@ -1,4 +1,4 @@
-//! What a host can hold, and whether it does: asked of its kernel, not of its daemons.
+//! Resources that a host can hold. Queries the host's kernel, not its daemons.
 
 use std::fmt;
 use std::fs;
@@ -27,7 +27,7 @@ impl fmt::Display for Holding {
 }
 
 impl Holding {
-    /// Pause between two rounds. An address is asked for in microseconds, processes in a millisecond.
+    /// Polling interval. Querying an address takes microseconds, querying processes a millisecond.
     pub(crate) fn ask_every(&self) -> Duration {
         Duration::from_millis(if matches!(self, Self::Process(_)) { 100 } else { 10 })
     }

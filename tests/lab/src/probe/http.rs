@@ -1,4 +1,4 @@
-//! What an HTTP client on the service network gets: one independent GET per interval, each recorded.
+//! An HTTP client on the service network: one independent GET per interval, each recorded.
 //!
 //! All requests run on one thread inside the client's network, without blocking, so that a request that hangs does not
 //! delay the next. A request counts as answered when it got a whole answer with status 200.
@@ -22,10 +22,10 @@ use crate::plan::Place;
 
 /// Time from one request to the next.
 const ASK_EVERY: Duration = Duration::from_millis(10);
-/// Patience of a client that nobody has asked to wait longer.
+/// Default request timeout.
 const GIVE_UP: Duration = Duration::from_secs(1);
 
-/// What became of one request.
+/// The result of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Status 200; the first line of the body.
@@ -36,19 +36,19 @@ pub enum Outcome {
     Nothing(String),
 }
 
-/// One request with its end.
+/// A completed request.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// When it was sent.
     pub sent: SystemTime,
     /// When it ended.
     pub ended: SystemTime,
-    /// What came of it.
+    /// Its result.
     pub outcome: Outcome,
 }
 
 impl Answer {
-    /// A page came.
+    /// Whether a page was received.
     pub fn ok(&self) -> bool {
         matches!(self.outcome, Outcome::Page(_))
     }
@@ -71,7 +71,7 @@ pub struct HttpPoller {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// A request without an answer is given up after this time.
+    /// Request timeout.
     patience: Duration,
     /// Only one request is under way at a time.
     one_by_one: bool,
@@ -84,17 +84,17 @@ struct Shared {
 }
 
 impl Lab {
-    /// Starts to ask for `path` at an address, every 10 ms, from the client.
+    /// Starts requesting `path` at an address, every 10 ms, from the client.
     pub fn poll_http(&self, target: SocketAddrV4, path: &str) -> Result<HttpPoller> {
         self.poll_http_patiently(target, path, GIVE_UP)
     }
 
-    /// The same, giving up a request after this time. Linux repeats a lost request for a connection after one second.
+    /// Like `poll_http`, with this timeout. Linux retransmits a lost SYN after one second.
     pub fn poll_http_patiently(&self, target: SocketAddrV4, path: &str, patience: Duration) -> Result<HttpPoller> {
         self.start_poller(target, path, Shared { patience, ..Shared::default() })
     }
 
-    /// The same as a client that waits for each answer before it sends the next request.
+    /// Like `poll_http`, but waits for each response before it sends the next request.
     pub fn poll_http_one_by_one(&self, target: SocketAddrV4, path: &str, patience: Duration) -> Result<HttpPoller> {
         self.start_poller(target, path, Shared { patience, one_by_one: true, ..Shared::default() })
     }
@@ -134,9 +134,9 @@ impl HttpPoller {
         }
     }
 
-    /// The longest outage since a moment: from the sending of the last good request before a failure to the end of the first
-    /// good one after it; zero if nothing failed. An outage that lasts still counts until the last answer.
-    /// Waits for the requests that are under way, at most a second.
+    /// The longest outage since a moment: from the sending of the last good request before a failure to the end of the
+    /// first good one after it; zero if nothing failed. An ongoing outage counts until the last answer. Waits for the
+    /// requests that are under way, at most a second.
     pub fn outage(&self, since: SystemTime) -> Duration {
         self.outage_at(since).map_or(Duration::ZERO, |(from, until)| until.duration_since(from).unwrap_or_default())
     }
@@ -147,7 +147,7 @@ impl HttpPoller {
         outage(self.answers().into_iter().filter(|answer| answer.sent >= since).collect())
     }
 
-    /// Sends no more, waits for what is under way (at most a second) and gives all answers.
+    /// Stops sending, waits for pending requests (at most a second) and returns all answers.
     pub fn finish(mut self) -> Vec<Answer> {
         self.end();
         self.answers()
@@ -263,7 +263,7 @@ fn begin(target: SocketAddrV4) -> Result<OwnedFd, Errno> {
     }
 }
 
-/// Waits for at most `limit`; gives the requests that can go on.
+/// Waits for at most `limit`; returns the requests whose sockets are ready.
 fn ready(under_way: &BTreeMap<u64, Request>, limit: Duration) -> Vec<u64> {
     let mut watched: Vec<_> = under_way
         .values()
@@ -276,7 +276,7 @@ fn ready(under_way: &BTreeMap<u64, Request>, limit: Duration) -> Vec<u64> {
     under_way.keys().zip(&watched).filter(|(_, fd)| !fd.revents().is_empty()).map(|(number, _)| *number).collect()
 }
 
-/// Takes a request one step further; gives its outcome when it has ended.
+/// Advances a request; returns its outcome once it is complete.
 fn step(current: &mut Request, request: &[u8]) -> Option<Outcome> {
     let failed = |e: Errno| Some(Outcome::Nothing(e.to_string()));
     if !current.connected {
@@ -316,7 +316,7 @@ mod tests {
     use super::{Answer, Outcome, outage, read_answer};
 
     #[test]
-    fn a_page_is_known_by_its_status_and_first_line() {
+    fn response_is_parsed_into_status_and_first_line() {
         assert_eq!(read_answer(b"HTTP/1.1 200 OK\r\nA: b\r\n\r\nnode1\nmore"), Outcome::Page("node1".into()));
         assert_eq!(read_answer(b"HTTP/1.1 503 No\r\n\r\n"), Outcome::Status(503));
         assert!(matches!(read_answer(b""), Outcome::Nothing(_)));

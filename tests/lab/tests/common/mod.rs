@@ -1,4 +1,4 @@
-//! What the lab's own tests share: short waits, addresses, and the check that nothing is left of a lab.
+//! Helpers for the lab's own tests: short waits, addresses, and the check that nothing is left of a lab.
 
 #![allow(dead_code, reason = "each test file uses its part of it, and one of them all")]
 #![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use lab::{Lab, LabOptions, Nic, Place};
 
-/// Long enough for a busy machine; every wait ends at its event.
+/// Long enough for a busy machine; waits return as soon as their condition holds.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
 
-/// How long to listen for an answer before calling it silence.
+/// How long to wait before a host counts as unreachable.
 pub(crate) const SILENCE: Duration = Duration::from_millis(300);
 
 pub(crate) fn lab(hosts: usize) -> Lab {
@@ -28,12 +28,13 @@ pub(crate) fn ring1(host: usize) -> IpAddr {
     Nic::Ring1.address(host).into()
 }
 
-/// Whether one host hears another on the first ring. Patient, since a kernel asks for a lost neighbour once a second.
+/// Whether one host reaches another on the first ring. The timeout is long because the kernel retries ARP once a
+/// second.
 pub(crate) fn hears(lab: &Lab, from: usize, to: usize) -> bool {
     lab.reaches(Place::Host(from), ring0(to), SOON).expect("asking is possible")
 }
 
-/// Whether one host no longer hears another on the first ring.
+/// Whether one host no longer reaches another on the first ring.
 pub(crate) fn deaf(lab: &Lab, from: usize, to: usize) -> bool {
     !lab.reaches(Place::Host(from), ring0(to), SILENCE).expect("asking is possible")
 }
