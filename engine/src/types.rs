@@ -1,5 +1,5 @@
-//! Small types that every layer uses: names of histories and memberships, configurations as text, administrators' intents, what
-//! is known of fence methods.
+//! Small types that every layer uses: names of histories and memberships, configurations as text, administrators'
+//! intents, what is known of fence methods.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::status::FenceVerdict;
 
-/// Names one life of a daemon; drawn by the driver at start.
+/// Identifies one run of a daemon; chosen at random by the driver at start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Incarnation(pub u64);
 
-/// Names one history of the replicated state: a chain of hashes over all membership changes. Members that stayed together
-/// have the same branch; the two sides of a partition have different ones.
+/// Names one history of the replicated state: a chain of hashes over all membership changes. Members that stayed
+/// together have the same branch; the two sides of a partition have different ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Branch(pub u64);
@@ -31,7 +31,7 @@ pub struct ConfText {
     pub text: String,
 }
 
-/// What administrators want, kept on disk by every member (architecture.md#quorum).
+/// The administrators' intents, kept on disk by every member (architecture.md#quorum).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Hash, Serialize, Deserialize)]
 pub struct Intents {
     /// Grows with every founding of the cluster; the highest wins.
@@ -43,12 +43,13 @@ pub struct Intents {
     #[serde(default)]
     pub standby: BTreeSet<NodeId>,
     pub services: BTreeMap<ServiceName, Intent>,
-    /// What is known of fence methods: worth keeping as long as the devices, not only as long as the cluster runs.
+    /// Results of fence methods. Saved because they stay valid across cluster restarts, as long as the devices are the
+    /// same.
     #[serde(default)]
     pub proofs: Proofs,
 }
 
-/// What an administrator wants of one service.
+/// The administrator's intent for one service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Hash, Serialize, Deserialize)]
 pub struct Intent {
     pub disabled: bool,
@@ -60,12 +61,12 @@ pub struct Intent {
 /// By node and name of the method.
 pub type Proofs = BTreeMap<NodeId, BTreeMap<String, Proof>>;
 
-/// What came of a fence method when it was last used.
+/// The result of the last use of a fence method.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proof {
     pub at: Time,
     pub by: NodeName,
-    /// Names of the devices it used: another set of devices has proven nothing.
+    /// The devices that it used; the result does not apply to other devices.
     pub devices: Vec<String>,
     pub verdict: FenceVerdict,
 }

@@ -1,5 +1,5 @@
-//! The law, clause by clause: what each rule refuses, and that it refuses nothing beside it. A cluster never comes by most of
-//! this, because its policy obeys; the law is for the day when it does not.
+//! Tests that each rule of the law refuses exactly what it should. A correct policy never triggers most of these cases;
+//! the law guards against a faulty one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,7 +116,7 @@ fn goodbye(state: &Replicated, node: NodeId) -> u8 {
 }
 
 #[test]
-fn what_somebody_holds_is_neither_started_nor_called_stopped() {
+fn owned_service_cannot_be_started_or_marked_stopped() {
     use ServiceState::{Recovering, Started, Starting, Stopped, Stopping};
     for state in [Started, Starting, Stopping] {
         let held = cluster(state, Some(N2));
@@ -134,7 +134,7 @@ fn what_somebody_holds_is_neither_started_nor_called_stopped() {
 }
 
 #[test]
-fn only_what_is_started_migrates() {
+fn only_a_started_service_migrates() {
     assert_eq!(broken(&cluster(ServiceState::Started, Some(N1)), migrate(N2)), 0);
     for state in [ServiceState::Stopping, ServiceState::Migrating, ServiceState::Failed] {
         assert_eq!(broken(&cluster(state, Some(N1)), migrate(N2)), 1, "{state:?}");
@@ -143,7 +143,7 @@ fn only_what_is_started_migrates() {
 }
 
 #[test]
-fn only_what_is_started_is_prepared_and_only_on_another_node() {
+fn only_a_started_service_is_prepared_and_only_on_another_node() {
     let prepare = |on| Decision::Prepare { service: web(), epoch: Epoch(0), on };
     let mut started = cluster(ServiceState::Started, Some(N1));
     assert_eq!(broken(&started, prepare(Some(N2))), 0);
@@ -168,7 +168,7 @@ fn nothing_starts_while_a_lost_node_is_not_accounted_for() {
 }
 
 #[test]
-fn what_nobody_holds_is_not_stopped_and_comes_to_rest_stopped_or_disabled() {
+fn unowned_service_cannot_be_stopped_and_settles_as_stopped_or_disabled() {
     let free = cluster(ServiceState::Recovering, None);
     assert_eq!(broken(&free, stop(AfterStop::Disabled)), 1);
     let settle = |state| broken(&free, Decision::Settle { service: web(), epoch: Epoch(0), state });
@@ -178,7 +178,7 @@ fn what_nobody_holds_is_not_stopped_and_comes_to_rest_stopped_or_disabled() {
 }
 
 #[test]
-fn a_member_that_says_goodbye_holds_nothing_expects_nothing_and_runs_nothing() {
+fn goodbye_requires_no_owned_arriving_or_running_services() {
     let mut state = cluster(ServiceState::Migrating, Some(N1));
     state.services.get_mut(&web()).unwrap().arriving = Some(N2);
     assert_eq!([N1, N2, N3].map(|node| goodbye(&state, node)), [3, 3, 0]);
@@ -187,7 +187,7 @@ fn a_member_that_says_goodbye_holds_nothing_expects_nothing_and_runs_nothing() {
 }
 
 #[test]
-fn what_failed_to_stop_stays_until_somebody_disables_it() {
+fn failed_service_stays_failed_until_disabled() {
     let with = |command: Option<Command>| {
         let mut state = cluster(ServiceState::Failed, Some(N1));
         let request = |command| Request { id: RequestId("r".into()), command, origin: "root".into() };
@@ -206,12 +206,12 @@ fn what_failed_to_stop_stays_until_somebody_disables_it() {
     assert_eq!(refused(&with(None)), [4; 5]);
     assert_eq!(refused(&with(Some(Command::Stop { service: web() }))), [4; 5]);
     assert_eq!(refused(&with(Some(Command::Disable { service: web() }))), [4, 4, 4, 4, 0]);
-    // One that nobody holds any more is still nobody's to start, and there is nobody to stop it.
+    // A failed service without an owner can be neither started nor stopped.
     assert_eq!(refused(&cluster(ServiceState::Failed, None)), [4, 4, 1, 1, 1]);
 }
 
 #[test]
-fn nothing_starts_on_who_is_not_a_clean_member_that_stays() {
+fn start_requires_a_clean_member_that_is_not_leaving() {
     let state = cluster(ServiceState::Stopped, None);
     assert_eq!(broken(&state, start(NodeId(4))), 5);
     let change = |change: fn(&mut Member)| {
@@ -227,7 +227,7 @@ fn nothing_starts_on_who_is_not_a_clean_member_that_stays() {
 }
 
 #[test]
-fn nothing_starts_that_somebody_runs_without_a_grant() {
+fn claimed_service_cannot_be_started() {
     let claimed = |name: &str| {
         let mut state = cluster(ServiceState::Stopped, None);
         state.members.get_mut(&N1).unwrap().claims.insert(ServiceName::parse(name), Claim::Full);
@@ -237,7 +237,7 @@ fn nothing_starts_that_somebody_runs_without_a_grant() {
 }
 
 #[test]
-fn a_decision_belongs_to_its_history_and_comes_from_one_who_knows_it() {
+fn decision_requires_the_same_history_and_a_sender_with_state() {
     let mut state = cluster(ServiceState::Stopped, None);
     assert_eq!(broken_by(&state, N1, Branch(8), start(N2)), 6);
     assert_eq!(broken_by(&state, NodeId(4), Branch(7), start(N2)), 6);
@@ -246,7 +246,7 @@ fn a_decision_belongs_to_its_history_and_comes_from_one_who_knows_it() {
 }
 
 #[test]
-fn a_configuration_takes_effect_when_all_have_stored_that_one_and_it_is_newer() {
+fn configuration_switch_requires_a_newer_version_stored_by_all() {
     let offered = |version: u64, stored_by: &[NodeId]| {
         let mut state = cluster(ServiceState::Stopped, None);
         let stored_by = stored_by.iter().copied().collect();

@@ -1,12 +1,11 @@
-//! Members of the first release are understood: every kind of message that they send can be read, and says the same when it is
-//! written again.
+//! Compatibility with the first release: every kind of its messages can be decoded and encoded again without loss.
 
 use std::path::Path;
 
 use engine::{Message, WIRE};
 use serde_json::Value;
 
-/// Whatever `before` says, `now` says too.
+/// Finds content of `before` that is missing from `now`.
 fn lacks(at: &str, before: &Value, now: &Value, found: &mut Vec<String>) {
     match (before, now) {
         (Value::Object(before), Value::Object(now)) => {

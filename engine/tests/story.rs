@@ -1,6 +1,6 @@
-//! The main story on a perfect bus: three engines, every message delivered at once and in order, agents and fences that
-//! succeed at once. What goes wrong in the world is the simulator's room; here the path itself is shown. Below it, single
-//! engines that are handed one message after another: moments that a whole world seldom comes to.
+//! The normal flow on a perfect bus: three engines, immediate and ordered delivery, agents and fence devices that
+//! succeed at once. The simulator covers faults. Further tests feed single engines message by message, for cases that a
+//! simulation rarely reaches.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -46,19 +46,19 @@ struct Bus {
     group: Vec<GroupMember>,
     running: BTreeMap<NodeId, Vec<String>>,
     answers: Vec<Answer>,
-    /// Daemons that stand still: what is meant for them waits.
+    /// Stalled daemons; their events are queued.
     still: BTreeSet<NodeId>,
     waiting: Vec<(NodeId, Event)>,
-    /// Nodes whose quorum service still counts: its word waits.
+    /// Nodes whose quorum notification is delayed.
     uncounted: BTreeSet<NodeId>,
-    /// The resource whose start does not end.
+    /// The resource whose start hangs.
     hangs: Option<&'static str>,
     /// What an agent prints when it fails.
     output: String,
-    /// What else the engines wanted.
+    /// Other actions that the engines returned.
     wanted: Vec<(NodeId, Action)>,
     founded_by: Vec<NodeId>,
-    /// Members that told corosync of a new configuration.
+    /// Members that reloaded corosync.
     reloaded_by: Vec<NodeId>,
     /// Configurations written to a disk.
     stored: Vec<(NodeId, ConfDigest)>,
@@ -74,7 +74,7 @@ impl Bus {
         Self::boot_speaking(nodes, quorate_from, PROTOCOL)
     }
 
-    /// The last node speaks this protocol.
+    /// The last node uses this protocol.
     fn boot_speaking(nodes: u32, quorate_from: usize, last: u8) -> Self {
         let mut bus = Self {
             quorate_from,
@@ -237,7 +237,7 @@ impl Bus {
         self.settle();
     }
 
-    /// One event at one engine; nothing is done of what it wants.
+    /// Passes one event to one engine without executing the resulting actions.
     fn ask(&mut self, node: u32, event: Event) -> Vec<Action> {
         self.engines.get_mut(&NodeId(node)).expect("the node is there").handle(self.now, event)
     }
@@ -314,7 +314,7 @@ fn a_joiner_whose_cluster_conf_differs_under_the_same_version_takes_the_one_in_f
 }
 
 #[test]
-fn how_far_the_resources_of_a_service_are_is_known_to_every_member() {
+fn every_member_shows_resource_progress() {
     let bus = Bus::boot(3);
     for engine in bus.engines.values() {
         let record = &engine.replicated().unwrap().services[&ServiceName::from("service:web")];
@@ -330,14 +330,14 @@ fn a_fencing_is_witnessed_if_corosync_has_lost_the_victim_by_then() {
     bus.wait_ms(100);
     let fenced = |bus: &Bus, node| bus.engines[&NodeId(2)].replicated().unwrap().last_fenced[&NodeId(node)].clone();
     assert!(fenced(&bus, 1).witnessed_gone);
-    // The agent says that it is done, and node3 is in the ring still.
+    // The agent reports success while node3 is still in the ring.
     bus.request(2, Command::Fence { node: "node3".into() });
     assert!(!fenced(&bus, 3).witnessed_gone);
 }
 
-/// Its text leaves that out, for the cause says it already; programs that read the status do not parse texts.
+/// The text omits the domain because the cause already names it, but programs that read the status do not parse texts.
 #[test]
-fn a_move_to_a_better_node_names_the_failover_domain_as_what_sets_that_node_apart() {
+fn move_to_a_better_node_reports_the_failover_domain_as_the_reason() {
     let mut bus = Bus::boot(3);
     let domain = "<failoverdomains><failoverdomain name=\"first\" ordered=\"1\">\
                   <failoverdomainnode name=\"node1\" priority=\"1\"/></failoverdomain></failoverdomains>\
@@ -373,8 +373,8 @@ fn a_member_that_leaves_gives_its_services_away_first() {
 }
 
 #[test]
-fn a_node_that_is_to_be_fenced_founds_nothing_while_the_one_who_holds_the_state_stands_still() {
-    // node1 founds alone; the only hello of node2 in the membership that lasts says that it has no state yet.
+fn fence_victim_forms_no_cluster_while_the_state_holder_is_stalled() {
+    // node1 forms the cluster alone; node2's only hello in the final membership reports no state.
     let mut bus = Bus::boot_quorate_from(2, 1);
     bus.founded_by.clear();
     let request = Request {
@@ -385,7 +385,7 @@ fn a_node_that_is_to_be_fenced_founds_nothing_while_the_one_who_holds_the_state_
     bus.queue.push_back((NodeId(2), Event::RequestReceived { request }));
     let Some((node, event)) = bus.queue.pop_front() else { panic!("the request waits") };
     let actions = bus.engines.get_mut(&node).map(|engine| engine.handle(bus.now, event)).unwrap_or_default();
-    // It has sent it, but takes nothing more for now.
+    // The node has sent its hello and now stalls.
     bus.still.insert(NodeId(2));
     for action in actions {
         bus.perform(node, action);
@@ -463,7 +463,7 @@ fn a_cluster_is_founded_from_the_hellos_that_the_founder_named() {
     let found = sent(&mut one, now, delivered(2, &second)).pop().expect("it founds");
     assert!(matches!(found, Message::Found { .. }));
     two.handle(now, delivered(2, &second));
-    // node2 says hello anew before it hears of the founding.
+    // node2 sends a new hello before it receives the founding message.
     let later = now.plus_ms(engine::HELLO_AGAIN_MS);
     let again = sent(&mut two, later, Event::TimePassed).pop().expect("it says hello again");
     one.handle(later, delivered(2, &again));
@@ -478,11 +478,11 @@ fn a_cluster_is_founded_from_the_hellos_that_the_founder_named() {
 }
 
 #[test]
-fn nothing_is_founded_beside_a_member_that_says_in_time_that_it_holds_a_state() {
+fn timely_hello_with_a_state_prevents_founding() {
     let now = Time(1_000_000);
     let (mut one, _, first, second) = two_in_a_group(now);
     one.handle(now, delivered(1, &first));
-    // node2 has been silent for so long that node1 founds without it; its hello comes before the founding does.
+    // node2 timed out, so node1 forms the cluster without it; node2's hello is delivered before the founding message.
     let later = now.plus_ms(SILENT_FOUNDER_MS);
     let said = sent(&mut one, later, Event::TimePassed);
     let found = said.iter().find(|message| matches!(message, Message::Found { .. })).expect("it founds");
@@ -502,12 +502,12 @@ fn nothing_is_founded_beside_a_member_that_says_in_time_that_it_holds_a_state() 
 }
 
 #[test]
-fn a_node_that_has_said_goodbye_says_hello_to_nobody() {
+fn no_hello_is_sent_after_goodbye() {
     let now = Time(1_000_000);
     let (mut one, _, _, _) = two_in_a_group(now);
     let said = sent(&mut one, now, Event::LeaveRequested);
     assert!(matches!(said[..], [Message::Goodbye { .. }]), "{said:?}");
-    // The others would take it for a joiner, and fence it when it goes.
+    // The others would treat it as a joiner and fence it when it leaves.
     let members = [1, 2, 3].map(|id| GroupMember { node: NodeId(id), pid: 100 + id }).to_vec();
     let joined = vec![GroupMember { node: NodeId(3), pid: 103 }];
     let said = sent(&mut one, now, Event::MembershipChanged { members, left: Vec::new(), joined });
@@ -520,7 +520,7 @@ fn a_joiner_takes_the_snapshot_that_answers_its_own_newest_hello() {
     let (mut one, _, first, _) = two_in_a_group(now);
     one.handle(now, delivered(1, &first));
     let Message::Hello(hello) = first else { panic!("it was a hello") };
-    // A state in which this node is a member already: it has asked before, and was let in.
+    // A state in which this node was already admitted after an earlier hello.
     let state = Bus::boot(2).engines[&NodeId(2)].replicated().cloned().expect("node2 holds a state");
     let text = serde_json::to_string(&state).expect("a state can be written");
     let nonce = hello.nonce;
@@ -529,7 +529,7 @@ fn a_joiner_takes_the_snapshot_that_answers_its_own_newest_hello() {
     assert!(one.replicated().is_none(), "it is for node2, which asked at another moment");
     one.handle(now, delivered(2, &piece(1, nonce + 1)));
     assert!(one.replicated().is_none(), "it answers another hello");
-    // What no member sends: pieces out of their order, and more of them than any state has.
+    // Invalid input: pieces out of order, and too many pieces.
     for (number, count) in [(1, 2), (0, u32::MAX)] {
         let wrong = Message::SnapshotPiece { to: NodeId(1), nonce, number, count, text: text.clone() };
         one.handle(now, delivered(2, &wrong));
@@ -539,13 +539,13 @@ fn a_joiner_takes_the_snapshot_that_answers_its_own_newest_hello() {
 }
 
 #[test]
-fn a_node_founds_once_whoever_else_founds_meanwhile() {
+fn node_founds_only_once_despite_concurrent_founding() {
     let now = Time(1_000_000);
     let (mut one, _, first, second) = two_in_a_group(now);
     one.handle(now, delivered(1, &first));
     let said = sent(&mut one, now, delivered(2, &second));
     assert!(matches!(said[..], [Message::Found { .. }]), "{said:?}");
-    // node2 had waited for node1 as long as it should, and did not know of its hello yet.
+    // node2 timed out waiting for node1 before it received node1's hello.
     let Message::Hello(hello) = &second else { panic!("it was a hello") };
     let other = Message::Found { at: now, view: hello.view, members: BTreeMap::from([(NodeId(2), hello.nonce)]) };
     let said = sent(&mut one, now, delivered(2, &other));
@@ -566,7 +566,7 @@ fn a_node_without_state_ends_at_its_own_goodbye_only() {
 }
 
 #[test]
-fn an_older_release_gives_and_takes_a_state_in_one_message() {
+fn older_release_sends_and_receives_the_state_in_one_message() {
     let now = Time(1_000_000);
     let [(mut one, first), (mut two, second), (_, mut third)] = group(now, |engine| engine.speaking(1).cutting(100));
     if let Message::Hello(hello) = &mut third {
@@ -576,7 +576,7 @@ fn an_older_release_gives_and_takes_a_state_in_one_message() {
         one.handle(now, delivered(id, hello));
         two.handle(now, delivered(id, hello));
     }
-    // node3 said hello too late to be named, and is given the state.
+    // node3's hello came too late to be listed, so it receives a snapshot.
     let said = sent(&mut one, now, delivered(1, &found(now, &[&first, &second])));
     assert!(said.iter().any(|message| matches!(message, Message::Snapshot { .. })), "{said:?}");
     let text = serde_json::to_string(one.replicated().expect("it has founded")).expect("a state can be written");
@@ -598,7 +598,7 @@ fn a_state_that_is_not_too_long_travels_in_one_message() {
 }
 
 #[test]
-fn while_the_ring_changes_no_request_is_refused_for_want_of_the_quorum_that_was() {
+fn stale_quorum_refuses_no_request_during_a_ring_change() {
     let now = Time(1_000_000);
     let (mut one, _, first, second) = two_in_a_group(now);
     one.handle(now, delivered(1, &first));
@@ -615,7 +615,7 @@ fn while_the_ring_changes_no_request_is_refused_for_want_of_the_quorum_that_was(
 }
 
 #[test]
-fn every_member_shows_how_far_a_start_is_and_what_a_failed_agent_printed_last() {
+fn every_member_shows_start_progress_and_failed_agent_output() {
     let mut bus = Bus::boot(3);
     bus.hangs = Some("apache:www");
     bus.output = format!("{}it has ended", "\u{e9}".repeat(2_000));
@@ -629,7 +629,7 @@ fn every_member_shows_how_far_a_start_is_and_what_a_failed_agent_printed_last() 
         assert_eq!(service.state, ServiceState::Starting);
         let resources: Vec<_> = service.resources.iter().map(|it| (it.name.0.as_str(), it.state)).collect();
         assert_eq!(resources, [("ip:10.0.0.100/24", ResourceState::Started), ("apache:www", ResourceState::Starting)]);
-        // The last 2000 bytes, but no half of a character.
+        // The last 2000 bytes, cut at a character boundary.
         let shown = service.failure.expect("its check failed").output;
         assert_eq!(shown, format!("{}it has ended", "\u{e9}".repeat(994)));
     }
@@ -673,7 +673,7 @@ fn the_cluster_is_founded_once() {
 }
 
 #[test]
-fn whoever_stood_still_while_the_others_founded_the_cluster_founds_none_beside_it() {
+fn node_stalled_during_founding_forms_no_second_cluster() {
     let mut bus = Bus::boot_quorate_from(1, 2);
     bus.still.insert(NodeId(1));
     for id in [2, 3].map(NodeId) {
@@ -681,7 +681,7 @@ fn whoever_stood_still_while_the_others_founded_the_cluster_founds_none_beside_i
     }
     bus.wait_ms(2 * SILENT_FOUNDER_MS);
     assert_eq!((&bus.founded_by[..], bus.owners()), (&[NodeId(2)][..], vec![NodeId(2)]));
-    // The lowest node hears what the others said before they had a state, and of the founding, all at once.
+    // The lowest node receives the others' earlier hellos and the founding message all at once.
     bus.still.clear();
     bus.queue.extend(std::mem::take(&mut bus.waiting));
     bus.settle();
@@ -690,7 +690,7 @@ fn whoever_stood_still_while_the_others_founded_the_cluster_founds_none_beside_i
 }
 
 #[test]
-fn who_comes_into_the_group_and_says_nothing_holds_decisions_up_for_a_while() {
+fn unresponsive_joiner_delays_decisions_for_a_limited_time() {
     let mut bus = Bus::boot(3);
     bus.lose(NodeId(3));
     bus.wait_ms(10_000);
@@ -713,7 +713,7 @@ fn a_change_of_the_status_is_announced_and_nothing_else_is() {
 }
 
 #[test]
-fn who_decides_from_now_on_tells_corosync_of_the_configuration_again() {
+fn new_coordinator_reloads_corosync() {
     let mut bus = Bus::boot(3);
     let reloads = |bus: &Bus| -> Vec<NodeId> {
         bus.wanted.iter().filter(|(_, action)| *action == Action::ReloadCorosync).map(|(node, _)| *node).collect()
@@ -793,7 +793,7 @@ fn multicasts(actions: &[Action]) -> Vec<&Message> {
 }
 
 #[test]
-fn what_is_stored_must_be_what_was_offered() {
+fn stored_configuration_must_match_the_offer() {
     let mut bus = Bus::boot(3);
     let stores = |actions: Vec<Action>| actions.iter().any(|action| matches!(action, Action::StoreConf { .. }));
     let other = next_conf().replace("alpha", "beta");
@@ -834,7 +834,7 @@ fn a_decision_of_another_history_in_the_same_group_is_answered_by_a_hello() {
     decide.branch = Branch(7);
     let answer = bus.ask(2, decided(decide.clone()));
     assert!(matches!(multicasts(&answer)[..], [Message::Hello(_)]), "which of the two goes on must be found out");
-    // Said before the membership changed: the histories have been compared since.
+    // Sent before the membership changed: the histories have been compared since.
     decide.view.0 += 1;
     assert_eq!(multicasts(&bus.ask(2, decided(decide))), Vec::<&Message>::new());
 }
@@ -852,7 +852,7 @@ fn a_migration_that_a_member_of_an_older_release_could_not_follow_is_ignored() {
 }
 
 #[test]
-fn that_a_service_stays_stopped_is_an_error_only_if_it_should_have_started() {
+fn staying_stopped_is_an_error_only_if_the_service_should_have_started() {
     let mut bus = Bus::boot(3);
     let service = ServiceName::from("service:web");
     bus.request(1, Command::Stop { service: service.clone() });
@@ -895,9 +895,9 @@ fn a_node_shows_which_one_it_is_and_which_configuration_each_has() {
     assert_eq!(shown, [(1, false, version), (2, true, version), (3, false, version)]);
 }
 
-/// What a disable and a relocation are told as, and that every decision counts for which history goes on.
+/// Checks the events for a disable and a relocation, and that every decision counts when histories are compared.
 #[test]
-fn the_end_of_a_stop_is_told_by_what_comes_of_it() {
+fn completed_stop_is_reported_by_its_outcome() {
     let mut bus = Bus::boot(3);
     assert_eq!(bus.engines[&NodeId(2)].replicated().unwrap().decided, 1);
     let service = ServiceName::from("service:web");
@@ -921,7 +921,7 @@ fn the_end_of_a_stop_is_told_by_what_comes_of_it() {
     assert_eq!(bus.engines[&NodeId(2)].replicated().unwrap().decided, 6);
 }
 
-/// A script that is refused asks again and again, and no request comes to its end meanwhile.
+/// A script retries a refused request many times while no request finishes.
 #[test]
 fn requests_that_are_refused_are_forgotten_too() {
     let mut bus = Bus::boot(3);
@@ -932,7 +932,7 @@ fn requests_that_are_refused_are_forgotten_too() {
     assert_eq!(bus.engines[&NodeId(2)].replicated().unwrap().requests.len(), 256);
 }
 
-/// `apache:www` gets these attributes, then is found not to run; what the owner shows of the service.
+/// Sets these attributes on `apache:www` and fails its check. Returns the owner's status of the service.
 fn shown_after_a_failure(attributes: &str) -> shared::status::ServiceStatus {
     let mut bus = Bus::boot(3);
     let text = CONF

@@ -59,7 +59,7 @@ impl Engine {
         }
     }
 
-    /// The decision no longer keeps its service from another one.
+    /// This decision no longer blocks further decisions about its service.
     fn look_again_at(&mut self, flight: &Flight) {
         if let (Flight::Service(service, _), Some(joined)) = (flight, &self.joined) {
             self.agenda.note(&joined.conf, service);

@@ -13,7 +13,8 @@ impl Engine {
         self.service_link_works && !self.outlook.silent
     }
 
-    /// Sends changes to the other members. After a membership change, sends everything, because new members have no data.
+    /// Sends changes to the other members. After a membership change, sends everything, because new members have no
+    /// data.
     pub(crate) fn say_targets(&mut self, now: Time, out: &mut Out) {
         let Some(state) = self.replicated() else { return };
         let holds_state = state.members.get(&self.me).is_some_and(|member| member.has_state);

@@ -384,7 +384,7 @@ impl Member {
         }
     }
 
-    /// The node does not run services that it owns without being allowed to.
+    /// Drops the node's claims on services that it owns.
     fn forget_granted(&mut self, me: NodeId, services: &BTreeMap<ServiceName, Record>) {
         self.claims.retain(|service, _| services.get(service).and_then(|record| record.holder) != Some(me));
     }

@@ -1,4 +1,5 @@
-//! Live migration in the shared state: a virtual machine moves to another node while it runs (rhel6.md#requests, #service-attributes).
+//! Live migration in the shared state: a virtual machine moves to another node while it runs
+//! (rhel6.md#requests, #service-attributes).
 //!
 //! During the migration, the virtual machine may be on either node, so the record contains both: `holder` and
 //! `arriving`. If the service is stopped meanwhile, it is stopped on one node, then on the other, and starts only

@@ -1,4 +1,5 @@
-//! A node reports how far it is with resources that are always ready (`shared::conf::overlap`). The service itself is not affected.
+//! A node reports how far it is with resources that are always ready (`shared::conf::overlap`). The service itself is
+//! not affected.
 
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, ServiceName, Time};
@@ -24,7 +25,8 @@ impl Replicated {
         }
     }
 
-    /// For a node that left, was lost or rejoins; `None`: for all, because a joining member of an older release does not know of them.
+    /// For a node that left, was lost or rejoins; `None`: for all, because a joining member of an older release does
+    /// not know of them.
     pub(crate) fn forget_readiness(&mut self, node: Option<NodeId>) {
         let concerns = |id: &NodeId| node.is_none_or(|node| node == *id);
         for name in self.services.select(|_, record| record.ready.keys().any(concerns)) {

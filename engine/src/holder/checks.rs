@@ -178,20 +178,20 @@ mod tests {
     }
 
     #[test]
-    fn each_depth_has_its_interval_and_the_deepest_due_stands_for_the_others() {
+    fn each_depth_has_its_interval_and_only_the_deepest_due_check_runs() {
         assert_eq!(runs(&[]), "10:0 20:0 30:0 40:0 50:0 60:0");
         assert_eq!(runs(&[(Some(0), 20), (Some(10), 30)]), "20:0 30:10 50:0 60:10");
         assert_eq!(runs(&[(Some(0), 15), (Some(10), 30)]), "15:0 30:10 45:0 60:10");
     }
 
     #[test]
-    fn an_action_for_every_depth_counts_where_no_other_does() {
+    fn wildcard_depth_action_is_the_fallback() {
         assert_eq!(runs(&[(None, 30)]), "30:0 60:0");
         assert_eq!(runs(&[(None, 30), (Some(10), 45)]), "30:0 45:10");
     }
 
     #[test]
-    fn interval_0_switches_a_depth_off_but_what_is_noticed_is_checked() {
+    fn interval_0_disables_periodic_checks_but_not_triggered_ones() {
         assert_eq!(runs(&[(Some(0), 0), (Some(10), 0)]), "");
         let mut check = Check::new(&resource(&[(Some(0), 0)]), Time(0));
         assert_eq!(check.next_due(), None);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_happens_during_a_check_is_checked_once_more() {
+    fn change_during_a_check_triggers_another_check() {
         let mut check = Check::new(&resource(&[]), Time(0));
         check.begin(RunId(1), 0);
         check.soon(Time(7));
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_definition_keeps_what_is_due_unless_the_interval_changed() {
+    fn new_definition_keeps_due_times_unless_the_interval_changed() {
         let mut check = Check::new(&resource(&[]), Time(0));
         check.refresh(&resource(&[]), Time(4000));
         assert_eq!(check.next_due(), Some(Time(10_000)));

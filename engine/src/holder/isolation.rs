@@ -154,12 +154,12 @@ mod tests {
     }
 
     #[test]
-    fn without_a_mark_the_service_fails() {
+    fn failure_without_isolation_fails_the_service() {
         assert_eq!(verdicts("<script name='a' file='/a'/>", "script:a", &[0]), [Verdict::Service]);
     }
 
     #[test]
-    fn an_independent_subtree_answers_for_everything_below_it_without_end() {
+    fn independent_subtree_restarts_without_limit_for_any_child() {
         let inside =
             "<fs name='f' device='/d' mountpoint='/m' __independent_subtree='1'><script name='a' file='/a'/></fs>";
         assert_eq!(verdicts(inside, "script:a", &[0, 1, 2]), [restart("fs:f"), restart("fs:f"), restart("fs:f")]);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_inner_subtree_cannot_mend_the_outer_one_does() {
+    fn inner_subtree_escalates_to_the_outer_one() {
         let inside = "<fs name='f' device='/d' mountpoint='/m' __independent_subtree='1'>\
                       <script name='a' file='/a' __independent_subtree='1' __max_restarts='1' __restart_expire_time='1h'/></fs>";
         let wanted = [restart("script:a"), restart("fs:f"), restart("script:a"), restart("fs:f")];
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revived_part_has_all_its_restarts_again() {
+    fn reviving_a_part_resets_its_restart_count() {
         let service = service(
             "<script name='a' file='/a' __independent_subtree='2' __max_restarts='1' __restart_expire_time='1h'/>",
         );

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_journal_the_configuration_alone_is_asked_for() {
+    fn without_a_journal_only_configured_resources_are_probed() {
         assert_eq!(
             judge(&format!("{A}{B}"), &[], &["script:a", "script:b"]),
             found(&["script:a", "script:b"], Claim::Full)
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_started_before_a_move_is_a_part() {
+    fn resources_prepared_for_a_move_are_a_partial_claim() {
         let marked = A.replace("/>", " __overlap='move'/>");
         let service = format!("<ip address='10.0.0.1' __independent_subtree='2'/>{marked}");
         let claim = |started: &[&str], running: &[&str]| judge(&service, started, running).unwrap().1;
@@ -274,13 +274,13 @@ mod tests {
     }
 
     #[test]
-    fn what_the_configuration_has_dropped_is_found_and_is_a_part() {
+    fn resource_removed_from_the_configuration_is_a_partial_claim() {
         let started = format!("{A}{B}");
         assert_eq!(judge(A, &[&started, A], &["script:b"]), found(&["script:a", "script:b"], Claim::Part));
     }
 
     #[test]
-    fn a_tree_that_runs_whole_as_it_was_started_is_whole_whatever_the_configuration_says_now() {
+    fn complete_started_tree_is_a_full_claim_despite_new_configuration() {
         let started = format!("{A}{B}");
         assert_eq!(judge(A, &[&started], &["script:a", "script:b"]), found(&["script:a", "script:b"], Claim::Full));
         assert_eq!(judge(A_ELSEWHERE, &[A], &["script:a"]), found(&["script:a"], Claim::Full));
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn in_the_middle_of_a_replacement_nothing_is_whole() {
+    fn no_full_claim_during_a_tree_replacement() {
         assert_eq!(judge(A_ELSEWHERE, &[A, A_ELSEWHERE], &["script:a"]), found(&["script:a", "script:a"], Claim::Part));
     }
 }

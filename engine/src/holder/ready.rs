@@ -16,7 +16,7 @@ pub(crate) struct Ready {
     /// When all resources had started.
     pub(crate) since: Option<Time>,
     pub(crate) checks: Vec<Check>,
-    /// A check has found it.
+    /// A failure found by a check.
     pub(crate) failure: Option<Failure>,
 }
 

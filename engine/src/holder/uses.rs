@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_user_stops_what_two_services_use() {
+    fn shared_resource_is_stopped_by_its_last_user() {
         let [x, y] = &services()[..] else { panic!("two services") };
         let mut uses = Uses::default();
         uses.take_all(x);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_failed_is_stopped_whoever_uses_it() {
+    fn failed_server_is_stopped_even_if_shared() {
         let [x, y] = &services()[..] else { panic!("two services") };
         let mut uses = Uses::default();
         uses.take_all(x);

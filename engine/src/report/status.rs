@@ -96,7 +96,7 @@ impl Engine {
             fencing: lost.map(|lost| self.fencing(id, lost)),
             fence_proofs: state.map(|state| self.fence_proofs(state, id)).unwrap_or_default(),
             standby: state.is_some_and(|state| state.standby.contains(&id)),
-            // The adapters' knowledge, which they add themselves.
+            // Filled in by the adapters.
             watches: Vec::new(),
             targets: self.outlook.members.of(id).to_vec(),
             last_fenced: state.and_then(|state| state.last_fenced.get(&id)).map(|fenced| fenced.outcome()),

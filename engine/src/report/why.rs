@@ -144,7 +144,7 @@ struct Surroundings<'a> {
     record: &'a Record,
     takers: &'a [NodeId],
     load: &'a Load<'a>,
-    /// By corosync.
+    /// Online according to corosync.
     online: &'a [NodeId],
 }
 

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_record_is_found_on_its_new_node_and_told_once() {
+    fn changed_record_is_reindexed_and_reported_once() {
         let web = ServiceName::parse("web");
         let mut services = Services::default();
         services.add(&web, Record { holder: Some(NodeId(1)), ..Record::default() });

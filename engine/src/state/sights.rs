@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_better_only_from_the_moment_on_since_which_it_has_been_without_a_break() {
+    fn node_counts_as_better_only_since_the_last_interruption() {
         let mut sights = Sights::default();
         let better = |sights: &Sights| sights.since(TARGETS, (NodeId(1), NodeId(2)), |one, other| other > one);
         say(&mut sights, 1, 1, [true, true]);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_again_changes_nothing_and_what_flaps_is_forgotten() {
+    fn repeated_reports_are_ignored_and_old_changes_are_dropped() {
         let mut sights = Sights::default();
         say(&mut sights, 1, 1, [true, true]);
         let revision = sights.revision();
