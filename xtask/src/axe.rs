@@ -1,5 +1,5 @@
-//! axe-core, which the test of the pages judges them with. It is under the Mozilla Public License, so it is fetched by npm
-//! when it is needed and never part of this tree.
+//! axe-core, the accessibility checker of the page tests. It is under the Mozilla Public License, so it is fetched by
+//! npm when it is needed and never part of this tree.
 
 use std::fs;
 use std::process::Command;
@@ -22,14 +22,14 @@ pub(crate) fn fetch() -> Result<()> {
     if Command::new("npm").arg("--version").output().is_err() {
         packages::install(packages::NPM)?;
     }
-    fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
+    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let place = folder.to_string_lossy().into_owned();
     run::program("npm", &["pack", "--silent", "--pack-destination", &place, PACKAGE])?;
     let archive = folder.join(ARCHIVE);
     let sum = Command::new("sha256sum").arg(&archive).output().context("sha256sum could not be started")?;
     if !String::from_utf8_lossy(&sum.stdout).starts_with(SHA256) {
         fs::remove_file(&archive)?;
-        bail!("{PACKAGE} is not what it was when its sum was written down; nothing of it is used");
+        bail!("{PACKAGE} does not match its recorded checksum and is not used");
     }
     run::program("tar", &["-xzf", &archive.to_string_lossy(), "-C", &place, "package/axe.min.js"])
 }

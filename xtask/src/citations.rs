@@ -1,5 +1,5 @@
-//! Citations of documents: `rhel6.md#scores` in a comment, a link in a document. Fails on a document or section that does not
-//! exist in the repository. Called by the house rules.
+//! Citations of documents: `rhel6.md#scores` in a comment, a link in a document. Fails on a document or section that
+//! does not exist in the repository. Called by `tidy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
-/// Folders without text of ours.
+/// Directories with generated or third-party text.
 const SKIPPED: &[&str] = &["target", ".git", "node_modules", "fixtures", "corpus"];
 const ENDINGS: &[&str] = &["rs", "md", "toml", "html", "js", "css", "sql", "sh", "8", "service", "yml"];
 const MARKDOWN: &str = ".md";
@@ -106,7 +106,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
     found
 }
 
-/// Complains about each citation that leads nowhere. Returns how many there are.
+/// Reports each broken citation. Returns the total number of citations.
 fn check_text(path: &Path, text: &str, documents: &Documents, complaints: &mut Vec<String>) -> usize {
     let mut count = 0;
     for (index, line) in text.lines().enumerate() {
@@ -148,7 +148,7 @@ fn citations(line: &str) -> Vec<(String, Vec<String>)> {
             .rfind(|c| !in_path(c))
             .map_or(0, |last| last + before[last..].chars().next().map_or(1, char::len_utf8));
         let name = &before[start..];
-        // A pattern such as `*.md`, a longer ending, or an address on the web.
+        // A pattern such as `*.md`, a longer extension, or a URL.
         if name.is_empty() || name.contains("://") || after.starts_with(|c: char| c.is_alphanumeric()) {
             continue;
         }
@@ -156,7 +156,7 @@ fn citations(line: &str) -> Vec<(String, Vec<String>)> {
         let mut rest = after;
         while let Some(anchor) = rest.strip_prefix('#').or_else(|| rest.strip_prefix(", #")) {
             let end = anchor.find(|c| !in_anchor(c)).unwrap_or(anchor.len());
-            // A format string: the name of the section stands elsewhere.
+            // A format string: the name of the section is defined elsewhere.
             if end == 0 {
                 break;
             }
@@ -172,7 +172,7 @@ fn citations(line: &str) -> Vec<(String, Vec<String>)> {
 mod tests {
     use super::*;
 
-    /// Checks a text in which `~` stands for the ending of a document: this file is checked as well.
+    /// Checks a text in which `~` stands for the Markdown extension, because this file is checked as well.
     fn complaints(path: &str, text: &str) -> String {
         let written_out = |text: &str| text.replace('~', MARKDOWN);
         let document = "# States of a service\n## `cman_tool`\n## Twice\n## Twice\n```\n# comment\n```\n";

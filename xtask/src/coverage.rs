@@ -1,6 +1,6 @@
-//! What the stories and the simulation reach of the engine, file by file. The engine's own unit tests are left out: what only they
-//! reach, no cluster does. Branches can be counted by the nightly compiler only; without it regions are counted instead, which are
-//! the parts of a line that run together.
+//! Per-file coverage of the engine by scenarios and simulation. The engine's unit tests are excluded: no cluster runs
+//! code that only they reach. Branch coverage needs the nightly compiler; without it, regions (parts of a line that run
+//! together) are counted.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,10 +16,10 @@ const REPORT: &str = "target/coverage.json";
 /// Per cent of lines, and of branches or regions.
 const LIMIT: f64 = 95.0;
 
-/// Of everything that the default mix of the simulator does, rare faults included.
+/// Enough seeds for the simulator's whole default mix, including rare faults.
 const SEEDS: &str = "2000";
 
-/// What was there, and what of it was reached.
+/// Total and covered items.
 #[derive(Default, Clone, Copy)]
 struct Count {
     all: u64,
@@ -32,8 +32,8 @@ impl Count {
         Self { all: number("count"), reached: number("covered") }
     }
 
-    /// Both ways of every condition in the source. The compiler makes several of one that stands in a match with alternatives, or
-    /// in a generic function: it is one place for who reads it, and has gone a way if any of them has.
+    /// Counts both outcomes of every condition in the source. The compiler duplicates conditions in or-patterns and
+    /// generic functions. The copies count as one, and an outcome is covered if any copy covers it.
     fn of_branches(file: &Value) -> Self {
         let mut places: BTreeMap<Vec<u64>, [bool; 2]> = BTreeMap::new();
         for branch in file["branches"].as_array().into_iter().flatten() {
@@ -57,7 +57,7 @@ impl Count {
     }
 }
 
-/// Counts of lines are far below what a `f64` can tell apart.
+/// Line counts are small enough for an `f64` to represent exactly.
 fn as_f64(count: u64) -> f64 {
     u32::try_from(count).map_or(f64::MAX, f64::from)
 }
@@ -119,7 +119,7 @@ fn print(report: &Value, branches: &str) -> Result<()> {
         bail!("the report has no line of the engine");
     }
     if lines_sum.percent() < LIMIT || branches_sum.percent() < LIMIT {
-        bail!("less than {LIMIT} % is reached; what is not: cargo llvm-cov report --text, or {REPORT}");
+        bail!("coverage is below {LIMIT} %; for details see cargo llvm-cov report --text, or {REPORT}");
     }
     Ok(())
 }
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condition_that_the_compiler_made_twice_is_one_place() {
+    fn duplicated_condition_is_counted_once() {
         let file = serde_json::json!({ "branches": [
             [7, 5, 7, 12, 3, 0, 0, 0, 4],
             [7, 5, 7, 12, 0, 9, 1, 0, 4],

@@ -1,5 +1,5 @@
-//! The layers of `engine` and `luci`: a file imports only from its own layer and from those above it in the list. In `engine`, no
-//! files import each other in a circle. Called by the house rules.
+//! The layers of `engine` and `luci`: a file imports only from its own layer and from those above it in the list. In
+//! `engine`, import cycles are forbidden. Called by `tidy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +15,7 @@ struct Layered {
     name: &'static str,
     /// The modules of each layer, from the one that imports from none to the one that may import from all.
     layers: &'static [&'static [&'static str]],
-    /// Whether files of one layer may import each other in a circle.
+    /// Whether import cycles within a layer are allowed.
     circles: bool,
 }
 
@@ -43,7 +43,7 @@ const LUCI: Layered = Layered {
         &["incidents", "ricci_client"],
         &["app", "availability", "metrics", "notify", "views", "watcher"],
         &["http"],
-        // `app` wakes what runs beside `http`.
+        // `app` wakes the background work that runs alongside `http`.
         &["history", "tasks"],
         &["audit_files", "backup", "cleanup", "main", "server", "settings"],
     ],
@@ -53,7 +53,7 @@ const LUCI: Layered = Layered {
 /// What a file imports, by the module that it comes from.
 type Imports = BTreeMap<String, BTreeSet<String>>;
 
-/// Complains of each import that goes against the layers. `engine`: path below `src`, text.
+/// Reports each import that violates the layers. `engine`: path below `src`, text.
 pub(crate) fn check(engine: &[(PathBuf, String)], complaints: &mut Vec<String>) -> Result<()> {
     check_crate(&ENGINE, engine, complaints)?;
     let (root, mut paths) = (Path::new("luci/src"), Vec::new());
@@ -120,7 +120,7 @@ struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// The file that a path leads to: that of the longest part of it that names a module.
+    /// Resolves a path to a file by its longest prefix that names a module.
     fn note(&mut self, path: &[String]) {
         let mut names: Vec<&str> = match path.first().map(String::as_str) {
             Some("crate") => Vec::new(),
@@ -174,7 +174,7 @@ impl<'ast> Visit<'ast> for Found<'_> {
     }
 }
 
-/// The first circle, from one of its files back to the same.
+/// The first import cycle, starting and ending with the same file.
 fn circle(imports: &Imports) -> Option<Vec<String>> {
     fn walk(imports: &Imports, module: &str, path: &mut Vec<String>, done: &mut BTreeSet<String>) -> bool {
         if let Some(at) = path.iter().position(|known| known == module) {
@@ -228,13 +228,13 @@ mod tests {
     }
 
     #[test]
-    fn re_export_of_the_root_is_no_detour() {
+    fn root_re_export_does_not_bypass_layers() {
         let found = complaints(&[("types.rs", ""), ("state/record.rs", "use crate::Claim;")]);
         assert_eq!(found, ["engine/src/state/record.rs: imports upward, from the crate's root"]);
     }
 
     #[test]
-    fn circle_inside_a_layer_is_refused() {
+    fn import_cycle_inside_a_layer_is_refused() {
         let one = ("fold/one.rs", "use crate::fold::two::Two;");
         let two = ("fold/two.rs", "use super::one::One;");
         assert_eq!(

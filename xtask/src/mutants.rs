@@ -1,7 +1,7 @@
-//! Mutation testing of the engine: each small change of its code must make a story, a seed or a unit test fail. The changes are
-//! those of cargo-mutants (`.cargo/mutants.toml`); built one by one they take hours, so all of them are built at once in a copy of
-//! the tree under `target/mutants`, each behind a switch, and a run turns on one. What no switch can turn on is built alone.
-//! A change that nothing notices must be explained in `docs/mutants.md`.
+//! Mutation testing of the engine: each mutant must make a scenario, a seed or a unit test fail. cargo-mutants
+//! generates the mutants (`.cargo/mutants.toml`). Building them one by one takes hours, so all are built together in a
+//! copy of the tree under `target/mutants`, each behind a runtime switch. Mutants that cannot be switched are built
+//! separately. Every survivor must be explained in `xtask/surviving-mutants.txt`.
 
 mod judge;
 mod switch;
@@ -18,22 +18,22 @@ use self::switch::Mutant;
 use self::tree::Tree;
 use crate::run;
 
-const EXPLAINED: &str = "docs/mutants.md";
+const EXPLAINED: &str = "xtask/surviving-mutants.txt";
 const OUTCOMES: &str = "target/mutants/outcomes.txt";
 
 /// Which of the mutants are tried.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Selection {
-    /// Only those of files whose path contains this; may be given more than once.
+    /// Test only files whose path contains this; may be repeated.
     #[arg(long)]
     file: Vec<String>,
-    /// Only this one, by its number in the list of outcomes.
+    /// Test only the mutant with this number in the list of outcomes.
     #[arg(long)]
     number: Option<u32>,
-    /// Leave out those that need a build of their own to be judged.
+    /// Skip mutants that need a separate build.
     #[arg(long)]
     switched_only: bool,
-    /// Run no more tests than this for each, and leave open what passes them: a first look.
+    /// Run at most this many tests per mutant, for a quick pass; mutants that pass them stay undecided.
     #[arg(long, default_value_t = usize::MAX)]
     tests: usize,
 }
@@ -54,7 +54,7 @@ pub(crate) fn everything(selection: &Selection) -> Result<()> {
     let mut judge = Judge::new(&tree.programs()?, &selected)?;
     let mut outcomes = known(&tree::state()?, &mutants);
     for mutant in selected {
-        // A new story may notice what survived; what was noticed stays so.
+        // Retest survivors, which a new scenario may catch. Caught mutants need no retest.
         if matches!(outcomes.get(&mutant.number), Some(Outcome::Caught(_) | Outcome::Unviable)) {
             continue;
         }
@@ -100,20 +100,20 @@ fn list(sources: &BTreeMap<String, String>) -> Result<Vec<Mutant>> {
     let entries = listed.as_array().context("cargo-mutants lists no mutants")?;
     let read = |(index, entry): (usize, &Value)| {
         let file = entry["file"].as_str().unwrap_or_default();
-        let source = sources.get(file).with_context(|| format!("{file} is no file of the engine"))?;
+        let source = sources.get(file).with_context(|| format!("{file} is not an engine source file"))?;
         Mutant::read(u32::try_from(index + 1)?, entry, source)
     };
     entries.iter().enumerate().map(read).collect()
 }
 
-/// Writes the outcomes down, so that a run can go on where another ended.
+/// Saves the outcomes, so that an interrupted run can resume.
 fn keep(state: &str, mutants: &[Mutant], outcomes: &BTreeMap<u32, Outcome>) -> Result<()> {
     let lines = mutants.iter().filter_map(|mutant| Some(line(mutant, outcomes.get(&mutant.number)?)));
     let text: Vec<String> = std::iter::once(state.to_owned()).chain(lines).collect();
     Ok(fs::write(OUTCOMES, text.join("\n"))?)
 }
 
-/// What an earlier run of the same code found.
+/// The outcomes of an earlier run of the same code.
 fn known(state: &str, mutants: &[Mutant]) -> BTreeMap<u32, Outcome> {
     let text = fs::read_to_string(OUTCOMES).unwrap_or_default();
     let lines = text.lines().skip_while(|line| *line != state).skip(1);
@@ -126,7 +126,7 @@ fn known(state: &str, mutants: &[Mutant]) -> BTreeMap<u32, Outcome> {
     lines.filter_map(read).collect()
 }
 
-/// A table of files, and the survivors that nobody has explained.
+/// Prints the counts per file and the unexplained survivors.
 fn report(mutants: &[Mutant], outcomes: &BTreeMap<u32, Outcome>) -> Result<()> {
     let explained = fs::read_to_string(EXPLAINED).unwrap_or_default();
     let mut files: BTreeMap<&str, [usize; 4]> = BTreeMap::new();
@@ -155,26 +155,26 @@ fn report(mutants: &[Mutant], outcomes: &BTreeMap<u32, Outcome>) -> Result<()> {
         return Ok(());
     }
     println!("{}", survivors.join("\n"));
-    bail!("{} mutants that nothing notices and {EXPLAINED} does not explain", survivors.len())
+    bail!("{} surviving mutants are not explained in {EXPLAINED}", survivors.len())
 }
 
 fn line(mutant: &Mutant, outcome: &Outcome) -> String {
     format!("{} | {}:{} | {} | {outcome} | {}", mutant.number, mutant.file, mutant.line, words(mutant), mutant.text)
 }
 
-/// The list names a mutant by its words and the text of its line, so that it outlives a line that moves.
+/// The list identifies a mutant by its name and source text, so that entries stay valid when lines move.
 fn is_explained(list: &str, mutant: &Mutant) -> bool {
     let cell = |text: &str| format!("`{}`", text.replace('|', "\\|"));
     let (name, text) = (cell(&words(mutant)), cell(&mutant.text));
     list.lines().any(|line| line.contains(&name) && line.contains(&text))
 }
 
-/// A mutant's name as it is written down: the bar between patterns is the bar between columns.
+/// A mutant's name for the lists. The bar between patterns is replaced because it also separates columns.
 fn words(mutant: &Mutant) -> String {
     mutant.name.replace(" | ", " or ")
 }
 
-/// Numbers, one a line.
+/// Parses one number per line.
 fn numbers(text: &str) -> BTreeSet<u32> {
     text.lines().filter_map(|line| line.parse().ok()).collect()
 }

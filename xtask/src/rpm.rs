@@ -1,5 +1,5 @@
-//! RPM packages for Enterprise Linux 9 and 10, with the programs of the Debian packages, and a source package that rpmbuild compiles there
-//! without a network. `packaging/rpm/luci.spec` describes them.
+//! RPM packages for Enterprise Linux 9 and 10, with the programs of the Debian packages, and a source package that
+//! rpmbuild compiles there without a network. `packaging/rpm/luci.spec` describes them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
     use crate::run::output;
 
-    /// Where rpmbuild is not installed, the packages cannot be made either.
+    /// `None` if rpmbuild is not installed.
     fn package_fake_programs() -> Option<Vec<String>> {
         output("rpmbuild", &["--version"]).ok()?;
         std::env::set_current_dir(run::root()).unwrap();

@@ -12,7 +12,7 @@ pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().map_or_else(|| PathBuf::from("."), Path::to_path_buf)
 }
 
-/// Where cargo puts what it builds.
+/// cargo's target directory.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
@@ -26,7 +26,7 @@ pub(crate) fn program(name: &str, words: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Runs the cargo that runs this.
+/// Runs the same cargo that started xtask.
 pub(crate) fn cargo(words: &[&str]) -> Result<()> {
     program(&cargo_path(), words)
 }
@@ -35,7 +35,8 @@ pub(crate) fn cargo_path() -> String {
     std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned())
 }
 
-/// Goes on as a program of ours from the debug build, so that signals reach it; returns only if that fails.
+/// Replaces this process with one of our programs from the debug build, so that signals reach it; returns only if that
+/// fails.
 pub(crate) fn become_built(name: &str, words: &[&str]) -> Result<()> {
     let error = Command::new(target().join("debug").join(name)).args(words).exec();
     Err(error).with_context(|| format!("{name} could not be started"))
@@ -46,7 +47,7 @@ pub(crate) fn released(name: &str, words: &[&str]) -> Result<()> {
     program(&target().join("release").join(name).to_string_lossy(), words)
 }
 
-/// What a program prints to standard output; its complaints go to the terminal.
+/// Captures a program's standard output; standard error goes to the terminal.
 pub(crate) fn output(name: &str, words: &[&str]) -> Result<String> {
     let output = Command::new(name)
         .args(words)
@@ -59,7 +60,7 @@ pub(crate) fn output(name: &str, words: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Runs a program, shows every line of its standard output, and hands it on. Returns whether it succeeded.
+/// Runs a program, shows every line of its standard output, and passes it to `line`. Returns whether it succeeded.
 pub(crate) fn watched(program: &mut Command, mut line: impl FnMut(&str)) -> Result<bool> {
     heard(program, |text| {
         println!("{text}");
@@ -67,7 +68,7 @@ pub(crate) fn watched(program: &mut Command, mut line: impl FnMut(&str)) -> Resu
     })
 }
 
-/// Runs a program and hands on every line of its standard output. Returns whether it succeeded.
+/// Runs a program and passes every line of its standard output to `line`. Returns whether it succeeded.
 pub(crate) fn heard(program: &mut Command, mut line: impl FnMut(&str)) -> Result<bool> {
     let complaint = format!("{} could not be started", program.get_program().to_string_lossy());
     let mut child = program.stdout(Stdio::piped()).spawn().context(complaint)?;

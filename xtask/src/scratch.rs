@@ -1,5 +1,5 @@
-//! A folder in memory for what tests write. Members of a cluster that wait for the disk behind a build are lost to the others,
-//! and the browser's profiles and the databases of the tests need not outlive anything.
+//! An in-memory directory for test files. Cluster members time out when a build saturates the disk, and browser
+//! profiles and test databases need not persist.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -10,10 +10,10 @@ use rustix::fs::StatVfsMountFlags;
 
 const MEMORY: &str = "/dev/shm";
 
-/// Followed by the number of the process that made it.
+/// Followed by the id of the creating process.
 const PREFIX: &str = "cluster-tests-";
 
-/// What labs, databases and browsers of the tests take together, with room to spare.
+/// Space for all labs, databases and browsers of the tests, with a margin.
 const NEEDED: u64 = 4 << 30;
 
 /// The folder; removed when this is dropped.
@@ -22,34 +22,34 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// `None` where the machine has no such memory; what tests write goes to the folder for temporary files then.
+    /// `None` if the machine has no suitable in-memory file system; tests then use the normal temporary directory.
     pub(crate) fn new() -> Result<Option<Self>> {
         if !is_fit(Path::new(MEMORY)) {
             return Ok(None);
         }
         sweep();
         let folder = Path::new(MEMORY).join(format!("{PREFIX}{}", std::process::id()));
-        fs::create_dir(&folder).with_context(|| format!("{} could not be made", folder.display()))?;
+        fs::create_dir(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
         let scratch = Self { folder };
         // Servers of the tests run as users of their own.
         fs::set_permissions(&scratch.folder, fs::Permissions::from_mode(0o1777))?;
         Ok(Some(scratch))
     }
 
-    /// The environment of a program that shall write there.
+    /// The environment variable that makes a program write there.
     pub(crate) fn environment(&self) -> (&'static str, &Path) {
         ("TMPDIR", &self.folder)
     }
 }
 
-/// Programs are started from there and device files made, as on a disk.
+/// The file system must allow executables and device files.
 fn is_fit(folder: &Path) -> bool {
     let Ok(found) = rustix::fs::statvfs(folder) else { return false };
     let refused = StatVfsMountFlags::NOEXEC | StatVfsMountFlags::RDONLY;
     found.f_bavail.saturating_mul(found.f_frsize) >= NEEDED && !found.f_flag.intersects(refused)
 }
 
-/// Removes what killed runs left: it would take memory until the next boot.
+/// Removes leftovers of killed runs, which would use memory until the next boot.
 fn sweep() {
     for entry in fs::read_dir(MEMORY).into_iter().flatten().flatten() {
         let name = entry.file_name();

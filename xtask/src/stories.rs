@@ -1,5 +1,5 @@
-//! docs/testing.md, the map from the rules of the field to the stories that show them: every line has a story, every story
-//! a line, and what has none is on the short list of what cannot occur, with its reason. Called by the house rules.
+//! Checks docs/testing.md, which maps RHEL 6 rules to scenarios. Every scenario must be listed, and every rule needs a
+//! scenario unless it is listed, with a reason, as unable to occur. Called by `tidy`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,7 +24,7 @@ const SECTIONS: &[(&str, usize)] = &[
     ("fence-methods", 16),
 ];
 
-/// Lines that may be without a story, because nothing an administrator does leads there. Put nothing in that can be met.
+/// Rules that need no scenario, because no administrator action triggers them. Never add a rule that can occur.
 const CANNOT_OCCUR: &[&str] = &[
     "results: -3 Service not mastered locally",
     "results: -14 S/Lang Script Error",
@@ -38,11 +38,11 @@ struct Line {
     heading: String,
     rule: String,
     stories: Vec<String>,
-    /// Something follows the rule.
+    /// Whether text follows the rule.
     has_words: bool,
 }
 
-/// Compares the map with the folder of stories. Returns one line of counts.
+/// Compares the map with the scenario directory. Returns one line of counts.
 pub(crate) fn check(complaints: &mut Vec<String>) -> Result<String> {
     let text = fs::read_to_string(MAP).with_context(|| format!("{MAP} cannot be read"))?;
     let mut present = BTreeSet::new();
@@ -56,7 +56,7 @@ pub(crate) fn check(complaints: &mut Vec<String>) -> Result<String> {
     let lines = read_lines(&text);
     complaints.extend(compare(&lines, &present, &exists));
     let rules = lines.iter().filter(|line| section(line).is_some()).count();
-    Ok(format!("{rules} rules in {MAP}, {} stories, {} lines that cannot occur", present.len(), CANNOT_OCCUR.len()))
+    Ok(format!("{rules} rules in {MAP}, {} scenarios, {} rules that cannot occur", present.len(), CANNOT_OCCUR.len()))
 }
 
 fn read_lines(text: &str) -> Vec<Line> {
@@ -108,8 +108,7 @@ fn compare(lines: &[Line], present: &BTreeSet<String>, exists: &dyn Fn(&str) -> 
         }
     }
     for story in present.iter().filter(|story| !named.contains(story.as_str())) {
-        complaints
-            .push(format!("{STORIES}/{story}.txt is not in {MAP}; put it into the line of the rule that it shows"));
+        complaints.push(format!("{STORIES}/{story}.txt is not in {MAP}; add it to the rule that it covers"));
     }
     let left_over =
         |rule: &&&str| !lines.iter().any(|line| line.heading == CANNOT_OCCUR_HEADING && line.rule == **rule);
@@ -139,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_a_story_a_story_without_a_line_and_a_wrong_name_are_told() {
+    fn uncovered_rule_unlisted_scenario_and_wrong_name_are_reported() {
         let text = "## Results (rhel6.md#results)\n\n- **0 Success**\n- **-1 Failure**\n  `gone`\n\
                     - **-18** `ricci/tests/there.rs`\n";
         let told = complaints(text, &["lonely"]);
@@ -151,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_cannot_occur_may_be_without_a_story_and_only_with_its_reason() {
+    fn rule_without_scenario_must_be_exempt_and_give_a_reason() {
         let text = "## Rules that cannot occur\n- **states: started** x\n\
                     - **states: uninitialized, checking** reserved\n- **results: -14 S/Lang Script Error**\n";
         let told = complaints(text, &[]);

@@ -1,18 +1,18 @@
-//! Counts what programs of tests say.
+//! Counts the results in the output of test programs.
 
 use anyhow::Result;
 
-/// What a test says when something came about that may not once: two holders of an address, nobody with power, rows that are
-/// missing. Such a test is not run again.
+/// Output that indicates a safety violation: two holders of an address, all hosts powered off, missing rows. Such a
+/// test is never retried.
 const NEVER: &[&str] = &["Overlap {", "without power at the same time", " lost ["];
 
 #[derive(Default)]
 pub(crate) struct Counts {
     pub(crate) passed: u64,
     pub(crate) failed: u64,
-    /// Of tests that failed.
+    /// Names of the failed tests.
     pub(crate) names: Vec<String>,
-    /// One of `NEVER` was said.
+    /// The output matched an entry of `NEVER`.
     pub(crate) never: bool,
     /// Why they failed: for each a heading and the first lines of its message.
     pub(crate) messages: Vec<String>,
@@ -64,7 +64,7 @@ impl Counts {
         }
     }
 
-    /// Keeps the beginning of what stands below `---- its_name stdout ----`.
+    /// Keeps the beginning of the output below `---- its_name stdout ----`.
     fn read_message(&mut self, line: &str) {
         if line.starts_with("---- ") && line.ends_with(" ----") {
             self.messages.push(line.to_owned());

@@ -1,4 +1,4 @@
-//! House rules that a machine can check. What it refuses is named with the place and the mend.
+//! Automated checks of the project's conventions. Each violation is reported with its location and the fix.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -50,7 +50,7 @@ pub(crate) fn everything() -> Result<()> {
     for complaint in &complaints {
         println!("{complaint}");
     }
-    bail!("{} house rules are broken", complaints.len())
+    bail!("{} convention checks failed", complaints.len())
 }
 
 fn check_dependencies(complaints: &mut Vec<String>) -> Result<()> {
@@ -58,7 +58,8 @@ fn check_dependencies(complaints: &mut Vec<String>) -> Result<()> {
         .args(["metadata", "--format-version", "1", "--no-deps", "--locked"])
         .output()
         .context("cargo metadata could not be started")?;
-    let metadata: Value = serde_json::from_slice(&output.stdout).context("cargo metadata said nothing readable")?;
+    let metadata: Value =
+        serde_json::from_slice(&output.stdout).context("cannot parse the output of cargo metadata")?;
     let packages = metadata["packages"].as_array().cloned().unwrap_or_default();
     let ours: Vec<String> = packages.iter().filter_map(|p| p["name"].as_str().map(str::to_owned)).collect();
     for package in &packages {
@@ -66,13 +67,13 @@ fn check_dependencies(complaints: &mut Vec<String>) -> Result<()> {
         let Some((_, may, never)) = TABLE.iter().find(|(crate_name, _, _)| *crate_name == name) else { continue };
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
             let other = dependency["name"].as_str().unwrap_or_default();
-            // A test may use what it likes.
+            // Dev-dependencies are unrestricted.
             if dependency["kind"].as_str() == Some("dev") {
                 continue;
             }
             let foreign_room = ours.iter().any(|own| own == other) && !may.contains(&other);
             if foreign_room || never.contains(&other) {
-                complaints.push(format!("{name} must not depend on {other} (docs/architecture.md, table of rooms)"));
+                complaints.push(format!("{name} must not depend on {other} (docs/architecture.md#crates)"));
             }
         }
     }
@@ -98,12 +99,12 @@ pub(crate) fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) -> 
 fn check_module_doc(path: &Path, text: &str, complaints: &mut Vec<String>) {
     let documented = text.lines().take(8).any(|line| line.starts_with("//!"));
     if !documented {
-        complaints.push(format!("{}: a module begins with //! and says what it is for", path.display()));
+        complaints.push(format!("{}: start the module with a //! comment on its purpose", path.display()));
     }
 }
 
 fn check_leftovers(path: &Path, text: &str, complaints: &mut Vec<String>) {
-    // Written apart, so that this file does not complain about itself.
+    // Split, so that the check does not flag this file.
     let marks = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X:"), concat!("#[ign", "ore")];
     // These are run by `cargo xtask test --all`.
     let slow = concat!("#[ign", "ore = \"`cargo xtask test --all` runs it\"]");
@@ -114,7 +115,7 @@ fn check_leftovers(path: &Path, text: &str, complaints: &mut Vec<String>) {
     }
 }
 
-/// `cargo xtask test` runs programs of tests, and no examples in documentation.
+/// `cargo xtask test` does not run doctests.
 fn check_examples(path: &Path, text: &str, complaints: &mut Vec<String>) {
     let comments = text.lines().enumerate().filter_map(|(number, line)| {
         let line = line.trim_start();
@@ -131,13 +132,13 @@ fn check_programs(path: &Path, text: &str, complaints: &mut Vec<String>) {
     let in_bin = path.iter().skip_while(|part| *part != "bin").nth(1);
     let with_main = path.iter().next().filter(|_| path.ends_with("src/main.rs"));
     let Some(program) = in_bin.or(with_main).and_then(|name| name.to_str()) else { return };
-    // Written apart, so that this file does not complain about itself.
+    // Split, so that the check does not flag this file.
     if text.contains(concat!("#[te", "st]")) && !PROGRAMS_WITH_TESTS.contains(&program.trim_end_matches(".rs")) {
         complaints.push(format!("{}: tests in a program are not run; move them to the library", path.display()));
     }
 }
 
-/// The pure rooms: no clock, no file, no socket, no thread, no chance, no hash order.
+/// Pure modules must not use clocks, files, sockets, threads, randomness or hash order.
 fn check_purity(path: &Path, text: &str, complaints: &mut Vec<String>) {
     let pure = path.starts_with("engine/src") || path.starts_with("shared/src");
     if !pure {
@@ -157,7 +158,7 @@ fn check_purity(path: &Path, text: &str, complaints: &mut Vec<String>) {
     ];
     for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//")) {
         if let Some(word) = banned.iter().find(|word| line.contains(**word)) {
-            complaints.push(format!("{}:{}: {word} has no place in a pure room", path.display(), number + 1));
+            complaints.push(format!("{}:{}: {word} is not allowed in a pure module", path.display(), number + 1));
         }
     }
 }
@@ -168,22 +169,22 @@ fn check_scenarios(complaints: &mut Vec<String>) -> Result<()> {
     for path in scenarios {
         let text = fs::read_to_string(&path)?;
         if !text.starts_with("# ") {
-            complaints.push(format!("{}: a scenario begins with its story in one sentence", path.display()));
+            complaints.push(format!("{}: start the scenario with a one-sentence description", path.display()));
         }
     }
     Ok(())
 }
 
-/// An explanation of a line that is gone explains nothing.
+/// Reports explained mutants whose source line no longer exists.
 fn check_explained_mutants(complaints: &mut Vec<String>) -> Result<()> {
-    const LIST: &str = "docs/mutants.md";
+    const LIST: &str = "xtask/surviving-mutants.txt";
     let text = fs::read_to_string(LIST)?;
     for (number, row) in text.lines().enumerate().filter(|(_, row)| row.starts_with("| `engine/")) {
-        // The bar within a cell is written with a backslash.
+        // A bar inside a cell is escaped with a backslash.
         let cells: Vec<String> =
             row.split(" | ").map(|cell| cell.trim_matches(['|', '`', ' ']).replace("\\|", "|")).collect();
         let [file, _, line, ..] = &cells[..] else {
-            complaints.push(format!("{LIST}:{}: file, change, line and why are separated by bars", number + 1));
+            complaints.push(format!("{LIST}:{}: separate file, change, line and reason with bars", number + 1));
             continue;
         };
         if !fs::read_to_string(file).is_ok_and(|source| source.contains(line.as_str())) {
@@ -193,12 +194,12 @@ fn check_explained_mutants(complaints: &mut Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// Places to look at; nothing fails.
+/// Lists large files, for information only.
 fn list_large(sources: &[PathBuf]) -> Result<()> {
     for path in sources {
         let lines = fs::read_to_string(path)?.lines().count();
         if lines > 800 {
-            println!("a place to look: {} has {lines} lines", path.display());
+            println!("large file: {} has {lines} lines", path.display());
         }
     }
     Ok(())

@@ -1,5 +1,5 @@
-//! Runs the tests with one mutant on, the quickest first, until one notices it. A story is run only if it comes by the place that
-//! the mutant changes.
+//! Runs the tests with one mutant enabled, fastest first, until one fails. A scenario runs only if it reaches the
+//! mutated code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,20 +13,20 @@ use super::numbers;
 use super::switch::Mutant;
 use crate::run;
 
-/// What becomes of a mutant.
+/// The result for a mutant.
 pub(super) enum Outcome {
-    /// By whom it was noticed.
+    /// Caught by this test.
     Caught(String),
     /// It does not compile.
     Unviable,
     /// All tests pass.
     Survived,
-    /// No test comes by its place.
+    /// No test reaches the mutated code.
     NotReached,
 }
 
 impl Outcome {
-    /// The inverse of its words.
+    /// Parses the `Display` form.
     pub(super) fn read(text: &str) -> Option<Self> {
         match text {
             "unviable" => Some(Self::Unviable),
@@ -54,9 +54,9 @@ struct Test {
     program: PathBuf,
     words: Vec<String>,
     story: Option<PathBuf>,
-    /// Slow, and of use for these files only; empty: for all that it comes by.
+    /// Restricts a slow test to mutants in these files; empty means all mutants that it reaches.
     about: &'static [&'static str],
-    /// The mutants whose place it comes by.
+    /// The mutants that the test reaches.
     reached: BTreeSet<u32>,
 }
 
@@ -64,7 +64,7 @@ pub(super) struct Judge {
     tests: Vec<Test>,
 }
 
-/// Seconds of processor time that a test may take; deciding nothing for ever looks like this. Real time says nothing on a busy machine.
+/// CPU time limit of a test in seconds, which catches livelocks. Wall time is unreliable on a busy machine.
 const LIMIT_S: u32 = 60;
 
 impl Judge {
@@ -92,7 +92,7 @@ impl Judge {
         Ok(Self { tests })
     }
 
-    /// Turns one on. `None`: as many tests as there may be have passed, and others are left.
+    /// Tests one mutant. `None`: `at_most` tests have passed and more remain.
     pub(super) fn judge(&mut self, number: u32, at_most: usize) -> Result<Option<Outcome>> {
         let mut run = 0;
         for index in 0..self.tests.len() {
@@ -106,7 +106,7 @@ impl Judge {
             }
             if !test.passes(number, None)? {
                 let name = test.name.clone();
-                // What noticed this one often notices the next, which stands beside it.
+                // A test that caught this mutant often catches the adjacent one too.
                 if test.story.is_some() {
                     self.tests[..=index].rotate_right(1);
                 }

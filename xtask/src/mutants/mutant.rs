@@ -13,7 +13,7 @@ static RECORD: LazyLock<Option<File>> = LazyLock::new(|| {
 });
 static REACHED: [AtomicBool; 10_000] = [const { AtomicBool::new(false) }; 10_000];
 
-/// Whether this mutant is on. Notes that its place was reached.
+/// Whether this mutant is enabled. Also records that it was reached.
 #[inline]
 pub fn is(number: u32) -> bool {
     if let Some(mut file) = RECORD.as_ref()

@@ -1,6 +1,7 @@
-//! Puts every mutant of a file into it at once, each behind a switch: `a == b` becomes `(if is(7) { a != b } else { a == b })`.
-//! One build then holds them all, and a run turns on one. What a mutant is, is cargo-mutants' word; here it is only placed.
-//! A mutant that cannot be written so (no code can run where it stands, or the types differ) is left out and told.
+//! Puts every mutant of a file into it at once, each behind a switch: `a == b` becomes
+//! `(if is(7) { a != b } else { a == b })`. One build then holds them all, and a run turns on one. cargo-mutants
+//! defines the mutants; this module only inserts them. A mutant that cannot be switched (no code can run at its
+//! position, or the types differ) is skipped and reported.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,16 +11,16 @@ use serde_json::Value;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
-/// One change of the engine's text.
+/// One change to the engine's source.
 #[derive(Debug, Clone)]
 pub(crate) struct Mutant {
-    /// From 1; 0 means that the code is as it is.
+    /// Starts at 1; 0 means the unmodified code.
     pub(crate) number: u32,
     pub(crate) file: String,
-    /// In cargo-mutants' words, without the place.
+    /// The name from cargo-mutants, without the location.
     pub(crate) name: String,
     pub(crate) line: usize,
-    /// What stands in the line that it changes.
+    /// The source line that it changes.
     pub(crate) text: String,
     genre: String,
     replacement: String,
@@ -33,7 +34,7 @@ impl Mutant {
             |key: &str| entry[key].as_str().map(str::to_owned).with_context(|| format!("a mutant without {key}"));
         let place = |end: &str| {
             let number = |key: &str| entry["span"][end][key].as_u64().and_then(|value| usize::try_from(value).ok());
-            let (line, column) = number("line").zip(number("column")).context("a mutant without its place")?;
+            let (line, column) = number("line").zip(number("column")).context("a mutant without a location")?;
             anyhow::Ok((line, offset(source, line, column - 1)))
         };
         let ((line, start), (_, end)) = (place("start")?, place("end")?);
@@ -58,17 +59,17 @@ impl Mutant {
     }
 }
 
-/// The byte at which a line (from 1) has its column (from 0, in characters).
+/// The byte offset of a line (from 1) and column (from 0, in characters).
 fn offset(source: &str, line: usize, column: usize) -> usize {
     let start: usize = source.split_inclusive('\n').take(line - 1).map(str::len).sum();
     let rest = &source[start..];
     start + rest.char_indices().nth(column).map_or(rest.len(), |(at, _)| at)
 }
 
-/// A file with switches, and which of them stand where in it.
+/// A file with switches, and their locations.
 pub(crate) struct Switched {
     pub(crate) text: String,
-    /// Where the code of a mutant stands in `text`; an error of the compiler in there is its own.
+    /// Each mutant's range in `text`, used to attribute compiler errors.
     pub(crate) places: Vec<(Range<usize>, u32)>,
     /// Could not be placed.
     pub(crate) left_out: Vec<u32>,
@@ -76,7 +77,7 @@ pub(crate) struct Switched {
 
 /// Places the mutants of one file.
 pub(crate) fn switch(source: &str, mutants: &[Mutant]) -> Result<Switched> {
-    let file = syn::parse_file(source).context("the engine's text could not be read")?;
+    let file = syn::parse_file(source).context("cannot parse the engine source")?;
     let mut finder = Finder { source, wanted: by_span(mutants), wraps: Vec::new(), inserts: Vec::new() };
     finder.visit_file(&file);
     let Finder { wanted, mut wraps, inserts, .. } = finder;
@@ -152,7 +153,7 @@ impl Piece {
     }
 }
 
-/// An expression, and what it is instead when a mutant is on.
+/// An expression and its mutated replacements.
 struct Wrap {
     range: Range<usize>,
     choices: Vec<(u32, String)>,
@@ -182,7 +183,7 @@ impl Finder<'_> {
         taken
     }
 
-    /// Replaces the part `changed` of the expression `whole` by what each mutant says.
+    /// Replaces the part `changed` of the expression `whole` with each mutant's replacement.
     fn wrap(&mut self, whole: Range<usize>, changed: &Range<usize>, mutants: &[Mutant]) {
         let (before, after) = (&self.source[whole.start..changed.start], &self.source[changed.end..whole.end]);
         let choices: Vec<_> =
@@ -193,7 +194,7 @@ impl Finder<'_> {
     }
 
     fn visit_body(&mut self, signature: &syn::Signature, block: &syn::Block) {
-        // A hidden type is one type; another can only be tried alone.
+        // `impl Trait` allows only one concrete type, so these mutants need a separate build.
         if matches!(&signature.output, syn::ReturnType::Type(_, kind) if matches!(**kind, syn::Type::ImplTrait(_))) {
             return;
         }
@@ -223,7 +224,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_expr_binary(&mut self, node: &'ast syn::ExprBinary) {
-        // A part of `if let … && …` is no value of its own.
+        // A part of `if let … && …` is not a standalone expression.
         let binds = has_let(&node.left) || has_let(&node.right);
         let operator = self.range(&node.op);
         if !binds {
@@ -241,7 +242,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_expr_match(&mut self, node: &'ast syn::ExprMatch) {
-        // Arms with guards do not count for the compiler: what they leave over must go somewhere.
+        // Guarded arms do not count for exhaustiveness, so the match needs a catch-all arm.
         let has_rest = node.arms.last().is_some_and(|arm| arm.guard.is_none() && takes_all(&arm.pat));
         for arm in &node.arms {
             let deleted = if has_rest { self.take(&self.range(arm), "MatchArm") } else { Vec::new() };
@@ -271,7 +272,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr_struct(&mut self, node: &'ast syn::ExprStruct) {
         for pair in node.fields.pairs() {
             let field = self.range(pair.value());
-            // cargo-mutants takes the comma along.
+            // The span from cargo-mutants includes the comma.
             let end = pair.punct().map_or(field.end, |comma| self.range(comma).end);
             for range in [field.clone(), field.start..end] {
                 let mutants = self.take(&range, "StructField");
@@ -313,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_stands_around_what_it_changes() {
+    fn switch_wraps_the_mutated_expression() {
         let source = "fn f(a: u8, b: u8) -> bool {\n    a == b && !g(a)\n}\n";
         let mutants = [
             mutant(1, "FnValue", "true", (2, 5), (2, 20), source),

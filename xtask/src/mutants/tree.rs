@@ -1,5 +1,5 @@
-//! A copy of the crates that judge the engine, with the engine's text changed. Files that are alike are not written again, so
-//! that cargo builds only what differs.
+//! A copy of the crates that test the engine, with the engine's source mutated. Unchanged files are not rewritten, so
+//! that cargo rebuilds only what differs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -19,7 +19,7 @@ const FOLDERS: &[&str] = &["shared", "engine", "tests/sim", "tests/scenarios", "
 /// Optimised, because a build is made once and run thousands of times; with the checks of a debug build.
 const PROFILE: &str = "\n[profile.mutants]\ninherits = \"dev\"\nopt-level = 1\ndebug = false\nincremental = false\n";
 
-/// The mutants that no switch can turn on, below the state of the tree that this was found out of.
+/// Lists the mutants that cannot be switched, after a line that identifies the source state.
 const LEFT_OUT: &str = "left-out.txt";
 
 const PROGRAMS: &[&str] = &["engine", "law", "story", "predictions", "nonsense", "sim"];
@@ -50,7 +50,7 @@ impl Tree {
     fn copy(&self, folder: &Path) -> Result<()> {
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
-            // The engine's own text is written by whoever changes it.
+            // The caller writes the mutated engine source.
             if path == Path::new("engine/src") {
                 continue;
             }
@@ -63,7 +63,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Writes a file of the copy, unless it is so already.
+    /// Writes a file of the copy if its content differs.
     pub(super) fn write(&self, path: &str, text: impl AsRef<[u8]>) -> Result<()> {
         let (path, text) = (self.place.join("tree").join(path), text.as_ref());
         if fs::read(&path).is_ok_and(|known| known == text) {
@@ -76,7 +76,7 @@ impl Tree {
     /// Puts all mutants behind switches. Returns those that cannot be.
     pub(super) fn switch(&self, sources: &BTreeMap<String, String>, mutants: &[Mutant]) -> Result<BTreeSet<u32>> {
         self.write("engine/src/mutant.rs", include_str!("mutant.rs"))?;
-        // Trial and error is remembered, so that the same text is not written and built twice.
+        // Cache the result of the trial builds, so that the same source is not built twice.
         let state = state()?;
         let known = fs::read_to_string(self.place.join(LEFT_OUT)).unwrap_or_default();
         let mut left_out = if known.starts_with(&state) { numbers(&known) } else { BTreeSet::new() };
@@ -99,7 +99,7 @@ impl Tree {
                 fs::write(self.place.join(LEFT_OUT), format!("{state}\n{}\n", list.join("\n")))?;
                 return Ok(left_out);
             }
-            println!("{} mutants cannot be switched; again without them", wrong.len());
+            println!("{} mutants cannot be switched; retrying without them", wrong.len());
             left_out.extend(wrong);
         }
     }
@@ -115,7 +115,7 @@ impl Tree {
         command
     }
 
-    /// What the compiler refuses in the engine.
+    /// The compiler errors in the engine.
     fn errors(&self) -> Result<Vec<Value>> {
         let output =
             self.cargo(&["check", "--package", "engine", "--lib"]).output().context("cargo could not be started")?;
@@ -127,7 +127,7 @@ impl Tree {
             .collect();
         ensure!(
             output.status.success() || !errors.is_empty(),
-            "cargo check fails and names no error; look at it in {}",
+            "cargo check failed without an error message; run it in {}",
             self.place.display()
         );
         Ok(errors)
@@ -137,7 +137,7 @@ impl Tree {
         Ok(self.errors()?.is_empty())
     }
 
-    /// The programs with all switches, built anew if anything differs from what they were built of.
+    /// The programs with all switches, rebuilt if their source has changed.
     pub(super) fn programs(&self) -> Result<BTreeMap<String, PathBuf>> {
         let (state, known) = (state()?, self.place.join("programs/state.txt"));
         if fs::read_to_string(&known).is_ok_and(|text| text == state) {
@@ -185,7 +185,7 @@ impl Tree {
     }
 }
 
-/// What is built, in one line.
+/// One line that identifies the source state.
 pub(super) fn state() -> Result<String> {
     let mut hasher = DefaultHasher::new();
     for folder in ["shared/src", "engine/src", "engine/tests", "tests/sim"] {
@@ -199,7 +199,7 @@ pub(super) fn state() -> Result<String> {
     Ok(format!("state {:x}", hasher.finish()))
 }
 
-/// The mutants in whose code the compiler's errors are.
+/// The mutants that cause these compiler errors.
 fn guilty(errors: &[Value], switched: &BTreeMap<String, Switched>) -> Result<BTreeSet<u32>> {
     let mut found = BTreeSet::new();
     for error in errors {
@@ -216,7 +216,7 @@ fn guilty(errors: &[Value], switched: &BTreeMap<String, Switched>) -> Result<BTr
         let owners: Vec<u32> = primary.iter().filter_map(owner).collect();
         let owners = if owners.is_empty() { other.iter().filter_map(owner).collect() } else { owners };
         if owners.is_empty() {
-            bail!("an error of the compiler belongs to no mutant: {}", error["rendered"].as_str().unwrap_or_default());
+            bail!("compiler error outside any mutant: {}", error["rendered"].as_str().unwrap_or_default());
         }
         found.extend(owners);
     }
