@@ -14,11 +14,14 @@ use std::fmt::Write as _;
 
 use crate::conf::links::port;
 use crate::conf::logging::LogSettings;
-use crate::conf::model::{Conf, LinkSettings, Node};
+use crate::conf::model::{Conf, LinkSettings, Node, Totem};
 use crate::ids::NodeName;
 
 /// Below this corosync refuses the time between two retransmits of the token, and does not start.
 const TOKEN_RETRANSMIT_MS_MIN: u64 = 30;
+/// Limits of the default consensus timeout of two nodes.
+const TWO_NODE_CONSENSUS_MS_MIN: u64 = 200;
+const TWO_NODE_CONSENSUS_MS_MAX: u64 = 2000;
 /// Answers in a row until corosync counts a link as up, and the number by which it derives ping times from the token.
 const PONG_COUNT: u64 = 2;
 /// knet looks at its links five times a second. With shorter times a link that works counts as down every few seconds, and with it the
@@ -100,9 +103,22 @@ pub(super) fn render_setting(text: &mut String, indent: &str, name: &str, value:
 /// Time from the failure of a node until corosync reports it: the token is declared lost after 0.82 to 0.99 of its timeout,
 /// then the others agree on the new membership (docs/measurements.md).
 pub fn detection_ms(conf: &Conf) -> u64 {
-    let token_ms = conf.totem.token_ms;
-    let consensus_ms = conf.totem.consensus_ms.unwrap_or_default().max(token_ms.saturating_mul(6) / 5);
-    (token_ms.saturating_mul(91) / 100).saturating_add(consensus_ms)
+    (conf.totem.token_ms.saturating_mul(91) / 100).saturating_add(consensus_ms(conf))
+}
+
+/// How long the remaining nodes wait for a lost one before they form a new membership.
+///
+/// corosync.conf(5) requires 1.2 times the token timeout, except with two nodes. These get the default of cman: a fifth
+/// of the token timeout. A quorum device keeps the long time, so that it hears from both nodes before it votes.
+pub fn consensus_ms(conf: &Conf) -> u64 {
+    let Totem { token_ms, consensus_ms, join_ms, .. } = conf.totem;
+    let long = token_ms.saturating_mul(6) / 5;
+    if conf.nodes.len() != 2 || conf.qdevice.is_some() {
+        return consensus_ms.unwrap_or_default().max(long);
+    }
+    // corosync refuses a consensus that is shorter than join.
+    let least = join_ms.unwrap_or_default().saturating_mul(2).min(long).max(TWO_NODE_CONSENSUS_MS_MIN);
+    consensus_ms.unwrap_or((token_ms / 5).min(TWO_NODE_CONSENSUS_MS_MAX)).max(least)
 }
 
 fn render_totem(text: &mut String, conf: &Conf, options: &RenderOptions) {
@@ -115,10 +131,7 @@ fn render_totem(text: &mut String, conf: &Conf, options: &RenderOptions) {
     );
     // corosync adds 650 ms per node beyond the second unless told not to; the file says what the administrator said.
     text.push_str("    token_coefficient: 0\n");
-    if let Some(consensus) = conf.totem.consensus_ms {
-        // cman wrote a fifth of the token for two nodes; corosync wants at least 1.2 of it.
-        let _ = writeln!(text, "    consensus: {}", consensus.max(conf.totem.token_ms.saturating_mul(6) / 5));
-    }
+    let _ = writeln!(text, "    consensus: {}", consensus_ms(conf));
     if let Some(join) = conf.totem.join_ms {
         let _ = writeln!(text, "    join: {join}");
     }
@@ -303,6 +316,25 @@ mod tests {
         assert!(text.contains("token_retransmits_before_loss_const: 20\n"), "{text}");
         let text = render("<totem token=\"400\" token_retransmits_before_loss_const=\"20\"/>");
         assert!(!text.contains("token_retransmits_before_loss_const"), "{text}");
+    }
+
+    #[test]
+    fn only_two_nodes_get_a_short_consensus() {
+        for (count, inner, expected) in [
+            (2, "<totem token='3000'/>", 600),
+            (2, "<totem token='500'/>", 200),
+            (2, "<totem token='30000'/>", 2000),
+            (2, "<totem token='3000' join='1000'/>", 2000),
+            (2, "<totem token='3000' consensus='3600'/>", 3600),
+            (2, "<totem token='3000' consensus='10'/>", 200),
+            (2, "<totem token='3000'/><qdevice host='q'/>", 3600),
+            (3, "<totem token='3000' consensus='600'/>", 3600),
+        ] {
+            let nodes: Vec<_> = (1..=count).map(|id| format!("<clusternode name='n{id}' nodeid='{id}'/>")).collect();
+            let conf = conf(&format!("{inner}<clusternodes>{}</clusternodes>", nodes.concat()));
+            let text = render_corosync_conf(&conf, &RenderOptions::default());
+            assert!(text.contains(&format!("consensus: {expected}\n")), "{count} nodes, {inner}: {text}");
+        }
     }
 
     #[test]

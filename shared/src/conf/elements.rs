@@ -340,7 +340,11 @@ pub const ELEMENTS: &[Element] = &[
                 "A node that does not respond within this time is considered failed.",
             )
             .default("10000"),
-            attribute("consensus", Values::Milliseconds, "Default: 1.2 times the token timeout."),
+            attribute(
+                "consensus",
+                Values::Milliseconds,
+                "Default: 1.2 times the token timeout; a fifth of it with two nodes.",
+            ),
             attribute("join", Values::Milliseconds, "Time to wait for join messages when the membership forms.")
                 .default("50"),
             number("token_retransmits_before_loss_const", "Attempts to pass on the token within the token timeout.")

@@ -66,7 +66,7 @@ pub struct Cman {
 pub struct Totem {
     /// Default 10000 as in the original (rhel6.md#configuration-defaults).
     pub token_ms: u64,
-    /// `None`: corosync computes 1.2 × token.
+    /// As written; `corosync::consensus_ms` returns the value that applies.
     pub consensus_ms: Option<u64>,
     pub join_ms: Option<u64>,
     pub token_retransmits_before_loss: Option<u32>,

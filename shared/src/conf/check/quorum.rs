@@ -3,6 +3,7 @@
 use super::cluster::is_hostname;
 use super::{Context, Rule};
 use crate::conf::corosync::{PING_INTERVAL_MS_MIN, is_key, value_fault};
+use crate::conf::corosync::{consensus_ms, detection_ms};
 use crate::conf::document::ElementId;
 use crate::conf::elements::{Values, find};
 use crate::conf::qdevice::Qdevice;
@@ -160,10 +161,11 @@ fn check_times(ctx: &mut Context<'_>) {
     let times = &conf.totem;
     let Some(totem) = totem.filter(|totem| ctx.text(*totem, "token").is_some()) else {
         if let Some(root) = ctx.document.root().filter(|_| conf.nodes.len() > 1) {
-            let text =
-                "no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s"
-                    .to_owned();
-            let hint = "set token=\"3000\" in <totem> to detect a failed node after about 7 s";
+            let seconds = detection_ms(conf) / 1000;
+            let text = format!(
+                "no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about {seconds} s"
+            );
+            let hint = "set token=\"3000\" in <totem> to detect a failed node three times as fast";
             ctx.info("token-default", ctx.document.place(totem.unwrap_or(root)), text, hint);
         }
         return check_join(ctx, totem);
@@ -175,7 +177,12 @@ fn check_times(ctx: &mut Context<'_>) {
         ctx.error("token-range", place, text, "enter the time in milliseconds, for example 3000 for 3 s");
     } else if token < TOKEN_MS_SAFE {
         let text = format!("token is {token} ms: a node that pauses for longer, for example under load, is fenced");
-        ctx.warning("token-short", place, text, "set token to 1000 or more");
+        ctx.warning(
+            "token-short",
+            place,
+            text,
+            "check with clustat --detection that it is safe, or set token to 1000 or more",
+        );
     }
     check_join(ctx, Some(totem));
 }
@@ -192,7 +199,7 @@ fn check_join(ctx: &mut Context<'_>, totem: Option<ElementId>) {
     }
     if let Some(consensus) = conf.totem.consensus_ms.filter(|consensus| *consensus > TIME_MS_MAX) {
         let text = format!("consensus=\"{consensus}\" means {consensus} ms; corosync accepts up to {TIME_MS_MAX} ms");
-        let hint = "remove consensus: corosync then uses 1.2 times the token";
+        let hint = "remove consensus to use the default";
         ctx.error("consensus-range", ctx.document.attribute_place(totem, "consensus"), text, hint);
     }
 }
@@ -200,10 +207,10 @@ fn check_join(ctx: &mut Context<'_>, totem: Option<ElementId>) {
 fn check_consensus(ctx: &mut Context<'_>) {
     let Some(conf) = &ctx.reading.conf else { return };
     let Some(totem) = ctx.document.select("/cluster/totem").first().copied() else { return };
-    let least = conf.totem.token_ms.saturating_mul(6) / 5;
+    let least = consensus_ms(conf);
     if let Some(consensus) = conf.totem.consensus_ms.filter(|consensus| *consensus < least) {
         let text = format!("consensus is {consensus} ms, but corosync requires at least {least}; using {least}");
-        let hint = "remove consensus, or set it to at least 1.2 times the token timeout";
+        let hint = "remove consensus to use the default";
         ctx.info("consensus-raised", ctx.document.attribute_place(totem, "consensus"), text, hint);
     }
 }
