@@ -9,6 +9,7 @@ mod fingerprint;
 mod guests;
 pub mod journal;
 pub mod judge;
+mod lock_managers;
 mod pinned;
 mod pipe;
 pub mod rgmanager;

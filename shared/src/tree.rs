@@ -26,6 +26,11 @@ fn levels(parent_kind: &str, kind: &str) -> Option<(u8, u8)> {
     table.iter().find(|(name, _, _)| *name == kind).map(|(_, start, stop)| (*start, *stop))
 }
 
+/// Children of a resource start in the order of this number, and in document order if it is equal.
+pub(crate) fn start_level(parent_kind: &str, kind: &str) -> u8 {
+    levels(parent_kind, kind).map_or(u8::MAX, |(start, _)| start)
+}
+
 /// Whether the original refuses a type directly below another.
 pub fn is_forbidden_child(parent_kind: &str, kind: &str) -> bool {
     match parent_kind {
@@ -41,7 +46,7 @@ pub fn is_forbidden_child(parent_kind: &str, kind: &str) -> bool {
 pub fn child_start_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec<&'a Resource> {
     let mut order: Vec<&Resource> = children.iter().collect();
     // The sort is stable: within a level, and among the untyped, document order counts.
-    order.sort_by_key(|child| levels(parent_kind, &child.kind).map_or(u8::MAX, |(start, _)| start));
+    order.sort_by_key(|child| start_level(parent_kind, &child.kind));
     order
 }
 

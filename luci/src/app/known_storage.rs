@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use shared::storage::{NodeFacts, NodeStorage};
 use tokio::sync::mpsc;
@@ -14,6 +14,10 @@ use crate::repo::clusters::Cluster;
 
 /// How long a page waits for nodes.
 const PAGE_WAIT: Duration = Duration::from_secs(1);
+/// An open page queries a node again when its report has this age.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(4);
+/// An open page mentions a query that takes longer than this.
+const SLOW: Duration = Duration::from_secs(10);
 
 /// The last report of each node.
 #[derive(Debug, Default)]
@@ -23,7 +27,20 @@ pub(crate) struct KnownStorage(Mutex<HashMap<NodeRow, Known>>);
 struct Known {
     /// `None` before the first report.
     storage: Option<Result<NodeStorage, String>>,
-    is_asked: bool,
+    reported: Option<Instant>,
+    /// While a query is running: the time from which the page says so.
+    overdue: Option<Instant>,
+}
+
+impl Known {
+    /// Allows one query at a time, however many pages are open.
+    fn begin_query(&mut self, age: Duration, slow: Duration) -> bool {
+        let is_due = self.overdue.is_none() && self.reported.is_none_or(|at| at.elapsed() >= age);
+        if is_due {
+            self.overdue = Some(Instant::now() + slow);
+        }
+        is_due
+    }
 }
 
 impl KnownStorage {
@@ -43,26 +60,39 @@ pub struct SeenNode {
 impl App {
     /// Queries all nodes and waits a moment for their reports. Later ones update open pages.
     pub async fn refresh_storage(&self, cluster: &Cluster) -> Result<(), AppError> {
-        let (done, mut all_done) = mpsc::channel::<()>(1);
+        let mut all_done = self.query_storage(cluster, Duration::ZERO, Duration::ZERO).await?;
+        let _ = tokio::time::timeout(PAGE_WAIT, all_done.recv()).await;
+        Ok(())
+    }
+
+    /// Keeps the reports of an open page current, without waiting for them.
+    pub async fn follow_storage(&self, cluster: &Cluster) -> Result<(), AppError> {
+        self.query_storage(cluster, REPORT_AGE_MAX, SLOW).await.map(drop)
+    }
+
+    /// Queries the nodes whose report has at least this `age`. The channel closes when all have responded.
+    async fn query_storage(
+        &self,
+        cluster: &Cluster,
+        age: Duration,
+        slow: Duration,
+    ) -> Result<mpsc::Receiver<()>, AppError> {
+        let (done, all_done) = mpsc::channel(1);
         for node in self.repo.nodes_of(cluster.id).await? {
-            // One query at a time, however often the page is loaded.
-            if self.known_storage.change(node.id, |known| std::mem::replace(&mut known.is_asked, true)) {
+            if !self.known_storage.change(node.id, |known| known.begin_query(age, slow)) {
                 continue;
             }
             let (app, done, id, cluster) = (self.clone(), done.clone(), node.id, cluster.id);
             self.background.spawn("storage", async move {
                 let facts = app.storage_of(node).await;
-                let known = Known { storage: Some(facts.storage), is_asked: false };
+                let known = Known { storage: Some(facts.storage), reported: Some(Instant::now()), overdue: None };
                 app.known_storage.change(id, |present| *present = known);
                 if done.is_closed() {
                     app.watchers.touch(Some(cluster));
                 }
             });
         }
-        drop(done);
-        // Ends when every task has ended.
-        let _ = tokio::time::timeout(PAGE_WAIT, all_done.recv()).await;
-        Ok(())
+        Ok(all_done)
     }
 
     /// What is known, without querying a node.
@@ -70,7 +100,8 @@ impl App {
         let seen = self.repo.nodes_of(cluster.id).await?.into_iter().map(|node| {
             let known = self.known_storage.change(node.id, |known| known.clone());
             let storage = known.storage.unwrap_or_else(|| Err("no response yet".into()));
-            SeenNode { facts: NodeFacts { name: node.name, storage }, is_awaited: known.is_asked }
+            let is_awaited = known.overdue.is_some_and(|at| at <= Instant::now());
+            SeenNode { facts: NodeFacts { name: node.name, storage }, is_awaited }
         });
         Ok(seen.collect())
     }

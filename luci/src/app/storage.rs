@@ -1,10 +1,10 @@
-//! The storage of a cluster: collects it from the nodes, and begins plans that nothing speaks against (`shared::storage`). `tasks`
-//! carries them out. Passwords for iSCSI targets stay in memory and on the nodes.
+//! Collects the storage of a cluster from its nodes, and begins plans that pass their checks (`shared::storage`).
+//! `tasks` carries them out. Passwords for iSCSI targets stay in memory and on the nodes.
 
 use futures_util::future::join_all;
 use shared::checks::Severity;
 use shared::sentence;
-use shared::storage::{Finding, NodeFacts, Plan, check, stages};
+use shared::storage::{Finding, NodeFacts, Plan, check, check_edits, stages};
 
 use super::tasks::{Input, PairSecret, Plan as TaskPlan};
 use super::{App, AppError, Who};
@@ -13,12 +13,12 @@ use crate::repo::nodes::Node;
 use crate::repo::tasks::TaskKind;
 use crate::ricci_client::RicciError;
 
-/// What came of a plan.
+/// The result of submitting a plan.
 #[derive(Debug)]
 pub enum Begun {
     /// The ID of the task.
     Task(String),
-    /// What speaks against it.
+    /// The checks that failed.
     Refused(Vec<Finding>),
 }
 
@@ -68,11 +68,18 @@ impl App {
             return Ok(Begun::Refused(vec![password_needed(user)]));
         }
         let facts = self.storage(cluster).await?;
-        let conf = self.current_conf(cluster).await?.loaded.conf;
-        let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
-        let findings = check(&plan, &facts, &conf);
+        let current = self.current_conf(cluster).await?.loaded;
+        let conf = current
+            .conf
+            .as_ref()
+            .ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
+        let findings = check(&plan, &facts, conf);
         if findings.iter().any(|finding| finding.severity == Severity::Error) {
             return Ok(Begun::Refused(findings));
+        }
+        let errors = check_edits(&plan, &current);
+        if !errors.is_empty() {
+            return Ok(Begun::Refused(errors));
         }
         let nodes = self.repo.nodes_of(cluster.id).await?;
         let row = |name| nodes.iter().find(|node| node.name == name).map(|node| node.id);

@@ -98,7 +98,7 @@ pub(super) async fn cluster_stream(
     let drawing = app.clone();
     // After a reconnect, the page can show neither its initial content nor the current state, so everything is sent.
     let shown = wanted.matrix.filter(|_| !headers.contains_key("last-event-id"));
-    let every = if wanted.balancer.is_some() { COUNTERS } else { AT_LEAST };
+    let every = if wanted.balancer.is_some() || wanted.panels.contains("storage") { COUNTERS } else { AT_LEAST };
     Ok(stream(app, sides, who, menu, changes, Opened { shown, every }, move |who| {
         let (app, cluster, wanted) = (drawing.clone(), cluster.clone(), wanted.clone());
         async move { cluster_parts(&app, &who, &cluster, &wanted).await }

@@ -1,10 +1,11 @@
-//! The page "Storage": log in to iSCSI targets on all nodes, create volumes for services, enlarge them.
+//! The page "Storage": log in to iSCSI targets on all nodes, create volumes for services, enlarge them, and
+//! manage DRBD.
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse as _, Redirect};
 use serde::Deserialize;
-use shared::ids::ServiceName;
-use shared::storage::{FileSystem, Plan, parse_size_mb};
+use shared::ids::{NodeName, ServiceName};
+use shared::storage::{FileSystem, NewDrbd, Plan, parse_size_mb};
 
 use super::error::PageError;
 use super::forms::Fields;
@@ -14,6 +15,7 @@ use crate::app::storage::Begun;
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
+use crate::views::drbd::DrbdForm;
 use crate::views::head::HeadPanel;
 use crate::views::storage::{StoragePage, StoragePanel, VolumeForm, refused};
 
@@ -25,6 +27,9 @@ pub(super) struct Wanted {
     /// Show the form for a volume on this disk.
     #[serde(default)]
     disk: String,
+    /// Show the form for a DRBD resource.
+    #[serde(default)]
+    drbd: bool,
 }
 
 pub(super) async fn storage(
@@ -44,12 +49,15 @@ pub(super) async fn storage(
         VolumeForm { disk: wanted.disk, volume: "data".into(), file_system: "ext4".into(), ..Default::default() };
     let form = Some(form).filter(|form| may_change && !form.disk.is_empty());
     let page = page(&app, who, &cluster, form).await?;
-    draw(&StoragePage { portal: wanted.portal, targets, ..page })
+    let drbd_form = if wanted.drbd && may_change { Some(drbd_form(&app, &cluster, None).await?) } else { None };
+    draw(&StoragePage { drbd_form, portal: wanted.portal, targets, ..page })
 }
 
-/// What is known of the storage; queries no node.
+/// The last reports of the nodes; never waits for a node.
 pub(super) async fn storage_panel(app: &App, who: &Who, cluster: &Cluster) -> Result<StoragePanel, PageError> {
-    Ok(StoragePanel::new(&cluster.name, who, &app.seen_storage(cluster).await?))
+    app.follow_storage(cluster).await?;
+    let conf = known_conf(app, cluster).await?;
+    Ok(StoragePanel::new(&cluster.name, who, &app.seen_storage(cluster).await?, conf.as_deref()))
 }
 
 /// The page without answers to a request.
@@ -68,6 +76,7 @@ async fn page(app: &App, who: Who, cluster: &Cluster, form: Option<VolumeForm>) 
         user: String::new(),
         targets: None,
         form,
+        drbd_form: None,
     })
 }
 
@@ -76,12 +85,17 @@ async fn complete(app: &App, cluster: &Cluster, form: VolumeForm) -> Result<Volu
     let seen = app.seen_storage(cluster).await?;
     let storages = seen.iter().filter_map(|node| node.facts.storage.as_ref().ok());
     let content = storages.filter_map(|storage| storage.disk(&form.disk)).map(|disk| disk.content.clone());
-    let services = known_conf(app, cluster).await?.map(|conf| conf.services.clone()).unwrap_or_default();
-    Ok(VolumeForm {
-        content: content.max_by_key(Vec::len).unwrap_or_default(),
-        services: services.into_iter().map(|service| service.name.to_string()).collect(),
-        ..form
-    })
+    let content = content.max_by_key(Vec::len).unwrap_or_default();
+    Ok(VolumeForm { content, services: services(app, cluster).await?, ..form })
+}
+
+async fn services(app: &App, cluster: &Cluster) -> Result<Vec<String>, PageError> {
+    let conf = known_conf(app, cluster).await?;
+    Ok(conf.iter().flat_map(|conf| &conf.services).map(|service| service.name.to_string()).collect())
+}
+
+async fn drbd_form(app: &App, cluster: &Cluster, entered: Option<&NewDrbd>) -> Result<DrbdForm, PageError> {
+    Ok(DrbdForm::new(&app.seen_storage(cluster).await?, services(app, cluster).await?, entered))
 }
 
 pub(super) async fn change_storage(
@@ -93,14 +107,18 @@ pub(super) async fn change_storage(
     let plan = plan(&fields)?;
     let form = matches!(plan, Plan::CreateVolume { .. }).then(|| entered(&fields));
     let password = Some(fields.raw("password").to_owned()).filter(|password| !password.is_empty());
-    match app.begin_storage(&who, &cluster, plan, password).await? {
+    match app.begin_storage(&who, &cluster, plan.clone(), password).await? {
         Begun::Task(task) => Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
         Begun::Refused(findings) => {
             let page = page(&app, who, &cluster, form).await?;
             let (portal, target) = (fields.text("portal").to_owned(), fields.text("target").to_owned());
             let targets = Some(vec![target]).filter(|_| !portal.is_empty());
             let user = fields.text("user").to_owned();
-            draw_refused(&StoragePage { refused: refused(findings), portal, targets, user, ..page })
+            let drbd_form = match &plan {
+                Plan::CreateDrbd(new) => Some(drbd_form(&app, &cluster, Some(new)).await?),
+                _ => None,
+            };
+            draw_refused(&StoragePage { drbd_form, refused: refused(findings), portal, targets, user, ..page })
         }
     }
 }
@@ -125,15 +143,33 @@ fn plan(fields: &Fields) -> Result<Plan, AppError> {
         let size = parse_size_mb(fields.text(name));
         size.ok_or_else(|| AppError::field(name, "enter a size such as 500M or 20G"))
     };
+    let file_system = FileSystem::parse(fields.text("file-system")).unwrap_or(FileSystem::Ext4);
+    let confirm = fields.optional("confirm");
     Ok(match fields.text("plan") {
         "log-in" => Plan::LogIn { portal: text("portal"), target: text("target"), user: fields.optional("user") },
         "grow-volume" => Plan::GrowVolume { group: text("group"), volume: text("volume"), add_mb: size("add")? },
+        "add-nodes" => Plan::AddNodes { group: text("group"), volume: text("volume") },
+        "convert-group" => Plan::ConvertGroup { group: text("group"), shared: text("access") == "shared", confirm },
+        "resolve-split-brain" => {
+            Plan::ResolveSplitBrain { resource: text("resource"), discard: NodeName(text("discard")), confirm }
+        }
+        "create-drbd" => {
+            let disks = fields.prefixed("disk-").into_iter().filter(|(_, disk)| !disk.is_empty());
+            Plan::CreateDrbd(NewDrbd {
+                resource: text("resource"),
+                disks: disks.map(|(node, disk)| (NodeName(node), disk)).collect(),
+                file_system,
+                mountpoint: text("mountpoint"),
+                service: ServiceName::parse(fields.text("service")),
+                erase: fields.all("erase"),
+            })
+        }
         _ => Plan::CreateVolume {
             disk: text("disk"),
             group: text("group"),
             volume: text("volume"),
             size_mb: if fields.text("size").is_empty() { None } else { Some(size("size")?) },
-            file_system: FileSystem::parse(fields.text("file-system")).unwrap_or(FileSystem::Ext4),
+            file_system,
             mountpoint: text("mountpoint"),
             service: fields.optional("service").map(|name| ServiceName::parse(&name)),
             erase: fields.optional("erase"),

@@ -12,6 +12,7 @@ pub mod connectivity;
 pub mod csv;
 pub mod detection;
 pub mod drafts;
+pub mod drbd;
 pub mod error;
 pub mod event_filter;
 pub mod events;

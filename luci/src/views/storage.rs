@@ -1,12 +1,14 @@
 //! The page "Storage": disks and volumes as the nodes see them, and the forms that change them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
+use shared::conf::model::Conf;
 use shared::sentence::Text;
-use shared::storage::{FileSystem, Finding, NodeFacts, size_text};
+use shared::storage::{FileSystem, Finding, LockManagers, NodeFacts, nodes_without_mount, size_text};
 
 use super::Shell;
+use super::drbd::{DrbdForm, DrbdLine, drbd_lines};
 use super::head::HeadPanel;
 use crate::app::Who;
 use crate::app::known_storage::SeenNode;
@@ -21,6 +23,7 @@ pub struct NodeLine {
     pub targets: Vec<String>,
     /// Why its storage is unknown.
     pub problem: Option<String>,
+    pub drbd_problem: Option<String>,
 }
 
 /// A disk that all nodes can reach.
@@ -44,6 +47,8 @@ pub struct VolumeLine {
     pub size: String,
     pub free: String,
     pub active_on: Vec<String>,
+    /// Nodes that were added after this GFS2 file system was mounted on every node.
+    pub missing_on: Vec<String>,
 }
 
 /// The form for a new volume, with what was entered.
@@ -83,12 +88,19 @@ pub struct StoragePanel {
     pub nodes: Vec<NodeLine>,
     pub disks: Vec<DiskLine>,
     pub volumes: Vec<VolumeLine>,
+    pub clustered_groups: BTreeSet<String>,
+    pub drbd: BTreeMap<String, DrbdLine>,
+    /// By node; empty if no node has a lockspace.
+    pub locks: Vec<(String, LockManagers)>,
 }
 
 impl StoragePanel {
-    pub fn new(cluster: &str, who: &Who, seen: &[SeenNode]) -> Self {
+    pub fn new(cluster: &str, who: &Who, seen: &[SeenNode], conf: Option<&Conf>) -> Self {
         let facts: Vec<NodeFacts> = seen.iter().map(|node| node.facts.clone()).collect();
         let awaited = seen.iter().filter(|node| node.is_awaited).map(|node| node.facts.name.to_string());
+        let known = || facts.iter().filter_map(NodeFacts::known);
+        let uses_locks = known().any(|(_, storage)| !storage.locks.lockspaces.is_empty());
+        let locks = known().filter(|_| uses_locks).map(|(node, storage)| (node.to_string(), storage.locks.clone()));
         Self {
             cluster: cluster.to_owned(),
             csrf: who.csrf().to_owned(),
@@ -96,7 +108,10 @@ impl StoragePanel {
             awaited: awaited.collect(),
             nodes: node_lines(&facts),
             disks: disk_lines(&facts),
-            volumes: volume_lines(&facts),
+            volumes: volume_lines(&facts, conf),
+            clustered_groups: known().flat_map(|(_, storage)| storage.clustered_groups.clone()).collect(),
+            drbd: drbd_lines(&facts),
+            locks: locks.collect(),
         }
     }
 }
@@ -107,7 +122,7 @@ pub struct StoragePage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub panel: StoragePanel,
-    /// What speaks against what was asked for: problem and remedy.
+    /// Problem and remedy of each failed check.
     pub refused: Vec<(Text, Text)>,
     pub portal: String,
     /// CHAP user, as entered.
@@ -115,6 +130,7 @@ pub struct StoragePage {
     /// Targets of the portal; `None`: not searched for.
     pub targets: Option<Vec<String>>,
     pub form: Option<VolumeForm>,
+    pub drbd_form: Option<DrbdForm>,
 }
 
 /// Problem and remedy of each finding.
@@ -129,6 +145,7 @@ fn node_lines(nodes: &[NodeFacts]) -> Vec<NodeLine> {
             name: node.name.to_string(),
             initiator: storage.and_then(|it| it.initiator.clone()).unwrap_or_default(),
             targets: storage.map(|it| it.sessions.iter().map(|one| one.target.clone()).collect()).unwrap_or_default(),
+            drbd_problem: storage.and_then(|it| it.drbd_problem.clone()),
             problem: node.storage.as_ref().err().cloned(),
         }
     };
@@ -158,18 +175,21 @@ fn disk_lines(nodes: &[NodeFacts]) -> Vec<DiskLine> {
 }
 
 /// Volumes of the groups that several nodes see.
-fn volume_lines(nodes: &[NodeFacts]) -> Vec<VolumeLine> {
+fn volume_lines(nodes: &[NodeFacts], conf: Option<&Conf>) -> Vec<VolumeLine> {
     let mut volumes: BTreeMap<&str, (usize, VolumeLine)> = BTreeMap::new();
     for node in nodes {
         for group in node.storage.iter().flat_map(|storage| &storage.groups) {
             for volume in &group.volumes {
                 let (seen, line) = volumes.entry(&volume.uuid).or_insert_with(|| {
+                    let missing =
+                        conf.into_iter().flat_map(|conf| nodes_without_mount(conf, &group.name, &volume.name));
                     let line = VolumeLine {
                         group: group.name.clone(),
                         volume: volume.name.clone(),
                         size: size_text(volume.size_bytes),
                         free: size_text(group.free_bytes),
                         active_on: Vec::new(),
+                        missing_on: missing.map(|node| node.0).collect(),
                     };
                     (0, line)
                 });
@@ -180,5 +200,7 @@ fn volume_lines(nodes: &[NodeFacts]) -> Vec<VolumeLine> {
             }
         }
     }
-    volumes.into_values().filter(|(seen, _)| *seen > 1 || nodes.len() == 1).map(|(_, line)| line).collect()
+    // While only one node responds, its volumes must not vanish from the page.
+    let responding = nodes.iter().filter_map(NodeFacts::known).count();
+    volumes.into_values().filter(|(seen, _)| *seen > 1 || responding == 1).map(|(_, line)| line).collect()
 }

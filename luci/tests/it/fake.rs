@@ -757,6 +757,7 @@ async fn storage(State(server): State<Server>) -> Response {
         volumes: vec![Volume { name: "data".into(), uuid: format!("volume-{name}"), size_bytes: 20 << 30, active }],
     };
     let disk = |id: &str, name: &str, content: &[&str], users: &[&str]| Disk {
+        link: Some(format!("/dev/disk/by-id/wwn-{id}")),
         id: id.into(),
         name: name.into(),
         size_bytes: 40 << 30,

@@ -1,14 +1,63 @@
 //! What a plan changes in the configuration once its steps are done.
 
-use super::{FileSystem, Plan};
+use super::{FileSystem, NewDrbd, Plan, drbd};
 use crate::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
-use crate::conf::{Document, EditError};
+use crate::conf::model::Conf;
+use crate::conf::{Document, EditError, view};
 use crate::ids::{DomainName, NodeName, ServiceName};
+use crate::tree::start_level;
 
 const CLUSTER_FILE_SYSTEM: &str = "clusterfs";
 
-/// The resources of a new volume. None if they are there already.
+/// The resources and services that a plan adds; empty if they exist already.
 pub fn edits(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> {
+    match plan {
+        Plan::CreateVolume { .. } => add_volume(plan, document),
+        Plan::CreateDrbd(new) => add_drbd(new, document),
+        Plan::AddNodes { group, volume } => {
+            let conf = view::read(document).0.ok_or(EditError::NotEditable)?;
+            Ok(mount_on(nodes_without_mount(&conf, group, volume), document, &format!("{group}-{volume}")))
+        }
+        Plan::LogIn { .. } | Plan::GrowVolume { .. } | Plan::ConvertGroup { .. } | Plan::ResolveSplitBrain { .. } => {
+            Ok(Vec::new())
+        }
+    }
+}
+
+/// For a GFS2 file system that was created for every node: the nodes that were added later.
+pub fn nodes_without_mount(conf: &Conf, group: &str, volume: &str) -> Vec<NodeName> {
+    let name = format!("{group}-{volume}");
+    let has_service = |node: &NodeName| conf.service(&mount_service(&name, node)).is_some();
+    let (with, without): (Vec<_>, Vec<_>) = conf.nodes.iter().map(|node| node.name.clone()).partition(has_service);
+    if with.is_empty() { Vec::new() } else { without }
+}
+
+fn add_drbd(new: &NewDrbd, document: &Document) -> Result<Vec<Edit>, EditError> {
+    let NewDrbd { resource: name, service, mountpoint, file_system, .. } = new;
+    let mut present = read(document, service)?.resources;
+    if present.iter().any(|one| one.kind == "drbd" && one.attributes.get("resource") == Some(name)) {
+        return Ok(Vec::new());
+    }
+    let mount = attributes(&[
+        ("name", name),
+        ("device", &drbd::device(name)),
+        ("mountpoint", mountpoint),
+        ("fstype", file_system.name()),
+        ("force_unmount", "1"),
+    ]);
+    // Addresses and scripts would start before a <drbd> beside them. Its children start in document order.
+    present.sort_by_key(|one| start_level("service", &one.kind));
+    present.insert(0, resource("fs", mount));
+    let drbd =
+        ResourceSpec { children: present, ..resource("drbd", attributes(&[("name", name), ("resource", name)])) };
+    Ok(vec![Edit::SetService {
+        name: service.clone(),
+        attributes: AttributeChanges::new(),
+        resources: Some(vec![drbd]),
+    }])
+}
+
+fn add_volume(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> {
     let Plan::CreateVolume { group, volume, file_system, mountpoint, service, .. } = plan else {
         return Ok(Vec::new());
     };
@@ -23,9 +72,9 @@ pub fn edits(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> {
             let kind = CLUSTER_FILE_SYSTEM.to_owned();
             let users = match service {
                 Some(service) => vec![first_in(document, service, vec![reference(&name)])?],
-                None => on_every_node(document, &name),
+                None => mount_on(nodes(document), document, &name),
             };
-            // When a file was last read is written to disk, and would be a lock for each read.
+            // Updating access times would take an exclusive lock for each read.
             let attributes = mount.into_iter().chain(attributes(&[("options", "noatime")])).collect();
             Ok([vec![Edit::AddResource { kind, attributes, actions: Vec::new() }], users].concat())
         }
@@ -69,11 +118,18 @@ fn first_in(document: &Document, service: &ServiceName, mut resources: Vec<Resou
     Ok(Edit::SetService { name: service.clone(), attributes: AttributeChanges::new(), resources: Some(resources) })
 }
 
-/// A service for each node that only this node can run. Other services on the node use the mounted file system.
-fn on_every_node(document: &Document, name: &str) -> Vec<Edit> {
+fn nodes(document: &Document) -> Vec<NodeName> {
     let nodes = document.select("/cluster/clusternodes/clusternode").into_iter();
-    let nodes = nodes.filter_map(|node| document.attribute(node, "name")).map(NodeName::from);
-    let edits = nodes.flat_map(|node| {
+    nodes.filter_map(|node| document.attribute(node, "name")).map(NodeName::from).collect()
+}
+
+fn mount_service(name: &str, node: &NodeName) -> ServiceName {
+    ServiceName::parse(&format!("{name}-{node}"))
+}
+
+/// A service for each node that only this node can run. Other services on the node use the mounted file system.
+fn mount_on(nodes: Vec<NodeName>, document: &Document, name: &str) -> Vec<Edit> {
+    let edits = nodes.into_iter().flat_map(|node| {
         let domain = DomainName::from(format!("only-{node}").as_str());
         let spec = DomainSpec {
             name: domain.clone(),
@@ -84,7 +140,7 @@ fn on_every_node(document: &Document, name: &str) -> Vec<Edit> {
         };
         let known = DomainSpec::read(document, &domain);
         let service = ServiceSpec {
-            name: ServiceName::parse(&format!("{name}-{node}")),
+            name: mount_service(name, &node),
             attributes: attributes(&[("domain", domain.as_str())]),
             resources: vec![reference(name)],
         };

@@ -1,94 +1,27 @@
-//! Shared storage of a cluster: what nodes report of it, what an administrator can ask for, and the steps that this takes.
+//! Shared storage of a cluster: what nodes report (`facts`), what an administrator can request (`Plan`), and the steps
+//! that carry it out (`steps`).
 //!
-//! Pure. ricci reads the facts of its node and carries out single steps. luci and `ccs` collect the facts of all nodes, have
-//! `checks` judge them, run the steps, and compare what the nodes see afterwards. Disks are named by what they report of
-//! themselves, never by a device name, which differs between nodes.
+//! Pure. ricci reads the facts of its node and runs single steps. luci and `ccs` collect the facts of all nodes, run
+//! the `checks`, run the steps, and compare the nodes afterwards. Disks are identified by world-wide name or serial
+//! number, because device names differ between nodes.
 
 mod checks;
+pub mod drbd;
 mod edits;
+mod facts;
+mod steps;
+
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{NodeName, ServiceName};
 
-pub use checks::{Finding, check, compare};
-pub use edits::edits;
-
-/// The storage of a node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct NodeStorage {
-    /// The name with which the node logs in to iSCSI targets.
-    pub initiator: Option<String>,
-    #[serde(default)]
-    pub sessions: Vec<Session>,
-    #[serde(default)]
-    pub disks: Vec<Disk>,
-    #[serde(default)]
-    pub groups: Vec<VolumeGroup>,
-    /// Mount points in /etc/fstab.
-    #[serde(default)]
-    pub fstab: Vec<String>,
-    /// Programs that storage needs and that are not installed, for example `iscsiadm` or `mkfs.xfs`.
-    #[serde(default)]
-    pub missing: Vec<String>,
-}
-
-/// A log-in to an iSCSI target.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "IscsiSession")]
-pub struct Session {
-    pub portal: String,
-    pub target: String,
-}
-
-/// A whole disk.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Disk {
-    /// World-wide name or serial number: the same on every node.
-    pub id: String,
-    /// Device name on this node.
-    pub name: String,
-    pub size_bytes: u64,
-    #[serde(default)]
-    pub model: String,
-    /// File systems, partitions and volume groups on it.
-    #[serde(default)]
-    pub content: Vec<String>,
-    /// Mount points and active volumes.
-    #[serde(default)]
-    pub users: Vec<String>,
-    /// Connections to it that no multipath device combines.
-    pub paths: usize,
-}
-
-/// A volume group of LVM.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct VolumeGroup {
-    pub name: String,
-    pub uuid: String,
-    pub size_bytes: u64,
-    pub free_bytes: u64,
-    /// The node that may use it; empty if all may.
-    #[serde(default)]
-    pub system_id: String,
-    /// Several nodes can use it at the same time, with locks of dlm.
-    #[serde(default)]
-    pub shared: bool,
-    #[serde(default)]
-    pub volumes: Vec<Volume>,
-}
-
-/// A logical volume.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "LogicalVolume")]
-pub struct Volume {
-    pub name: String,
-    pub uuid: String,
-    pub size_bytes: u64,
-    /// Whether this node has activated it.
-    pub active: bool,
-}
+pub use checks::{Finding, check, check_edits, compare};
+pub use edits::{edits, nodes_without_mount};
+pub use facts::{Disk, LockManagers, Lockspace, NodeFacts, NodeStorage, Session, Volume, VolumeGroup};
+pub use steps::{Step, StepDone, StepRequest, stages};
 
 /// File systems for one node at a time, and GFS2 for all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -147,122 +80,44 @@ pub enum Plan {
     },
     /// Enlarge a volume and its file system while the service runs.
     GrowVolume { group: String, volume: String, add_mb: u64 },
+    /// Prepare a GFS2 file system for nodes that were added: add journals, and mount it there.
+    AddNodes { group: String, volume: String },
+    /// Convert a clustered volume group of RHEL 6. Its data is kept.
+    ConvertGroup {
+        group: String,
+        /// For all nodes at once (GFS2) instead of one node at a time.
+        shared: bool,
+        /// The name of the group again, to confirm that the old cluster has stopped.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        confirm: Option<String>,
+    },
+    /// Create a DRBD resource with a file system from two local disks, and add it to a service.
+    CreateDrbd(NewDrbd),
+    /// Reconnect a DRBD resource after a split brain.
+    ResolveSplitBrain {
+        resource: String,
+        /// The node whose changes are lost.
+        discard: NodeName,
+        /// The name of that node again.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        confirm: Option<String>,
+    },
 }
 
-/// What ricci does on its node in one go. Each step may be repeated.
+/// The settings of a new DRBD resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "step", rename_all = "kebab-case")]
-#[schemars(rename = "StorageStep")]
-pub enum Step {
-    LogIn {
-        portal: String,
-        target: String,
-        user: Option<String>,
-        /// Another node has the same initiator name.
-        new_initiator: bool,
-    },
-    /// Look at all disks again, and let LVM keep apart which node owns a volume group.
-    Rescan,
-    CreateVolume {
-        disk: String,
-        group: String,
-        volume: String,
-        size_mb: Option<u64>,
-        file_system: FileSystem,
-        /// For GFS2: how many nodes can mount it at the same time.
-        #[serde(default)]
-        journals: usize,
-        erase: bool,
-    },
-    GrowVolume {
-        group: String,
-        volume: String,
-        /// Size afterwards.
-        size_mb: u64,
-    },
-}
-
-/// The body that hands a step to ricci.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-pub struct StepRequest {
-    pub step: Step,
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct NewDrbd {
+    pub resource: String,
+    /// The ID of a disk for each of two nodes.
+    pub disks: BTreeMap<NodeName, String>,
+    pub file_system: FileSystem,
+    pub mountpoint: String,
+    pub service: ServiceName,
+    /// The IDs of the disks whose data may be erased.
     #[serde(default)]
-    pub password: Option<String>,
-}
-
-/// What a step did, for the administrator.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct StepDone {
-    pub text: String,
-}
-
-/// The storage of one node, or why it is unknown.
-#[derive(Debug, Clone)]
-pub struct NodeFacts {
-    pub name: NodeName,
-    pub storage: Result<NodeStorage, String>,
-}
-
-impl NodeFacts {
-    fn known(&self) -> Option<(&NodeName, &NodeStorage)> {
-        self.storage.as_ref().ok().map(|storage| (&self.name, storage))
-    }
-}
-
-impl NodeStorage {
-    pub fn disk(&self, id: &str) -> Option<&Disk> {
-        self.disks.iter().find(|disk| disk.id == id)
-    }
-
-    pub fn group(&self, name: &str) -> Option<&VolumeGroup> {
-        self.groups.iter().find(|group| group.name == name)
-    }
-
-    /// A volume that this node has activated.
-    fn active(&self, group: &str, volume: &str) -> Option<&Volume> {
-        self.group(group)?.volumes.iter().find(|one| one.name == volume && one.active)
-    }
-}
-
-/// The steps of a plan: those of a stage run side by side, a stage begins when the one before has succeeded.
-pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Vec<(NodeName, Step)>> {
-    let known: Vec<_> = nodes.iter().filter_map(NodeFacts::known).collect();
-    let rescan = |except: Option<&NodeName>| -> Vec<(NodeName, Step)> {
-        let others = known.iter().filter(|(name, _)| Some(*name) != except);
-        others.map(|(name, _)| ((*name).clone(), Step::Rescan)).collect()
-    };
-    match plan {
-        Plan::LogIn { portal, target, user } => {
-            let step = |(place, (name, storage)): (usize, &(&NodeName, &NodeStorage))| {
-                let new_initiator = known[..place].iter().any(|(_, other)| other.initiator == storage.initiator);
-                let (portal, target, user) = (portal.clone(), target.clone(), user.clone());
-                ((*name).clone(), Step::LogIn { portal, target, user, new_initiator })
-            };
-            vec![known.iter().enumerate().map(step).collect()]
-        }
-        Plan::CreateVolume { disk, group, volume, size_mb, file_system, erase, .. } => {
-            let create = Step::CreateVolume {
-                disk: disk.clone(),
-                group: group.clone(),
-                volume: volume.clone(),
-                size_mb: *size_mb,
-                file_system: *file_system,
-                // One more for a later node.
-                journals: nodes.len() + 1,
-                erase: erase.is_some(),
-            };
-            let worker = known.first().map(|(name, _)| ((*name).clone(), create));
-            vec![rescan(None), worker.into_iter().collect(), rescan(None)]
-        }
-        Plan::GrowVolume { group, volume, add_mb } => {
-            let owner = known.iter().find_map(|(name, storage)| Some((*name, storage.active(group, volume)?)));
-            let grow = |(owner, there): (&NodeName, &Volume)| {
-                let size_mb = (there.size_bytes >> 20).saturating_add(*add_mb);
-                (owner.clone(), Step::GrowVolume { group: group.clone(), volume: volume.clone(), size_mb })
-            };
-            vec![owner.map(grow).into_iter().collect(), rescan(owner.map(|(name, _)| name))]
-        }
-    }
+    pub erase: Vec<String>,
 }
 
 /// `500M`, `2G`, `1T`; a number alone means GB.

@@ -26,7 +26,7 @@ pub(super) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/storage/targets", ADMINISTRATOR, targets)
             .doc(says("List the targets of an iSCSI server", 200, "IscsiTargets").asking(PORTAL)),
         post("/api/v1/clusters/{cluster}/storage", ADMINISTRATOR, change).doc(takes(
-            "Log in to a target, create or enlarge a volume; the response names the task",
+            "Change iSCSI sessions, volumes or DRBD resources; the response names the task",
             "ChangeStorage",
             202,
             "StorageTask",

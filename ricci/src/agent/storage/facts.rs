@@ -2,16 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 use shared::storage::{Disk, NodeStorage, Session, Volume, VolumeGroup};
 
-use super::{INITIATOR, SYSTEM_FOLDERS, run};
+use super::{INITIATOR, drbd, end_of, is_installed, run};
 use crate::agent::files::{self, off_loop};
 use crate::agent::problem::ApiError;
+use crate::corosync::query;
+use crate::lock_managers;
 
 /// Programs that storage needs.
-const PROGRAMS: [&str; 7] = ["iscsiadm", "lvm", "mkfs.ext4", "mkfs.xfs", "mkfs.gfs2", "dlm_controld", "lvmlockd"];
+const PROGRAMS: [&str; 8] =
+    ["drbdadm", "iscsiadm", "lvm", "mkfs.ext4", "mkfs.xfs", "mkfs.gfs2", "dlm_controld", "lvmlockd"];
+/// Kernel modules that not every kernel has. gfs2 depends on dlm.
+const MODULES: [&str; 2] = ["drbd", "gfs2"];
+const COROSYNC_WAIT: Duration = Duration::from_secs(5);
 /// Without NAME, lsblk prints a flat list, in which no disk has users.
 const COLUMNS: &str = "NAME,PATH,TYPE,SIZE,WWN,SERIAL,MODEL,FSTYPE,LABEL,PTTYPE,MOUNTPOINTS";
 
@@ -34,15 +41,43 @@ pub(super) async fn read() -> Result<NodeStorage, ApiError> {
         (initiator, text("/etc/fstab").map(|text| mount_points(&text)).unwrap_or_default())
     });
     let (disks, groups, sessions, (initiator, fstab)) = tokio::join!(disks(), groups(), sessions(), files);
-    let is_missing = |program: &&str| !SYSTEM_FOLDERS.iter().any(|folder| Path::new(folder).join(program).exists());
+    let (drbd, addresses, missing_modules) = tokio::join!(drbd::read(), addresses(), missing_modules());
+    let groups = groups?;
     Ok(NodeStorage {
         initiator,
         sessions: sessions?,
         disks: disks?.into_iter().map(|found| found.disk).collect(),
-        groups: groups?,
+        groups: groups.usable,
         fstab,
-        missing: PROGRAMS.into_iter().filter(is_missing).map(str::to_owned).collect(),
+        missing: PROGRAMS.into_iter().filter(|program| !is_installed(program)).map(str::to_owned).collect(),
+        missing_modules,
+        hostname: hostname(),
+        addresses,
+        clustered_groups: groups.clustered,
+        locks: off_loop(lock_managers::read).await,
+        drbd_problem: drbd.as_ref().err().cloned(),
+        drbd: drbd.unwrap_or_default(),
     })
+}
+
+pub(super) fn hostname() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
+/// The addresses from which corosync sends to another node.
+async fn addresses() -> Vec<String> {
+    let other = query::link_status(COROSYNC_WAIT).await.into_iter().flatten().find(|node| !node.is_local);
+    other.into_iter().flat_map(|node| node.links).map(|link| link.from_address).collect()
+}
+
+async fn missing_modules() -> Vec<String> {
+    let mut missing = Vec::new();
+    for module in MODULES.into_iter().filter(|module| !Path::new("/sys/module").join(module).exists()) {
+        if end_of("modprobe", &["--dry-run", module]).await.is_ok_and(|ended| ended.code != Some(0)) {
+            missing.push(module.to_owned());
+        }
+    }
+    missing
 }
 
 /// `InitiatorName=iqn…`; packages write `GenerateName=yes` where a name is still to be made.
@@ -102,7 +137,24 @@ struct Device {
 /// The disks that can be told apart on all nodes.
 pub(super) async fn disks() -> Result<Vec<Found>, ApiError> {
     let ended = run("lsblk", &["--json", "--bytes", "--output", COLUMNS]).await?;
-    read_disks(&ended.stdout)
+    let mut disks = read_disks(&ended.stdout)?;
+    Ok(off_loop(move || {
+        let links = stable_links();
+        for found in &mut disks {
+            found.disk.link = found.device.canonicalize().ok().and_then(|device| links.get(&device).cloned());
+        }
+        disks
+    })
+    .await)
+}
+
+/// One name in /dev/disk/by-id for each device. Names that LVM adds are skipped: they vanish when the disk is erased.
+fn stable_links() -> BTreeMap<PathBuf, String> {
+    let entries = std::fs::read_dir("/dev/disk/by-id").into_iter().flatten().flatten();
+    let entries = entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with("lvm-"));
+    let mut links: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    links.sort();
+    links.into_iter().filter_map(|link| Some((link.canonicalize().ok()?, link.display().to_string()))).collect()
 }
 
 fn read_disks(json: &str) -> Result<Vec<Found>, ApiError> {
@@ -121,6 +173,7 @@ fn read_disks(json: &str) -> Result<Vec<Found>, ApiError> {
             disk: Disk {
                 id,
                 name: device.path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+                link: None,
                 size_bytes: device.size,
                 model,
                 content: content(&device),
@@ -201,17 +254,30 @@ struct VolumeRow {
     lv_active: String,
 }
 
-/// All volume groups, also those that belong to other nodes or to all.
-pub(super) async fn groups() -> Result<Vec<VolumeGroup>, ApiError> {
+/// The volume groups that a node sees.
+#[derive(Default)]
+pub(super) struct Groups {
+    /// Includes those that belong to other nodes.
+    pub(super) usable: Vec<VolumeGroup>,
+    pub(super) clustered: Vec<String>,
+}
+
+pub(super) async fn groups() -> Result<Groups, ApiError> {
     let report = |report: &'static str, columns: &'static str| async move {
-        let format =
-            ["--foreign", "--shared", "--reportformat", "json", "--units", "b", "--nosuffix", "--options", columns];
-        run("lvm", &[&[report], &format[..]].concat()).await
+        // With locks, the report would block while dlm waits for fencing.
+        let scope = [report, "--foreign", "--shared", "--nolocking"];
+        let format = ["--reportformat", "json", "--units", "b", "--nosuffix", "--options", columns];
+        run("lvm", &[&scope[..], &format].concat()).await
     };
     let groups = report("vgs", "vg_name,vg_uuid,vg_size,vg_free,vg_systemid,vg_lock_type").await;
     let volumes = report("lvs", "vg_name,lv_name,lv_uuid,lv_size,lv_active").await;
-    let (Ok(groups), Ok(volumes)) = (groups, volumes) else { return Ok(Vec::new()) };
-    read_groups(&groups.stdout, &volumes.stdout).map_err(|error| ApiError::internal(&error))
+    let (Ok(groups), Ok(volumes)) = (groups, volumes) else { return Ok(Groups::default()) };
+    // LVM names a clustered group only in this warning.
+    let skipped = |line: &str| Some(line.split_once("Skipping clustered VG ")?.1.strip_suffix('.')?.to_owned());
+    Ok(Groups {
+        usable: read_groups(&groups.stdout, &volumes.stdout).map_err(|error| ApiError::internal(&error))?,
+        clustered: groups.stderr.lines().filter_map(skipped).collect(),
+    })
 }
 
 fn read_groups(groups: &str, volumes: &str) -> Result<Vec<VolumeGroup>, serde_json::Error> {

@@ -1,11 +1,10 @@
 //! Volume groups that several nodes use at the same time, with locks of dlm: GFS2 needs them.
 
 use std::fs;
-use std::path::Path;
 
 use shared::storage::FileSystem;
 
-use super::{SYSTEM_FOLDERS, run};
+use super::run;
 use crate::agent::problem::ApiError;
 
 /// For LVM commands on shared volume groups.
@@ -23,11 +22,6 @@ pub(super) async fn start() -> Result<(), ApiError> {
     run("systemctl", &["start", "dlm", "lvmlockd"]).await.map(drop)
 }
 
-/// A node may see shared volume groups that it has no part in.
-pub(super) fn are_installed() -> bool {
-    SYSTEM_FOLDERS.iter().any(|folder| Path::new(folder).join("lvmlockd").exists())
-}
-
 /// Every node keeps LVM's lock daemon running: without it, LVM refuses to change local volume groups, too.
 pub(super) async fn keep_running() -> Result<(), ApiError> {
     run("systemctl", &["enable", "--now", "lvmlockd"]).await.map(drop)
@@ -40,6 +34,31 @@ pub(super) async fn make_gfs2(device: &str, group: &str, volume: &str, journals:
     let journals = journals.to_string();
     let words = ["-q", "-O", "-K", "-p", "lock_dlm", "-t", &table, "-j", &journals, device];
     run("mkfs.gfs2", &words).await.map(drop)
+}
+
+/// `None` if the device is not mounted here, or has another file system.
+pub(super) async fn gfs2_mount_point(device: &str) -> Option<String> {
+    let words = ["--noheadings", "--first-only", "--types", "gfs2", "--output", "TARGET", "--source", device];
+    Some(run("findmnt", &words).await.ok()?.stdout.trim().to_owned())
+}
+
+pub(super) async fn add_journals(group: &str, volume: &str, wanted: usize) -> Result<String, ApiError> {
+    let device = format!("/dev/{group}/{volume}");
+    let Some(mount_point) = gfs2_mount_point(&device).await else {
+        return Err(ApiError::refused(format!("{group}/{volume} is not mounted as GFS2 on this node")));
+    };
+    let present = count_journals(&mount_point).await?;
+    if present < wanted {
+        run("gfs2_jadd", &["-q", "-j", &(wanted - present).to_string(), &mount_point]).await?;
+    }
+    Ok(format!("{group}/{volume} has {} journals", present.max(wanted)))
+}
+
+/// Lists the journals as gfs2_jadd does. The blocks on the disk are outdated while the file system is mounted.
+async fn count_journals(mount_point: &str) -> Result<usize, ApiError> {
+    // The mount ends with its namespace.
+    let list = r#"mount -t gfs2meta "$0" /mnt && ls /mnt/jindex"#;
+    Ok(run("unshare", &["--mount", "sh", "-c", list, mount_point]).await?.stdout.lines().count())
 }
 
 /// mkfs.gfs2 allows letters, digits, dashes and underscores.

@@ -15,6 +15,7 @@ mod remote;
 mod section;
 mod splice;
 mod storage;
+mod storage_plan;
 mod target;
 
 use std::process::ExitCode;
@@ -82,8 +83,12 @@ Services:
 Shared storage (requires -h):
   --lsstorage  --loginiscsi SERVER [TARGET [user=NAME]]
   --addvolume DISK group=NAME mountpoint=DIR service=SERVICE
-              [volume=NAME] [size=SIZE] [fstype=ext4|xfs] [erase=DISK]
-  --growvolume GROUP/VOLUME SIZE
+              [volume=NAME] [size=SIZE] [fstype=ext4|xfs|gfs2] [erase=DISK]
+  --growvolume GROUP/VOLUME SIZE  --sharevolume GROUP/VOLUME
+  --convertgroup GROUP access=shared|exclusive confirm=GROUP
+  --adddrbd NAME disks=NODE/DISK,NODE/DISK mountpoint=DIR service=SERVICE
+            [fstype=ext4|xfs] [erase=DISK,DISK]
+  --resolvedrbd NAME discard=NODE confirm=NODE
 Quorum disk and other sections:
   --lsquorum  --setquorumd [OPTIONS]  --addheuristic OPTIONS
   --rmheuristic OPTIONS  --lsmisc  --settotem  --setcman  --setrm
@@ -126,7 +131,7 @@ fn run() -> Result<String, Fault> {
         Some("setconf") => set_conf(&options)?,
         Some("checkconf") => check_conf(&options)?,
         Some("movesecrets") => move_secrets(&options)?,
-        Some(command @ ("lsstorage" | "loginiscsi" | "addvolume" | "growvolume")) => storage::run(command, &options)?,
+        Some(command) if storage::COMMANDS.contains(&command) => storage::run(command, &options)?,
         Some("import-heartbeat") => heartbeat::run(&options)?,
         Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, &options)?,
         Some(command) => on_configuration(command, &options)?,

@@ -128,6 +128,10 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("addvolume", "DISK", NOTHING, "create a volume on a shared disk and add it to a service")
         .then("OPTIONS"),
     long_value("growvolume", "GROUP/VOLUME", NOTHING, "enlarge a volume and its file system").then("SIZE"),
+    long_value("sharevolume", "GROUP/VOLUME", NOTHING, "prepare a GFS2 file system for nodes that were added"),
+    long_value("convertgroup", "GROUP", NOTHING, "convert a clustered volume group of RHEL 6").then("OPTIONS"),
+    long_value("adddrbd", "NAME", NOTHING, "create a DRBD resource and add it to a service").then("OPTIONS"),
+    long_value("resolvedrbd", "NAME", NOTHING, "resolve a split brain of a DRBD resource").then("OPTIONS"),
     long("lsquorum", "show the quorum disk"),
     long("setquorumd", "configure the quorum disk").then("[OPTIONS]"),
     long("addheuristic", "add a quorum disk heuristic").then("OPTIONS"),

@@ -1,5 +1,4 @@
-//! Shared storage with `ccs -h`: lists what the nodes report, logs in to iSCSI targets, creates and enlarges volumes. The same checks
-//! and steps as in luci (`shared::storage`), run from here.
+//! The storage commands of `ccs -h`. They run the same checks and steps as luci (`shared::storage`).
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -9,22 +8,25 @@ use shared::api::path;
 use shared::checks::Severity;
 use shared::conf::edit::{Edit, apply, apply_all};
 use shared::conf::load;
-use shared::ids::{ConfVersion, NodeName, ServiceName};
+use shared::ids::{ConfVersion, NodeName};
 use shared::storage::{
-    FileSystem, Finding, NodeFacts, Plan, StepDone, StepRequest, check, compare, edits, parse_size_mb, size_text,
-    stages,
+    Finding, NodeFacts, NodeStorage, Plan, StepDone, StepRequest, check, check_edits, compare, edits, size_text, stages,
 };
 
 use super::fault::Fault;
 use super::home::Home;
-use super::options::{Options, attributes};
+use super::options::Options;
 use super::remote::{Remote, SLOW, ask_password};
+use super::storage_plan::plan;
 use super::target::Target;
 use super::{credentials, hosts, open_host, terms};
 use crate::cli::console::complain;
 
 /// ricci itself gives up after 120 s.
 const STEP: Duration = Duration::from_secs(130);
+
+pub(super) const COMMANDS: [&str; 8] =
+    ["lsstorage", "loginiscsi", "addvolume", "growvolume", "sharevolume", "convertgroup", "adddrbd", "resolvedrbd"];
 
 /// A node and its ricci.
 type Node = (NodeName, Result<Remote, Fault>);
@@ -43,24 +45,11 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let plan = match (command, &words[..]) {
         ("lsstorage", []) => return Ok(render(&facts(&nodes))),
         ("loginiscsi", [portal]) => return targets(&nodes, portal),
-        ("loginiscsi", [portal, target, rest @ ..]) => {
-            let user = match rest {
-                [] => None,
-                [user] => Some(user.strip_prefix("user=").unwrap_or(user).to_owned()),
-                [_, word, ..] => return Err(Fault::usage(format!("unexpected argument '{word}'"))),
-            };
-            Plan::LogIn { portal: (*portal).to_owned(), target: (*target).to_owned(), user }
-        }
-        ("addvolume", [disk, _, ..]) => volume(disk, &options.words[1..])?,
-        ("growvolume", [name, size]) => {
-            let (group, volume) =
-                name.split_once('/').ok_or_else(|| Fault::usage("name the volume as GROUP/VOLUME"))?;
-            Plan::GrowVolume { group: group.to_owned(), volume: volume.to_owned(), add_mb: size_mb(size)? }
-        }
-        _ => return Err(Fault::usage(format!("invalid use of --{command}"))),
+        _ => plan(command, &options.words)?,
     };
     let before = facts(&nodes);
     refuse(check(&plan, &before, &conf))?;
+    refuse(check_edits(&plan, &load(&source.text)))?;
     let password = match &plan {
         Plan::LogIn { target, user: Some(_), .. } => Some(ask_password(target)?),
         _ => None,
@@ -122,39 +111,6 @@ fn targets(nodes: &[Node], portal: &str) -> Result<String, Fault> {
     Ok(found.iter().map(|target| format!("{target}\n")).collect())
 }
 
-fn size_mb(text: &str) -> Result<u64, Fault> {
-    parse_size_mb(text).ok_or_else(|| Fault::usage(format!("'{text}' is not a size; examples: 500M, 20G")))
-}
-
-fn volume(disk: &str, words: &[String]) -> Result<Plan, Fault> {
-    let mut given = attributes(words)?;
-    let mut take = |name: &str| given.iter().position(|(key, _)| key == name).map(|place| given.remove(place).1);
-    let needed = |name: &str, value: Option<String>| value.ok_or_else(|| Fault::usage(format!("{name}= is missing")));
-    let kind = take("fstype").unwrap_or_else(|| "ext4".to_owned());
-    let plan = Plan::CreateVolume {
-        disk: disk.to_owned(),
-        group: needed("group", take("group"))?,
-        volume: take("volume").unwrap_or_else(|| "data".to_owned()),
-        size_mb: take("size").map(|size| size_mb(&size)).transpose()?,
-        file_system: FileSystem::parse(&kind).ok_or_else(|| Fault::usage("fstype= is ext4, xfs or gfs2"))?,
-        mountpoint: needed("mountpoint", take("mountpoint"))?,
-        service: service(take("service"), &kind)?,
-        erase: take("erase"),
-    };
-    match given.first() {
-        Some((name, _)) => Err(Fault::usage(format!("{name}= is not an option of --addvolume"))),
-        None => Ok(plan),
-    }
-}
-
-/// Only GFS2 can do without: every node mounts it.
-fn service(name: Option<String>, file_system: &str) -> Result<Option<ServiceName>, Fault> {
-    match name {
-        None if file_system != FileSystem::Gfs2.name() => Err(Fault::usage("service= is missing")),
-        name => Ok(name.map(|name| ServiceName::parse(&name))),
-    }
-}
-
 fn render(nodes: &[NodeFacts]) -> String {
     let mut text = String::new();
     for node in nodes {
@@ -180,6 +136,23 @@ fn render(nodes: &[NodeFacts]) -> String {
                 let _ = writeln!(text, "  volume: {}/{}, {size}, {free} free{active}", group.name, volume.name);
             }
         }
+        render_states(&mut text, storage);
     }
     text
+}
+
+fn render_states(text: &mut String, storage: &NodeStorage) {
+    for group in &storage.clustered_groups {
+        let _ = writeln!(text, "  group: {group}, clustered (RHEL 6); convert it with --convertgroup");
+    }
+    for space in &storage.locks.lockspaces {
+        let _ = writeln!(text, "  lockspace: {}, {}", space.name, if space.blocked { "blocked" } else { "working" });
+    }
+    for resource in &storage.drbd {
+        let role = if resource.primary { "primary" } else { "secondary" };
+        let _ = writeln!(text, "  drbd: {}, {role}. {}", resource.name, resource.describe());
+    }
+    if let Some(why) = &storage.drbd_problem {
+        let _ = writeln!(text, "  drbd: unknown ({why})");
+    }
 }

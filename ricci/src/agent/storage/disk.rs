@@ -1,0 +1,92 @@
+//! Erases disks and creates file systems, with the checks that protect existing data.
+
+use shared::api::ProblemCode;
+use shared::storage::FileSystem;
+use tokio::io::AsyncReadExt as _;
+
+use super::facts::{self, Found};
+use super::{end_of, failure, run};
+use crate::agent::problem::ApiError;
+
+/// The superblocks of all common file systems begin within this part of a device.
+const SIGNATURES_BYTES: usize = 1 << 20;
+
+pub(super) async fn find(id: &str) -> Result<Found, ApiError> {
+    let found = facts::disks().await?.into_iter().find(|found| found.disk.id == id);
+    found.ok_or_else(|| ApiError::new(ProblemCode::NotFound, format!("this node does not see the disk {id}")))
+}
+
+/// Succeeds if the disk is unused and empty afterwards.
+pub(super) async fn clear(found: &Found, may_erase: bool) -> Result<(), ApiError> {
+    let disk = &found.disk;
+    if !disk.users.is_empty() {
+        return Err(ApiError::refused(format!("the disk {} is in use: {}", disk.id, disk.users.join(", "))));
+    }
+    // lsblk reports what udev saw last; another node may have written to the disk since.
+    if disk.content.is_empty() && is_empty(&found.device.display().to_string()).await? {
+        return Ok(());
+    }
+    if !may_erase {
+        return Err(ApiError::refused(format!("the disk {} contains data; confirm with its ID to erase it", disk.id)));
+    }
+    for part in found.parts.iter().chain([&found.device]) {
+        run("wipefs", &["--all", "--force", &part.display().to_string()]).await?;
+    }
+    if !found.parts.is_empty() {
+        run("blockdev", &["--rereadpt", &found.device.display().to_string()]).await?;
+    }
+    run("udevadm", &["settle"]).await.map(drop)
+}
+
+/// Creates ext4 or xfs. Blocks are not discarded, because that takes minutes on a large disk.
+pub(super) async fn make_local_file_system(device: &str, kind: FileSystem) -> Result<(), ApiError> {
+    match kind {
+        FileSystem::Ext4 => run("mkfs.ext4", &["-q", "-E", "nodiscard", device]).await.map(drop),
+        FileSystem::Xfs => run("mkfs.xfs", &["-q", "-K", device]).await.map(drop),
+        FileSystem::Gfs2 => Err(ApiError::refused("GFS2 requires a shared volume group")),
+    }
+}
+
+/// Whether a volume contains nothing. If it cannot be read, that is an error: an existing file system must not be overwritten.
+pub(super) async fn is_empty(device: &str) -> Result<bool, ApiError> {
+    // blkid reports an unreadable device as empty.
+    let mut start = vec![0; SIGNATURES_BYTES];
+    let mut file = tokio::fs::File::open(device).await.map_err(|error| unreadable(device, &error))?;
+    file.read_exact(&mut start).await.map_err(|error| unreadable(device, &error))?;
+    let arguments = ["--probe", device];
+    let ended = end_of("blkid", &arguments).await?;
+    match ended.code {
+        Some(0) => Ok(false),
+        Some(2) => Ok(true),
+        // 8: signatures of several file systems.
+        _ => Err(failure("blkid", &arguments, &ended)),
+    }
+}
+
+fn unreadable(device: &str, error: &std::io::Error) -> ApiError {
+    ApiError::refused(format!("cannot read {device}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_readable_volume_without_file_system_is_empty() {
+        let volume = tempfile::NamedTempFile::new().expect("file");
+        volume.as_file().set_len(8 << 20).expect("size");
+        let path = volume.path().to_str().expect("path");
+        assert!(is_empty(path).await.expect("readable"));
+        run("mkfs.ext4", &["-q", path]).await.expect("file system");
+        assert!(!is_empty(path).await.expect("readable"));
+        // The signature of squashfs as well: blkid cannot decide.
+        volume.as_file().write_all_at(b"hsqs", 0).expect("written");
+        volume.as_file().write_all_at(&[4], 28).expect("written");
+        let refused = is_empty(path).await.expect_err("two file systems");
+        assert!(format!("{refused:?}").contains("ambivalent result"), "{refused:?}");
+        let refused = is_empty("/nonexistent/volume").await.expect_err("no device");
+        assert!(format!("{refused:?}").contains("cannot read /nonexistent/volume"), "{refused:?}");
+    }
+}

@@ -1,0 +1,122 @@
+//! Reports, creates and reconnects DRBD resources with drbdadm. The resource agent `drbd` promotes them for services.
+
+use std::path::Path;
+
+use shared::storage::FileSystem;
+use shared::storage::drbd::{self, Condition, Definition, Resource};
+
+use super::{disk, end_of, facts, is_installed, run};
+use crate::agent::files;
+use crate::agent::problem::ApiError;
+
+const FOLDER: &str = "/etc/drbd.d";
+/// DRBD tries to connect every 10 s.
+const CONNECT_WAIT_S: u32 = 45;
+
+/// The resources of this node, or why they are unknown.
+pub(super) async fn read() -> Result<Vec<Resource>, String> {
+    if !is_installed("drbdadm") {
+        return Ok(Vec::new());
+    }
+    let dump = end_of("drbdadm", &["dump-xml"]).await.map_err(|_| "drbdadm does not respond".to_owned())?;
+    let states = tokio::fs::read_to_string("/proc/drbd").await.unwrap_or_default();
+    if !states.is_empty() && !states.starts_with("version: 8.") {
+        return Err("only DRBD 8.4 is supported".to_owned());
+    }
+    match dump.code {
+        _ if dump.stderr.contains("no resources defined") => Ok(Vec::new()),
+        Some(0) => {
+            drbd::read(&dump.stdout, &states, &facts::hostname()).ok_or_else(|| "drbdadm printed invalid XML".into())
+        }
+        _ => Err(dump.stderr.lines().take(2).map(str::trim).collect::<Vec<_>>().join(" ")),
+    }
+}
+
+async fn find(name: &str) -> Result<Resource, ApiError> {
+    let found = read().await.map_err(ApiError::refused)?.into_iter().find(|resource| resource.name == name);
+    found.ok_or_else(|| ApiError::refused(format!("this node has no DRBD resource {name}")))
+}
+
+pub(super) async fn create(definition: &Definition, id: &str, erase: bool) -> Result<String, ApiError> {
+    let name = definition.resource.as_str();
+    let text = definition.render().ok_or_else(|| ApiError::refused("invalid name of a resource, host or disk"))?;
+    let found = disk::find(id).await?;
+    let own = definition.hosts.iter().find(|host| host.hostname == facts::hostname());
+    if own.is_none_or(|host| Some(&host.disk) != found.disk.link.as_ref()) {
+        return Err(ApiError::refused(format!("the DRBD resource {name} does not use the disk {id} on this node")));
+    }
+    let path = Path::new(FOLDER).join(format!("{name}.res"));
+    let present = files::read(&path)?;
+    if present.as_ref().is_some_and(|present| present != text.as_bytes()) {
+        return Err(ApiError::refused(format!("{} already exists; choose another name", path.display())));
+    }
+    // drbdadm chooses the format of the metadata by the version of the loaded module.
+    run("modprobe", &["drbd"]).await?;
+    let has_metadata = present.is_some() && run("drbdadm", &["dstate", name]).await.is_ok();
+    if !has_metadata {
+        disk::clear(&found, erase).await?;
+        files::write_atomic(&path, text.as_bytes(), 0o644)?;
+        if let Err(error) = run("drbdadm", &["create-md", "--force", name]).await {
+            // One invalid file makes drbdadm fail for all resources.
+            let _ = tokio::fs::remove_file(&path).await;
+            return Err(error);
+        }
+    }
+    run("systemctl", &["enable", "--now", &format!("drbd@{name}.target")]).await?;
+    Ok(format!("DRBD resource {name} started"))
+}
+
+pub(super) async fn format(name: &str, kind: FileSystem) -> Result<String, ApiError> {
+    wait_connected(&find(name).await?).await?;
+    if run("drbdadm", &["dstate", name]).await?.stdout.trim() == "Inconsistent/Inconsistent" {
+        // Neither disk has data, so the initial synchronization is unnecessary.
+        run("drbdadm", &["new-current-uuid", "--clear-bitmap", &format!("{name}/0")]).await?;
+    }
+    run("drbdadm", &["primary", name]).await?;
+    let formatted = format_if_empty(&drbd::device(name), kind).await;
+    // udev opens the device after each change, which prevents the demotion.
+    let _ = run("udevadm", &["settle"]).await;
+    run("drbdadm", &["secondary", name]).await?;
+    formatted.map(|()| format!("{} file system created on {name}", kind.name()))
+}
+
+async fn format_if_empty(device: &str, kind: FileSystem) -> Result<(), ApiError> {
+    run("udevadm", &["settle"]).await?;
+    if disk::is_empty(device).await? { disk::make_local_file_system(device, kind).await } else { Ok(()) }
+}
+
+/// The node that discards its changes connects first and does not wait for the other one.
+pub(super) async fn connect(name: &str, discard: bool) -> Result<String, ApiError> {
+    let resource = find(name).await?;
+    if !discard {
+        if resource.condition == Condition::Disconnected {
+            run("drbdadm", &["connect", name]).await?;
+        }
+        wait_connected(&resource).await?;
+        return Ok(format!("DRBD resource {name} connected"));
+    }
+    if resource.primary {
+        return Err(ApiError::refused(format!("this node is using {name}; disable its service first")));
+    }
+    if resource.condition > Condition::Receiving {
+        if resource.condition != Condition::Disconnected {
+            run("drbdadm", &["disconnect", name]).await?;
+        }
+        run("drbdadm", &["connect", "--discard-my-data", name]).await?;
+    }
+    Ok(format!("DRBD resource {name} takes the data of the other node"))
+}
+
+async fn wait_connected(resource: &Resource) -> Result<(), ApiError> {
+    let limits = ["wfc", "degr-wfc", "outdated-wfc"].map(|name| format!("--{name}-timeout={CONNECT_WAIT_S}"));
+    for minor in &resource.minors {
+        let words = ["wait-connect", &minor.to_string(), &limits[0], &limits[1], &limits[2]];
+        if end_of("drbdsetup", &words).await?.code != Some(0) {
+            let (name, port) = (&resource.name, resource.port.unwrap_or_default());
+            return Err(ApiError::refused(format!(
+                "the DRBD resource {name} cannot connect to the other node; allow TCP port {port} between the nodes"
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,90 @@
+//! Checks for every new file system, whether on a shared disk or on DRBD.
+
+use super::{Finding, error, missing, missing_module};
+use crate::conf::model::{Conf, Resource};
+use crate::ids::{NodeName, ServiceName};
+use crate::sentence;
+use crate::storage::{FileSystem, NodeStorage};
+
+/// The node must see the disk exactly once, and must not use it.
+pub(super) fn check_disk(node: &NodeName, storage: &NodeStorage, id: &str) -> Option<Finding> {
+    let (text, remedy) = match storage.disk(id) {
+        None => (
+            sentence!("{node} does not see the disk {id}", node, id),
+            sentence!("Log in to its iSCSI target on all nodes, or connect the disk to {node}.", node),
+        ),
+        Some(disk) if !disk.users.is_empty() => (
+            sentence!("The disk {id} is in use on {node}: {users}", id, node, users = disk.users.join(", ")),
+            sentence!("Stop the programs that use it, then try again."),
+        ),
+        Some(disk) if disk.paths > 1 => (
+            sentence!("{node} sees the disk {id} {paths} times", node, id, paths = disk.paths),
+            sentence!("Install and start multipath-tools on all nodes."),
+        ),
+        Some(_) => return None,
+    };
+    Some(error(Some(node), text, remedy))
+}
+
+pub(super) fn check_content(id: &str, content: &[String], may_erase: bool) -> Option<Finding> {
+    (!content.is_empty() && !may_erase).then(|| {
+        error(
+            None,
+            sentence!("The disk {id} contains data: {content}", id, content = content.join(", ")),
+            sentence!("To erase it, confirm with the ID of the disk: {id}", id),
+        )
+    })
+}
+
+pub(super) fn check_fstab(node: &NodeName, storage: &NodeStorage, mountpoint: &str) -> Option<Finding> {
+    storage.fstab.iter().any(|one| one.trim_end_matches('/') == mountpoint.trim_end_matches('/')).then(|| {
+        error(
+            Some(node),
+            sentence!("{mountpoint} is in /etc/fstab of {node}", mountpoint, node),
+            sentence!("Remove it from /etc/fstab: the cluster mounts it."),
+        )
+    })
+}
+
+pub(super) fn check_software(node: &NodeName, storage: &NodeStorage, kind: FileSystem) -> Vec<Finding> {
+    let programs: &[(&str, &str)] = match kind {
+        FileSystem::Ext4 => &[("mkfs.ext4", "e2fsprogs")],
+        FileSystem::Xfs => &[("mkfs.xfs", "xfsprogs")],
+        FileSystem::Gfs2 => {
+            &[("mkfs.gfs2", "gfs2-utils"), ("dlm_controld", "dlm-controld"), ("lvmlockd", "lvm2-lockd")]
+        }
+    };
+    let programs = programs.iter().filter_map(|(program, package)| missing(node, storage, program, package));
+    programs.chain(missing_module(node, storage, kind.name())).collect()
+}
+
+pub(super) fn check_service(service: &ServiceName, conf: &Conf) -> Option<Finding> {
+    conf.service(service).is_none().then(|| {
+        let remedy = sentence!("Add the service first, or choose another one.");
+        error(None, sentence!("{service} does not exist", service), remedy)
+    })
+}
+
+/// Without fencing, two nodes could write to the file system and destroy it.
+pub(super) fn check_fencing(conf: &Conf) -> Vec<Finding> {
+    let unfenced = conf.nodes.iter().filter(|node| conf.nodes.len() > 1 && node.methods.is_empty());
+    let finding = |node: &NodeName| {
+        error(
+            Some(node),
+            sentence!("{node} has no fence method: if it fails, no other node can take over its volumes", node),
+            sentence!("Add a fence method on the page of {node}.", node),
+        )
+    };
+    unfenced.map(|node| finding(&node.name)).collect()
+}
+
+/// No resource of a service may have this value in this attribute.
+pub(super) fn check_unused(conf: &Conf, attribute: &str, what: &String) -> Option<Finding> {
+    let used_by = &conf.services.iter().find(|service| has(&service.tree, attribute, what))?.name;
+    let text = sentence!("{what} is already used by {used_by}", what, used_by);
+    Some(error(None, text, sentence!("Choose another name or mount point.")))
+}
+
+fn has(tree: &[Resource], attribute: &str, value: &String) -> bool {
+    tree.iter().any(|one| one.attributes.get(attribute) == Some(value) || has(&one.children, attribute, value))
+}
