@@ -1,11 +1,15 @@
-//! How late the token of the cluster was, as each node records it, and which token timeout that allows.
+//! The pauses of cluster traffic that each node records, and the token timeout that they allow.
 //!
-//! `rgmanager` records, `ricci` reports, luci advises. Pure: the caller brings the time.
+//! `rgmanager` records, `ricci` reports, luci and `clustat` advise. Pure: the caller supplies the time.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::conf::corosync::detection_ms;
+use crate::conf::model::Conf;
 use crate::ids::NodeName;
+use crate::sentence;
+use crate::sentence::{Sentence, Text};
 
 /// Days that a node keeps.
 const DAYS_KEPT: usize = 30;
@@ -122,6 +126,74 @@ pub fn advise(token_ms: u64, nodes: &[(NodeName, Option<&Pauses>)]) -> Advice {
         Verdict::Fits
     };
     Advice { longest, days: minutes / MINUTES_ENOUGH, verdict }
+}
+
+/// How soon a failed node is noticed, and which token timeout is safe.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Detection {
+    pub token_ms: u64,
+    pub detection_ms: u64,
+    /// `null` if no node has a record.
+    pub longest_pause_ms: Option<u32>,
+    /// `null` if the token timeout is suitable, or the records are too short.
+    pub advised_token_ms: Option<u64>,
+    /// Pauses come close to the token timeout: healthy nodes may be fenced.
+    pub too_short: bool,
+    pub explanation: Vec<Text>,
+}
+
+impl Detection {
+    pub fn new(conf: &Conf, nodes: &[(NodeName, Option<&Pauses>)]) -> Self {
+        let Advice { longest, days, verdict } = advise(conf.totem.token_ms, nodes);
+        let detection_ms = detection_ms(conf);
+        let noticed = sentence!("A failed node is noticed after about {time} s.", time = seconds(detection_ms));
+        let pause = longest.as_ref().map(|(longest, node)| match days {
+            0 | 1 => sentence!("Longest pause of cluster traffic so far: {longest} ms, seen by {node}.", longest, node),
+            _ => sentence!(
+                "Longest pause of cluster traffic in {days} days: {longest} ms, seen by {node}.",
+                days,
+                longest,
+                node
+            ),
+        });
+        Self {
+            token_ms: conf.totem.token_ms,
+            detection_ms,
+            longest_pause_ms: longest.map(|(pause_ms, _)| pause_ms),
+            advised_token_ms: match verdict {
+                Verdict::Shorter { token_ms } | Verdict::TooShort { token_ms } => Some(token_ms),
+                Verdict::Wait { .. } | Verdict::Fits => None,
+            },
+            too_short: matches!(verdict, Verdict::TooShort { .. }),
+            explanation: [Some(noticed), pause, Some(explain(verdict))].into_iter().flatten().map(Text::from).collect(),
+        }
+    }
+}
+
+fn explain(verdict: Verdict) -> Sentence {
+    match verdict {
+        Verdict::Wait { virtual_machines: false } => {
+            sentence!("Advice on the token timeout is available when the nodes have been online for a day.")
+        }
+        Verdict::Wait { virtual_machines: true } => sentence!(
+            "Advice on the token timeout is available when the nodes have been online for two weeks, because the host \
+             of a virtual machine can pause it."
+        ),
+        Verdict::Fits => sentence!("The current token timeout is suitable."),
+        Verdict::Shorter { token_ms } => {
+            sentence!("A token timeout of {time} s is safe and speeds up failover.", time = seconds(token_ms))
+        }
+        Verdict::TooShort { token_ms } => sentence!(
+            "The token timeout is too short for these pauses: healthy nodes may be fenced. Use {time} s or find the \
+             cause.",
+            time = seconds(token_ms)
+        ),
+    }
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{}.{}", ms / 1000, ms % 1000 / 100)
 }
 
 #[cfg(test)]

@@ -8,9 +8,9 @@ use shared::conf::edit::Attributes;
 use shared::conf::elements::{Attribute, Values, row};
 use shared::conf::model::Conf;
 use shared::conf::qdevice::{self, Algorithm};
+use shared::pauses::Detection;
 
 use super::Shell;
-use super::detection::DetectionCard;
 use super::fields::{Field, Group, Widget};
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
@@ -326,7 +326,7 @@ pub struct SettingsPage {
     pub room: &'static str,
     pub title: &'static str,
     pub quorum: Option<QuorumCard>,
-    pub detection: Option<DetectionCard>,
+    pub detection: Option<Detection>,
     pub sections: Vec<SectionForm>,
     pub base: String,
     pub errors: FormErrors,

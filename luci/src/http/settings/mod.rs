@@ -14,7 +14,7 @@ use super::pages::{Page, at, draw, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::{App, AppError, FieldError, Who, errors_of};
-use crate::views::detection::DetectionCard;
+use crate::views::detection::detection;
 use crate::views::fields::Group;
 use crate::views::form_errors::{FormErrors, explain};
 use crate::views::settings::{CMAN, FENCE_DAEMON, PAGES, QuorumCard, RM, SectionForm, SettingsPage, TOTEM};
@@ -97,7 +97,7 @@ async fn page(
         room: address,
         title,
         quorum: (room == Room::Quorum).then(|| QuorumCard::new(&known.conf)),
-        detection: (room == Room::Network).then(|| DetectionCard::new(&known.conf, &snapshot(app, &known.cluster))),
+        detection: (room == Room::Network).then(|| detection(&known.conf, &snapshot(app, &known.cluster))),
         sections,
         base: known.base(),
         cluster: known.cluster.name,

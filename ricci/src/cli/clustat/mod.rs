@@ -3,6 +3,7 @@
 //! Queries rgmanager and, if it does not respond, corosync for the members. Takes at most [`LIMIT`] in total. Missing
 //! information is reported on stderr. Never changes anything.
 
+mod detection;
 mod facts;
 mod options;
 mod page;
@@ -52,6 +53,8 @@ usage: clustat [options]
     --what-if-lost MEMBER
                  predict what happens if MEMBER fails; nothing is changed;
                  exit code 0 if all running services recover, 1 if not
+    --detection  show how soon a failed node is noticed, and which token
+                 timeout is safe; exit code 1 if the current one is too short
     -Q           no output; exit code 0 quorate, 1 inquorate
     -f           ignored, for compatibility
     -v, --version
@@ -66,6 +69,7 @@ pub fn main() -> ExitCode {
         Parsed::LocalId => return ExitCode::from(print_local_id()),
         Parsed::Why { service, node, json } => return ExitCode::from(why::show(&service, node.as_deref(), json)),
         Parsed::WhatIfLost { node, json } => return ExitCode::from(what_if::show(&node, json)),
+        Parsed::Detection { json } => return ExitCode::from(detection::show(json)),
         Parsed::Version => {
             print(&format!("clustat version {VERSION}\n"));
             return ExitCode::SUCCESS;
@@ -134,6 +138,7 @@ fn show(options: &Options, before: &str) -> Option<u8> {
         only_service: options.service.as_deref().map(ServiceName::parse),
         long: options.long,
         device_silent: members::is_device_silent(RESERVE),
+        locks: crate::lock_managers::read(),
         generation: members::ring_number(facts.status.local),
         color: wants_color(),
         width: terminal_width(),

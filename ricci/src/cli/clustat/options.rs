@@ -1,7 +1,7 @@
 //! Command line parser of `clustat` (rhel6.md#clustat-options).
 
 use crate::cli::console::complain;
-use crate::cli::definition::{Completes, Definition, HELP, Live, Operands, flag, long_value, value, version};
+use crate::cli::definition::{Completes, Definition, HELP, Live, Operands, flag, long, long_value, value, version};
 use crate::cli::getopt::{Getopt, Item};
 
 /// Options of `clustat`.
@@ -18,6 +18,7 @@ pub const DEFINITION: Definition = Definition {
         long_value("why", "SERVICE", Completes::Live(Live::Services), "explain the state and placement of SERVICE")
             .then("[NODE]"),
         long_value("what-if-lost", "MEMBER", Completes::Live(Live::Nodes), "predict what happens if MEMBER fails"),
+        long("detection", "show how soon a failed node is noticed, and a safe token timeout"),
         flag('Q', "no output; exit code 0 quorate, 1 inquorate"),
         flag('I', "show the ID of this node"),
         flag('f', "ignored, for compatibility"),
@@ -65,6 +66,10 @@ pub(super) enum Parsed {
         node: String,
         json: bool,
     },
+    /// `--detection`.
+    Detection {
+        json: bool,
+    },
     Version,
     /// `--complete`: names for shell completion.
     Complete(String),
@@ -76,7 +81,7 @@ pub(super) enum Parsed {
 
 pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
-    let (mut options, mut why, mut lost) = (Options::default(), None, None);
+    let (mut options, mut why, mut lost, mut detection) = (Options::default(), None, None, false);
     for item in getopt.by_ref() {
         match item {
             Item::Flag('I') => return Parsed::LocalId,
@@ -91,6 +96,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Flag('f') => {}
             Item::Long("why", service) => why = service,
             Item::Long("what-if-lost", node) => lost = node,
+            Item::Long("detection", _) => detection = true,
             Item::Value('i', text) => options.interval = Some(seconds(&text)),
             Item::Value('m', name) => options.member = Some(name),
             Item::Value('s', name) => options.service = Some(name),
@@ -125,7 +131,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     for operand in operands {
         complain(&format!("clustat: ignoring '{operand}'; use -m MEMBER or -s SERVICE"));
     }
-    Parsed::Run(options)
+    if detection { Parsed::Detection { json: options.format == Format::Json } } else { Parsed::Run(options) }
 }
 
 fn format(name: &str) -> Option<Format> {

@@ -2,6 +2,7 @@
 
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{ClusterStatus, Membership, NodeStatus, ServiceStatus};
+use shared::storage::LockManagers;
 use shared::text::ServiceState;
 
 use crate::cli::clock::Zone;
@@ -23,6 +24,8 @@ pub struct Page<'a> {
     pub long: bool,
     /// A quorum device is configured and gives no vote.
     pub device_silent: bool,
+    /// dlm and lvmlockd on this node.
+    pub locks: LockManagers,
     /// The number of corosync's ring, if it is known.
     pub generation: Option<u64>,
     /// Highlight problems in color. The text is the same.
@@ -44,6 +47,7 @@ impl<'a> Page<'a> {
             only_service: None,
             long: false,
             device_silent: false,
+            locks: LockManagers::default(),
             generation: None,
             color: false,
             width: 80,

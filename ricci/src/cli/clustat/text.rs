@@ -45,6 +45,7 @@ pub fn render_text(page: &Page<'_>) -> String {
         render_fencing(&mut out, page);
         render_connectivity(&mut out, page);
         render_readiness(&mut out, page);
+        render_locks(&mut out, page);
     }
     out
 }
@@ -56,6 +57,21 @@ fn render_silent_device(out: &mut String, page: &Page<'_>) {
         out,
         "  What to do   : Start it on every node with: systemctl start corosync-qdevice. If it runs, check the host of qnetd",
     );
+}
+
+fn render_locks(out: &mut String, page: &Page<'_>) {
+    let locks = &page.locks;
+    if locks.lockspaces.is_empty() {
+        return;
+    }
+    let state = |is_running| if is_running { "running" } else { "not running" };
+    out.push('\n');
+    line(out, &format!("Lock managers: dlm {}, lvmlockd {}", state(locks.dlm_running), state(locks.lvmlockd_running)));
+    for space in &locks.lockspaces {
+        let (text, color) =
+            if space.blocked { ("blocked, waiting for fencing or quorum", Some(RED)) } else { ("working", None) };
+        line(out, &format!("  {:<12} : {}", space.name, tinted(page, text, color)));
+    }
 }
 
 fn render_head(out: &mut String, page: &Page<'_>) {

@@ -1,0 +1,48 @@
+//! `clustat --detection`: how soon a failed node is noticed, and which token timeout the record of this node allows.
+//! The token passes all nodes, so the record includes their pauses.
+
+use shared::conf::load;
+use shared::pauses::Detection;
+use shared::socket::{Ask, Reply};
+
+use super::LIMIT;
+use crate::cli::client::ask_once;
+use crate::cli::console::{complain, print};
+use crate::rgmanager::files::Paths;
+use crate::rgmanager::pauses;
+
+const EXIT_UNKNOWN: u8 = 255;
+
+/// Returns the exit code: 1 if the token timeout is too short.
+pub(super) fn show(json: bool) -> u8 {
+    match read().and_then(|detection| Ok((render(&detection, json)?, detection.too_short))) {
+        Ok((text, too_short)) => {
+            print(&format!("{text}\n"));
+            u8::from(too_short)
+        }
+        Err(text) => {
+            complain(&format!("clustat: {text}"));
+            EXIT_UNKNOWN
+        }
+    }
+}
+
+fn render(detection: &Detection, json: bool) -> Result<String, String> {
+    if json {
+        return serde_json::to_string_pretty(detection).map_err(|error| format!("cannot create JSON output: {error}"));
+    }
+    Ok(detection.explanation.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
+}
+
+fn read() -> Result<Detection, String> {
+    let ask = |ask| ask_once(&ask, LIMIT / 2).map_err(|error| shared::chain(&error));
+    let (text, local) = match (ask(Ask::Conf)?, ask(Ask::Status)?) {
+        (Reply::Conf { text, .. }, Reply::Status { status }) => (text, status.local),
+        (Reply::PermissionDenied, _) => return Err("Permission denied; run this command as root".into()),
+        _ => return Err("this node has no configuration yet".into()),
+    };
+    let conf = load(&text).conf.ok_or("cluster.conf is invalid")?;
+    let node = conf.nodes.iter().find(|node| node.id == local).ok_or("this node is not in cluster.conf")?;
+    let record = pauses::read(&Paths::default().pauses);
+    Ok(Detection::new(&conf, &[(node.name.clone(), record.as_ref())]))
+}
