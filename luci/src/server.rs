@@ -135,7 +135,7 @@ fn reachable_at(listening: IpAddr) -> Vec<IpAddr> {
 async fn announce(app: &App, host_name: &str, addresses: &[IpAddr], port: u16) -> anyhow::Result<()> {
     let Some(token) = login::setup_token(&app.repo).await? else { return Ok(()) };
     let link = format!("https://{host_name}:{port}/setup?token={token}");
-    tracing::warn!(link, "nobody can log in yet; this link sets the administrator's password, once");
+    tracing::warn!(link, "no administrator exists yet; create one with this one-time link");
     let mut out = std::io::stdout().lock();
     writeln!(out, "Open this link to set the administrator's password (it works once):\n{link}")?;
     if !addresses.is_empty() {

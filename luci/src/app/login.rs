@@ -231,7 +231,7 @@ impl App {
         };
         if user.login == LoginBy::Password && is_outdated(&user.password_hash) {
             self.repo.rehash_password(user.id, &hash_password(password).await?).await?;
-            tracing::info!(name, "the password was hashed anew, as strongly as new ones");
+            tracing::info!(name, "password hash upgraded");
         }
         if self.repo.factor(user.id).await?.is_some() {
             return Ok(Login::Code { token: self.pending.begin(user.id, from.browser) });

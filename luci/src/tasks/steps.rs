@@ -184,7 +184,7 @@ async fn give_secrets(app: &App, cluster: ClusterId, node: &Node, text: &str) ->
     if !left.is_empty() {
         // Not fatal: the node works otherwise, its report lists the missing secrets, and other nodes can still fence.
         let left = left.join(", ");
-        tracing::warn!(node = %node.name, left, "nobody has these secrets");
+        tracing::warn!(node = %node.name, left, "no node has these secrets");
     }
     Ok(())
 }

@@ -266,7 +266,7 @@ impl Follower {
                     repo.store_conf(self.watcher.cluster, &conf).await.map(|()| matches)
                 }
                 Err(error) => {
-                    tracing::warn!(error = shared::chain(&error), "the configuration in force cannot be read");
+                    tracing::warn!(error = shared::chain(&error), "cannot read the current configuration");
                     Ok(false)
                 }
             },

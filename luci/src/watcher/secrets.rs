@@ -30,7 +30,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
                 Ok(left) if left.is_empty() => watcher.nudge.notify_waiters(),
                 Ok(left) => {
                     let left = left.join(", ");
-                    tracing::warn!(%node, left, "nobody has these secrets");
+                    tracing::warn!(%node, left, "no node has these secrets");
                 }
                 Err(error) => tracing::warn!(%node, error = shared::chain(&error), "secrets cannot be handed on"),
             }

@@ -27,7 +27,7 @@ pub enum Command {
     Status,
     /// Print the SHA-256 fingerprint of this node's certificate.
     Fingerprint,
-    /// Write corosync.conf anew from cluster.conf (used before corosync starts).
+    /// Regenerate corosync.conf from cluster.conf (used before corosync starts).
     #[command(hide = true)]
     CorosyncConf,
     /// Serve the fallback page of a load balancer (used by its resource agent).

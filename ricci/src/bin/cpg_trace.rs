@@ -26,7 +26,7 @@ struct Options {
     /// Messages to send per second; 0 sends none.
     #[arg(long, default_value_t = 0)]
     rate: u32,
-    /// Stop sending after this many messages; 0 goes on for ever.
+    /// Stop sending after this many messages; 0 means no limit.
     #[arg(long, default_value_t = 0)]
     count: u64,
     /// Length of each message in bytes; its number is padded with dots.

@@ -101,7 +101,7 @@ static SCHEMAS: LazyLock<Map<String, Value>> = LazyLock::new(|| {
 fn needs(rule: Rule) -> String {
     match rule {
         Rule::Open => "Open to everybody.".into(),
-        Rule::Entering | Rule::Account => "Every account; tells only what it may see.".into(),
+        Rule::Entering | Rule::Account => "Any account; the response contains only what the account may see.".into(),
         Rule::Owner => "Every account; with a token only if the token has no limits.".into(),
         Rule::Luci(role) => format!("Needs the role {} everywhere.", role.name()),
         Rule::Cluster(role) | Rule::Task(role) => format!("Needs the role {} on the cluster.", role.name()),

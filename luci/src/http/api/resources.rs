@@ -268,7 +268,7 @@ fn sketch(spec: &ResourceSpec) -> Sketch<'_> {
 /// Rejects a change that contains an invalid resource.
 async fn check_spec(app: &App, cluster: &Cluster, spec: &ResourceSpec, change: usize) -> Result<(), AppError> {
     if let Some((name, _)) = spec.attributes.iter().find(|(_, value)| *value == MASK) {
-        let text = format!("{MASK} stands for a value that is not told; leave {name} out, and it stays as it is");
+        let text = format!("{MASK} is a placeholder for a hidden value; omit {name} to keep it");
         return Err(AppError::field(format!("changes/{change}/{name}"), text));
     }
     app.check_resource(cluster, sketch(spec)).await.map_err(|error| match error {

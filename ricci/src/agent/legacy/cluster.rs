@@ -180,7 +180,7 @@ async fn bring_into_force(app: &App, origin: &str, text: String) -> Called {
 
 /// The version was already submitted, so this only waits until it is active.
 async fn set_version(app: &App, version: &str) -> Called {
-    let version = version.parse().map_err(|_| Failed::new(format!("'{version}' is no version")))?;
+    let version = version.parse().map_err(|_| Failed::new(format!("'{version}' is not a valid version")))?;
     if let Some(missing) = newest_text(app).await.ok().and_then(|text| draft::missing(&text)) {
         return Err(Failed::new(format!("version {version} is not complete yet: {missing}")));
     }
@@ -197,7 +197,7 @@ async fn wait_in_force(app: &App, wanted: ConfVersion) -> Called {
         tokio::time::sleep(SWITCH_POLL).await;
     }
     let seen = seen.map_or_else(|| "none".to_owned(), |version| version.to_string());
-    Err(Failed::new(format!("version {wanted} is not in force, but {seen}; give it with set_cluster.conf first")))
+    Err(Failed::new(format!("the current version is {seen}, not {wanted}; send it with set_cluster.conf first")))
 }
 
 /// Checks, as `clustat -x` does, that this node has quorum and its rgmanager can run services.
@@ -206,7 +206,7 @@ fn check_group_member(status: &ClusterStatus) -> Result<(), Failed> {
     if status.quorum.quorate && is_member {
         return Ok(());
     }
-    Err(Failed::new("this node is no member of the group of a cluster with quorum"))
+    Err(Failed::new("this node is not a member of a quorate cluster"))
 }
 
 async fn start_service(app: &App, origin: &str, with: &Arguments<'_>) -> Called {
