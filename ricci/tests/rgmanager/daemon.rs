@@ -320,6 +320,7 @@ fn stand_ins_inside() {
     // The one that starts dlm first.
     std::fs::create_dir_all("/usr/lib/ocf/resource.d/ricci").unwrap();
     symlink("/usr/lib/ocf/resource.d/heartbeat/Filesystem", "/usr/lib/ocf/resource.d/ricci/Filesystem").unwrap();
+    symlink("/usr/lib/ocf/resource.d/heartbeat/nfsserver", "/usr/lib/ocf/resource.d/ricci/nfsserver").unwrap();
     let conf = format!(
         "<?xml version=\"1.0\"?><cluster name=\"story\" config_version=\"1\"><clusternodes><clusternode name=\"alone\" \
          nodeid=\"7\"/></clusternodes><rm>{NFS_TREE}</rm></cluster>"

@@ -623,7 +623,7 @@ pub const KINDS: &[Kind] = &[
     Kind {
         name: "nfsserver",
         title: "NFS server",
-        runs: ocf("nfsserver"),
+        runs: Runs::Ocf { provider: "ricci", agent: "nfsserver" },
         attributes: &[
             NAME.required(),
             composed("path").inherits("mountpoint").path().effect("File system for the state of the NFS server."),

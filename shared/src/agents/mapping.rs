@@ -320,10 +320,6 @@ fn compose_parameter(
         Compose::ConfigBelowServerRoot => compose_apache_config(resource, put),
         Compose::PostgresOptions => compose_postgres_options(resource, put),
         Compose::SharedNfsState => {
-            // NFSv4 clients reclaim their locks only from a server with the same scope. Its default is the host name.
-            if value(resource, "nfs_server_scope").is_none() {
-                put("nfs_server_scope", "cluster-nfs".to_owned());
-            }
             if let Some(path) = value(resource, "path") {
                 let below = value(resource, "nfspath").unwrap_or(".clumanager/nfs");
                 put("nfs_shared_infodir", format!("{}/{below}", path.trim_end_matches('/')));
@@ -560,7 +556,7 @@ mod tests {
             ocf: ocf:pacemaker:Dummy state=/run/d
             mysql: ocf:heartbeat:mysql additional_parameters=--bind-address=10.0.0.1 --x config=/etc/my.cnf
             postgres-8: ocf:heartbeat:pgsql pgdata=/srv/pg start_opt=-c a=b
-            nfsserver: ocf:heartbeat:nfsserver nfs_server_scope=cluster-nfs nfs_shared_infodir=/srv/.clumanager/nfs
+            nfsserver: ocf:ricci:nfsserver nfs_shared_infodir=/srv/.clumanager/nfs
             nfsexport: builtin
             nfsclient: ocf:heartbeat:exportfs clientspec=10.0.0.0/24 directory=/srv fsid=1968629867 options=rw
             vm: ocf:heartbeat:VirtualDomain config=/etc/xen/guest.xml

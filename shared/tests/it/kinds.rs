@@ -41,7 +41,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("bind-mount", "name*! mountpoint!+ source! force_unmount", "ocf:heartbeat:Filesystem"),
     ("lvm", "name*! vg_name! lv_name self_fence nfslock<service%nfslock", "ocf:heartbeat:LVM-activate"),
     ("script", "name*! file!+ service_name<service%name", "lsb"),
-    ("nfsserver", "name*! path<mountpoint nfspath statdport krbhost", "ocf:heartbeat:nfsserver"),
+    ("nfsserver", "name*! path<mountpoint nfspath statdport krbhost", "ocf:ricci:nfsserver"),
     ("nfsexport", "name*! device<device path<mountpoint fsid<fsid", "grouping"),
     (
         "nfsclient",
