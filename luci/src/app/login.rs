@@ -1,17 +1,19 @@
 //! Passwords and sessions. Passwords are hashed with argon2id on separate threads, and login attempts are limited per
 //! account and per address.
 
+use std::cell::RefCell;
 use std::num::NonZeroU32;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use argon2::Argon2;
+use argon2::password_hash::PasswordHasher;
 use argon2::password_hash::phc::PasswordHash;
-use argon2::password_hash::{PasswordHasher, PasswordVerifier};
+use argon2::{Algorithm, Argon2, Block, Params, Version};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use pam::{PasswordChecks, Verdict};
+use subtle::ConstantTimeEq as _;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::access::Proof;
@@ -147,11 +149,29 @@ pub async fn hash_password(password: String) -> Result<String, AppError> {
 }
 
 async fn is_password(password: String, hash: String) -> Result<bool, AppError> {
-    aside(move || {
-        PasswordHash::new(&hash)
-            .is_ok_and(|parsed| Argon2::default().verify_password(password.as_bytes(), &parsed).is_ok())
-    })
-    .await
+    aside(move || MEMORY.with_borrow_mut(|memory| verify(&password, &hash, memory)) == Some(true)).await
+}
+
+thread_local! {
+    /// The working memory of argon2. glibc does not reuse aligned allocations of this size, so each wrong password would
+    /// cost another 19 MiB.
+    static MEMORY: RefCell<Vec<Block>> = const { RefCell::new(Vec::new()) };
+}
+
+/// `None` if the hash is invalid.
+fn verify(password: &str, hash: &str, memory: &mut Vec<Block>) -> Option<bool> {
+    let parsed = PasswordHash::new(hash).ok()?;
+    let params = Params::try_from(&parsed).ok()?;
+    let algorithm = Algorithm::try_from(parsed.algorithm.as_str()).ok()?;
+    let version = parsed.version.map(Version::try_from).transpose().ok()?.unwrap_or_default();
+    let (salt, expected) = (parsed.salt?, parsed.hash?);
+    let mut computed = vec![0; expected.as_bytes().len()];
+    memory.resize(params.block_count(), Block::default());
+    let argon2 = Argon2::new(algorithm, version, params);
+    let result = argon2.hash_password_into_with_memory(password.as_bytes(), &salt, &mut computed, &mut memory[..]);
+    // The blocks would help to guess the password.
+    memory.fill(Block::default());
+    result.ok().map(|()| computed.ct_eq(expected.as_bytes()).into())
 }
 
 /// Runs work with a password on a separate thread. One runs at a time; the others wait for a limited time.
@@ -418,6 +438,7 @@ mod tests {
         assert!(hash.starts_with("$argon2id$"));
         assert!(!is_outdated(&hash), "the parameters of NOBODY are not those of new hashes: {hash}");
         assert!(is_outdated(&hash.replace("t=2", "t=1")));
+        assert!(!is_password("correct house".into(), hash.clone()).await.expect("checked"));
         assert!(is_password("correct horse".into(), hash).await.expect("checked"));
     }
 }
