@@ -22,20 +22,18 @@ const VISITS: usize = 5;
 /// A link is clicked again if no new page has loaded after this time.
 const MISSED: Duration = Duration::from_secs(5);
 
-/// Polling interval.
-const LOOK_EVERY: Duration = Duration::from_millis(30);
-
 /// Polls until there is a value; fails with `what` on timeout.
 pub async fn until<T>(what: &str, limit: Duration, mut look: impl AsyncFnMut() -> Option<T>) -> Result<T> {
     let start = Instant::now();
     loop {
+        let begun = Instant::now();
         if let Some(value) = look().await {
             return Ok(value);
         }
         if start.elapsed() >= limit {
             bail!("waited {limit:?} in vain for: {what}");
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(lab::poll_pause(begun.elapsed(), start.elapsed())).await;
     }
 }
 

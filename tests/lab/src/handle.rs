@@ -16,7 +16,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, bail};
 
 use crate::disk::Disk;
-use crate::options::LabOptions;
+use crate::options::{DiskOptions, LabOptions};
 use crate::plan::{CONSOLE, MAX_HOSTS, Nic, Place};
 use crate::protocol::{BmcMode, Cut, LabState, Reply, Request, ask, fingerprint};
 use crate::run::ended_within;
@@ -44,7 +44,7 @@ pub struct Lab {
     /// Layers of the system that the hosts boot.
     image: Vec<PathBuf>,
     /// The hosts have kernels of their own.
-    pub(crate) has_kernels: bool,
+    has_kernels: bool,
     /// The keeper, whose input this handle keeps open, if the handle owns the lab.
     owned: Option<Child>,
 }
@@ -62,6 +62,11 @@ pub fn list() -> Vec<String> {
 }
 
 impl Lab {
+    /// The machine of luci needs no kernel of its own.
+    pub(crate) fn is_emulated(&self, host: usize) -> bool {
+        self.has_kernels && host != CONSOLE
+    }
+
     /// Creates a lab that lives as long as this handle. First removes the leftovers of dead labs.
     pub fn create(options: LabOptions) -> Result<Lab> {
         Lab::start(options, true)
@@ -303,7 +308,7 @@ impl Lab {
     /// Writes a file in a host, with or without power.
     pub fn put(&self, host: usize, path: impl AsRef<Path>, content: impl AsRef<[u8]>, mode: u32) -> Result<()> {
         match self.init(host) {
-            Some(_) if self.has_kernels => self.put_in_guest(host, path.as_ref(), content.as_ref(), mode),
+            Some(_) if self.is_emulated(host) => self.put_in_guest(host, path.as_ref(), content.as_ref(), mode),
             Some(init) => disk::put_on(init, path.as_ref(), content.as_ref(), mode),
             None => self.disk(host).put(path.as_ref(), content.as_ref(), mode),
         }
@@ -312,7 +317,7 @@ impl Lab {
     /// Reads a file of a host, with or without power.
     pub fn get(&self, host: usize, path: impl AsRef<Path>) -> Result<String> {
         let content = match self.init(host) {
-            Some(_) if self.has_kernels => {
+            Some(_) if self.is_emulated(host) => {
                 return self.sh_ok(Place::Host(host), &format!("cat '{}'", path.as_ref().display()));
             }
             Some(init) => disk::get_on(init, path.as_ref()),
@@ -335,7 +340,7 @@ impl Lab {
 
     /// Boot id that a host shows now.
     pub fn boot_id(&self, host: usize) -> Result<String> {
-        if self.has_kernels {
+        if self.is_emulated(host) {
             return Ok(self.get(host, "/proc/sys/kernel/random/boot_id")?.trim().to_owned());
         }
         // Read the backing file: the machine's own boot id becomes visible while a dying host is being unmounted.
@@ -448,8 +453,8 @@ fn unique_name() -> String {
 fn prepare(folder: &Path, options: &LabOptions) -> Result<()> {
     fs::write(folder.join("lab.json"), serde_json::to_vec(options)?)?;
     fs::create_dir(folder.join("disks"))?;
-    for (name, size_mb) in &options.disks {
-        File::create(folder.join("disks").join(name))?.set_len(size_mb << 20)?;
+    for DiskOptions { serial, size_mb, .. } in &options.disks {
+        File::create(folder.join("disks").join(serial))?.set_len(size_mb << 20)?;
     }
     fs::write(folder.join("places.hosts"), plan::hosts_file(options.hosts))?;
     options.machines().try_for_each(|host| disk::lay_out(folder, host))

@@ -28,8 +28,8 @@ pub struct LabOptions {
     pub image: Vec<PathBuf>,
     /// Folder with the kernel of the hosts; without one they share the machine's.
     pub kernel: Option<PathBuf>,
-    /// Disks that all hosts reach, by serial number, with their size in MB. Only for hosts with a kernel of their own.
-    pub disks: Vec<(String, u64)>,
+    /// Only for hosts with a kernel of their own.
+    pub disks: Vec<DiskOptions>,
     /// Further folders or files of the machine, seen read-only by the hosts at the second path.
     pub binds: Vec<(PathBuf, PathBuf)>,
     /// Units that every host starts at boot, beside those that their packages enable.
@@ -40,6 +40,15 @@ pub struct LabOptions {
     pub files: Vec<(PathBuf, String, u32)>,
     /// Time between power on and the start of systemd: what real firmware and a real kernel would take.
     pub boot_delay: Duration,
+}
+
+/// A disk, which hosts see as `/dev/disk/by-id/virtio-SERIAL`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DiskOptions {
+    pub serial: String,
+    pub size_mb: u64,
+    /// `None`: it is connected to all hosts.
+    pub host: Option<usize>,
 }
 
 impl LabOptions {
@@ -97,7 +106,14 @@ impl LabOptions {
 
     /// Adds a disk that all hosts with kernels of their own reach.
     pub fn disk(mut self, serial: impl Into<String>, size_mb: u64) -> LabOptions {
-        self.disks.push((serial.into(), size_mb));
+        self.disks.push(DiskOptions { serial: serial.into(), size_mb, host: None });
+        self
+    }
+
+    /// Gives host N a disk of its own with the serial number `localN`.
+    pub fn local_disks(mut self, size_mb: u64) -> LabOptions {
+        let disk = |host| DiskOptions { serial: format!("local{host}"), size_mb, host: Some(host) };
+        self.disks.extend((1..=self.hosts).map(disk));
         self
     }
 

@@ -98,6 +98,15 @@ impl Lab {
         self.limited_command(place, program, Duration::ZERO)
     }
 
+    /// Makes the kernel of an emulated host panic.
+    pub fn crash_kernel(&self, host: usize) -> Result<()> {
+        anyhow::ensure!(self.is_emulated(host), "this host shares the kernel of the machine");
+        // The command never returns.
+        let _ =
+            self.exec_within(Duration::from_secs(2), Place::Host(host), &["sh", "-c", "echo c >/proc/sysrq-trigger"]);
+        Ok(())
+    }
+
     fn limited_command(&self, place: Place, program: impl AsRef<OsStr>, limit: Duration) -> Result<Command> {
         let mut command = Command::new(self.program());
         command.arg("__enter");
@@ -105,9 +114,9 @@ impl Lab {
         match self.machine(place) {
             Some(host) => {
                 let init = self.init(host).with_context(|| format!("{} has no power", place.name()))?;
-                command.arg(if self.has_kernels { "machine" } else { "host" });
+                command.arg(if self.is_emulated(host) { "machine" } else { "host" });
                 command.arg(group).arg(init.to_string()).arg(limit.as_millis().to_string());
-                if self.has_kernels {
+                if self.is_emulated(host) {
                     command.arg(host.to_string());
                 }
                 command.env_clear();

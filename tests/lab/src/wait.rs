@@ -8,18 +8,26 @@ use anyhow::{Result, bail};
 
 /// Polling interval for conditions without an event.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// The pause after a check that took `cost`. Most checks start a program on a host; repeated without a pause, they use
+/// the processors that the cluster needs. The pause stays short compared with the time already `waited`.
+pub fn poll_pause(cost: Duration, waited: Duration) -> Duration {
+    (cost * 5).min(waited / 5).clamp(LOOK_EVERY, PAUSE_MAX)
+}
 
 /// Polls until `look` returns a value; fails with `what` on timeout.
 pub fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Option<T>) -> Result<T> {
     let start = Instant::now();
     loop {
+        let begun = Instant::now();
         if let Some(value) = look() {
             return Ok(value);
         }
         if start.elapsed() >= limit {
             bail!("waited {limit:?} in vain for: {what}");
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(poll_pause(begun.elapsed(), start.elapsed()));
     }
 }
 

@@ -35,8 +35,9 @@ const MEMORY_MB: &str = "768";
 /// A plain processor: without KVM every feature costs time.
 const ARGUMENTS: &str = "-nodefaults -no-user-config -display none -machine q35,usb=off,sata=off,smbus=off,vmport=off,hpet=off \
     -accel tcg,thread=multi,tb-size=256 -cpu Nehalem,+rdrand -smp 1 -device i6300esb";
+/// With `norandmaps`, QEMU reuses translated code when a program runs again, which halves the time of agents.
 const KERNEL_OPTIONS: &str = "console=ttyS0 quiet loglevel=4 mitigations=off nokaslr tsc=reliable no_timer_check \
-    random.trust_cpu=on audit=0 selinux=0 apparmor=0 nowatchdog net.ifnames=0 cryptomgr.notests";
+    random.trust_cpu=on audit=0 selinux=0 apparmor=0 nowatchdog net.ifnames=0 cryptomgr.notests norandmaps init_on_alloc=0";
 
 /// Starts the host in the namespaces of the calling process.
 pub(super) fn boot(folder: &Path, host: usize, options: &LabOptions, kernel: &Path) -> Result<Child> {
@@ -67,7 +68,8 @@ pub(super) fn boot(folder: &Path, host: usize, options: &LabOptions, kernel: &Pa
         .arg("-fsdev")
         .arg(format!("local,id=root,path={},security_model=passthrough,multidevs=remap", root.display()));
     command.args(["-device", "virtio-9p-pci,fsdev=root,mount_tag=root"]);
-    for (name, _) in &options.disks {
+    for disk in options.disks.iter().filter(|disk| disk.host.is_none_or(|only| only == host)) {
+        let name = &disk.serial;
         let file = folder.join("disks").join(name);
         command.arg("-drive").arg(format!("id={name},if=none,format=raw,cache=writethrough,file={}", file.display()));
         command.arg("-device").arg(format!("virtio-blk-pci,drive={name},serial={name},share-rw=on"));

@@ -48,7 +48,7 @@ pub(super) fn main(folder: &Path, host: usize) -> Result<i32> {
     let options: LabOptions = serde_json::from_slice(&std::fs::read(folder.join("lab.json"))?)?;
     // A real host does not answer ping while its firmware runs.
     std::thread::sleep(options.boot_delay);
-    if let Some(kernel) = &options.kernel {
+    if let Some(kernel) = options.kernel.as_ref().filter(|_| host != plan::CONSOLE) {
         let mut machine = machine::boot(folder, host, &options, kernel)?;
         writeln!(stdout, "{}\n{BOOTED}", machine.id())?;
         stdout.flush()?;
