@@ -67,9 +67,22 @@ struct Failover {
     /// Leave Pacemaker out although it is installed.
     #[arg(long)]
     without_pacemaker: bool,
+    /// Token timeout in milliseconds.
+    #[arg(long, default_value_t = TOKEN_MS)]
+    token: u64,
+    /// Both suites use their default timeouts, and no fence device has a delay.
+    #[arg(long, conflicts_with = "token")]
+    defaults: bool,
     /// Show every run.
     #[arg(long)]
     each: bool,
+}
+
+impl Failover {
+    /// `None`: the default of each suite.
+    fn token_ms(&self) -> Option<u64> {
+        (!self.defaults).then_some(self.token)
+    }
 }
 
 fn main() -> Result<()> {
@@ -98,27 +111,26 @@ fn detect(wanted: &Detect) -> Result<()> {
 }
 
 fn failover(wanted: &Failover) -> Result<()> {
-    println!(
-        "Power of the owner is cut; token {TOKEN_MS} ms, fence_ipmilan (off), address + apache, one request per 10 ms."
-    );
+    let timeouts = wanted.token_ms().map_or("default timeouts".to_owned(), |ms| format!("token {ms} ms"));
+    println!("Power of the owner is cut; {timeouts}, fence_ipmilan (off), address + apache, one request per 10 ms.");
     println!("Seconds, min / median / max. {}", load());
     let with_pacemaker = !wanted.without_pacemaker && pacemaker::installed();
     if !with_pacemaker && !wanted.without_pacemaker {
-        println!("Pacemaker is not installed (apt install pacemaker), so there is nothing to compare with.");
+        println!("The hosts have no Pacemaker to compare with; use: cargo xtask bench failover");
     }
     for &hosts in &wanted.hosts {
-        let mut tables = vec![("ours", ours::measure(hosts, wanted.runs, wanted.each)?)];
+        let mut tables = vec![("ours", ours::measure(hosts, wanted.token_ms(), wanted.runs, wanted.each)?)];
         if with_pacemaker {
-            tables.push(("Pacemaker", pacemaker::measure(hosts, wanted.runs, wanted.each)?));
+            tables.push(("Pacemaker", pacemaker::measure(hosts, wanted.token_ms(), wanted.runs, wanted.each)?));
         }
-        report(hosts, &tables);
+        report(hosts, wanted.defaults, &tables);
     }
     Ok(())
 }
 
-fn report(hosts: usize, tables: &[(&str, Table)]) {
+fn report(hosts: usize, defaults: bool, tables: &[(&str, Table)]) {
     println!("\n{hosts} hosts");
-    if hosts == 2 {
+    if hosts == 2 && !defaults {
         println!(
             "(two_node; ours: the fence device of the survivor has delay=\"2\", as an administrator of two nodes would \
              set it, so that the survivor fences at once and need not wait for its head start)"

@@ -1,4 +1,4 @@
-//! Our suite under the knife: rgmanager on true corosync, its log with the runs of the agents.
+//! Measures a failover of rgmanager on real corosync, from its log.
 //!
 //! An agent's end is its beginning plus the run time that the runner measured, not the moment when the daemon took notice,
 //! so that what the daemon needs to notice counts as its own.
@@ -11,21 +11,22 @@ use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{HttpPoller, Place, epoch_s, host_name};
 use shared::text::ServiceState;
 
-use crate::TOKEN_MS;
 use crate::phases::{Failover, Table, line};
 use crate::stamps::{Clock, Line, first, must};
 
+/// The value that luci and ccs write.
+const NEW_CLUSTER_TOKEN_MS: u64 = 3000;
 const FORMING: Duration = Duration::from_secs(60);
 const FAILOVER: Duration = Duration::from_secs(30);
 
 /// With two nodes the host that is cut, always; the other has the fence device with a delay.
 const CUT_OF_TWO: usize = 1;
 
-pub(crate) fn measure(hosts: usize, runs: usize, each: bool) -> Result<Table> {
+pub(crate) fn measure(hosts: usize, token_ms: Option<u64>, runs: usize, each: bool) -> Result<Table> {
     let mut options = ClusterOptions::web(hosts);
-    options.token_ms = TOKEN_MS;
+    options.token_ms = token_ms.unwrap_or(NEW_CLUSTER_TOKEN_MS);
     options.fence_extra = vec![" action=\"off\"".to_owned(); hosts];
-    if hosts == 2 {
+    if hosts == 2 && token_ms.is_some() {
         options.fence_extra[1] += " delay=\"2\"";
     }
     options.log_level = "info,ricci::rgmanager=debug".to_owned();

@@ -28,8 +28,8 @@ pub(crate) fn installed() -> bool {
         .all(|tool| lab::image_has(Path::new("/usr/sbin").join(tool)))
 }
 
-pub(crate) fn measure(hosts: usize, runs: usize, each: bool) -> Result<Table> {
-    let lab = boot(hosts)?;
+pub(crate) fn measure(hosts: usize, token_ms: Option<u64>, runs: usize, each: bool) -> Result<Table> {
+    let lab = boot_with(hosts, token_ms)?;
     online(&lab, hosts, 1)?;
     configure(&lab, hosts)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
@@ -108,11 +108,19 @@ fn say(text: &str) {
 }
 
 pub(crate) fn boot(hosts: usize) -> Result<Lab> {
+    boot_with(hosts, Some(TOKEN_MS))
+}
+
+/// Without a token timeout, corosync uses all its default timeouts.
+fn boot_with(hosts: usize, token_ms: Option<u64>) -> Result<Lab> {
     let mut options = ClusterOptions::web(hosts);
-    options.token_ms = TOKEN_MS;
+    options.token_ms = token_ms.unwrap_or(TOKEN_MS);
     let conf = options.conf(1);
     let compiled = shared::conf::load(&conf).conf.context("the lab's own cluster.conf cannot be read")?;
     let corosync = shared::conf::corosync::render_corosync_conf(&compiled, &Default::default());
+    let is_timeout = |line: &str| ["token", "consensus", "knet_ping"].iter().any(|name| line.trim().starts_with(name));
+    let corosync: String =
+        corosync.split_inclusive('\n').filter(|line| token_ms.is_some() || !is_timeout(line)).collect();
     let lab = Lab::create(
         LabOptions::hosts(hosts)
             .powered_off()
