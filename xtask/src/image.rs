@@ -45,6 +45,7 @@ const TOOLS: &[&str] = &[
     "kmod",
     "ldirectord",
     "lvm2",
+    "nfs-kernel-server",
     "nftables",
     "open-iscsi",
     "procps",
@@ -56,12 +57,15 @@ const TOOLS: &[&str] = &[
     "nginx-light",
     "postgresql",
     "redis-server",
+    "samba",
+    "smbclient",
     "xfsprogs",
 ];
 
 /// The servers run only as services of the cluster, and the timers would take the processors away from tests.
 const DISABLED: &str = "apache2 apache-htcacheclean keepalived mariadb nginx postgresql redis-server fence_virtd \
     ldirectord iscsid.socket open-iscsi lvm2-monitor lvm2-lvmpolld.socket dm-event.socket blk-availability \
+    nfs-server nfs-blkmap nfs-client.target rpcbind rpcbind.socket smbd nmbd samba-ad-dc \
     apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap fstrim.timer man-db.timer";
 
 /// Ends the installation of Debian; the argument is its folder. What our packages need is installed as they word it, since names
@@ -91,24 +95,32 @@ chroot "$new/root" sh -c 'apt-get install -q -y -o Dpkg::Options::=--force-unsaf
 rm "$new/root/usr/sbin/policy-rc.d"
 # The lab enables it on the machine that is to run it.
 chroot "$new/root" systemctl disable --quiet luci
+[ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
 "#;
 
 /// Makes the image of this release, as far as it has changed, and lets new labs use it.
 pub(crate) fn build(suite: Suite, profile: deb::Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    install(suite, &deb::build(profile)?)
+    install(suite, &deb::build(profile)?, &[])
 }
 
-/// The same with archives that were made.
-pub(crate) fn install(suite: Suite, archives: &[PathBuf]) -> Result<()> {
+/// For benchmarks. Tests run without Pacemaker, because resource agents use its tools if they are installed.
+pub(crate) fn build_with_pacemaker(suite: Suite) -> Result<()> {
+    packages::need_root("the hosts' system is installed in a folder")?;
+    packages::install(packages::LAB)?;
+    install(suite, &deb::build(deb::Profile::Dist)?, &["pacemaker", "pacemaker-cli-utils", "pcs"])
+}
+
+/// Builds the image from existing archives, with `extra` packages of Debian.
+pub(crate) fn install(suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<()> {
     let folder = std::path::absolute(run::target())?.join("lab");
     fs::create_dir_all(&folder)?;
     // One at a time.
     let lock = File::create(folder.join("lock"))?;
     lock.lock()?;
     let base = base(&folder, suite, archives)?;
-    let ours = packages_on(&folder, &base, archives)?;
+    let ours = packages_on(&folder, &base, &[archives, &download(&base, extra)?].concat())?;
     let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
     fs::write(folder.join("image.new"), list)?;
     fs::rename(folder.join("image.new"), folder.join("image"))?;
@@ -144,6 +156,21 @@ fn base(folder: &Path, suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
     ];
     run::program("mmdebstrap", &words)?;
     finish(&new, &layer)
+}
+
+/// The archives that the layer of Debian needs to install these packages. They come from the release of this machine.
+fn download(base: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+    let folder = base.join("downloads");
+    fs::create_dir_all(folder.join("partial"))?;
+    let status = format!("-oDir::State::status={}/tree/var/lib/dpkg/status", base.display());
+    let cache = format!("-oDir::Cache::archives={}", folder.display());
+    let words = ["install", "-q", "-y", "--download-only", "--no-install-recommends", &status, &cache];
+    run::program("apt-get", &[&words, names].concat())?;
+    let files = fs::read_dir(&folder)?.flatten().map(|entry| entry.path());
+    Ok(files.filter(|path| path.extension().is_some_and(|ending| ending == "deb")).collect())
 }
 
 /// The layer of our packages.

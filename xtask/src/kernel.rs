@@ -32,7 +32,7 @@ done <"$files/modules"
 # Without KVM, agents take several times as long as they declare.
 agents=usr/lib/ocf/resource.d/heartbeat
 mkdir -p "tree/$agents"
-for agent in Filesystem IPaddr2 LVM-activate apache; do
+for agent in Filesystem IPaddr2 LVM-activate apache exportfs nfsserver; do
     sed 's/timeout="\([0-9]*\)s"/timeout="\10s"/' "/$agents/$agent" >"tree/$agents/$agent"
     chmod 755 "tree/$agents/$agent"
 done

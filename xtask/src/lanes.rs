@@ -28,7 +28,15 @@ impl Program {
         if self.all {
             command.arg("--include-ignored");
         }
+        if self.emulates() {
+            command.args(["--test-threads", "1"]);
+        }
         command
+    }
+
+    /// Each of its tests runs virtual machines, which need all processors.
+    pub(crate) fn emulates(&self) -> bool {
+        self.name == "kernel"
     }
 
     /// The folder of a package has its name.

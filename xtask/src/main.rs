@@ -1,8 +1,8 @@
-//! Every chore of the project behind one command: `cargo xtask <chore>`. Each chore does its own set-up; what it installs is
-//! listed in `packages`. Nothing here is part of the product.
+//! The build and test commands of the project: `cargo xtask COMMAND`. Each command installs the Debian packages that
+//! it needs (`packages`). Nothing here is part of the product.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a chore talks to the person who started it")]
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 
 mod axe;
 mod check;
@@ -30,18 +30,18 @@ use deb::Profile;
 use image::Suite;
 
 #[derive(Parser)]
-#[command(name = "cargo xtask", about = "The project's chores")]
+#[command(name = "cargo xtask", about = "Build and test commands")]
 struct Arguments {
     /// Debian release of the lab's hosts.
     #[arg(long, global = true, value_enum, default_value_t)]
     debian: Suite,
     #[command(subcommand)]
-    chore: Chore,
+    task: Task,
 }
 
 #[derive(Subcommand)]
-enum Chore {
-    /// Install what the other chores need (Debian packages; root).
+enum Task {
+    /// Install what the other commands need (Debian packages; root).
     Setup,
     /// A three-host lab with a working cluster and luci; stays until Ctrl-C, leaves nothing behind.
     Demo {
@@ -52,7 +52,7 @@ enum Chore {
         #[arg(long, default_value_t = 8084)]
         port: u16,
     },
-    /// Everything that must hold, with a closing line of counts.
+    /// Run all tests and checks, and print the counts.
     Test {
         /// Also the slow tests: every page and action of luci in every combination of language, width, theme and script.
         #[arg(long)]
@@ -67,12 +67,11 @@ enum Chore {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Which lines and branches of the engine the stories and the simulation reach; fails under 95 %.
+    /// Which lines and branches of the engine the scenarios and the simulation reach; fails under 95 %.
     Coverage,
-    /// Changes the engine in small ways, one after another, and sees whether a test notices; fails when none does and docs/mutants.md
-    /// does not say why.
+    /// Mutation testing of the engine; fails if a mutant survives that xtask/surviving-mutants.txt does not explain.
     Mutants(mutants::Selection),
-    /// The Debian system that the lab's hosts boot, with our packages installed; every chore with hosts does this first (root).
+    /// The Debian system that the lab's hosts boot, with our packages installed; every command with hosts does this first (root).
     Image,
     /// Tests on hosts made of namespaces (root).
     Lab {
@@ -111,24 +110,24 @@ enum Chore {
 
 fn main() -> Result<()> {
     std::env::set_current_dir(run::root())?;
-    let Arguments { debian, chore } = Arguments::parse();
-    match chore {
-        Chore::Setup => setup(),
-        Chore::Demo { hosts, port } => demo(debian, hosts, port),
-        Chore::Test { all } => test::everything(debian, all),
-        Chore::Check => check::everything(),
-        Chore::Tidy => tidy::everything(),
-        Chore::Sim { arguments } => sim(&arguments),
-        Chore::Coverage => coverage::everything(),
-        Chore::Mutants(selection) => mutants::everything(&selection),
-        Chore::Image => image::build(debian, Profile::Dev),
-        Chore::Lab { kernel: true, arguments } => kernel_tests(debian, &arguments),
-        Chore::Lab { arguments, .. } => cargo_test(debian, "lab", &arguments),
-        Chore::Chaos { arguments } => chaos(debian, &arguments),
-        Chore::Browser { arguments } => browser(debian, &arguments),
-        Chore::Package { rpm: true, .. } => rpm::everything(),
-        Chore::Package { debug, .. } => deb::everything(if debug { Profile::Dev } else { Profile::Dist }),
-        Chore::Bench { what, arguments } => bench(debian, &what, &arguments),
+    let Arguments { debian, task } = Arguments::parse();
+    match task {
+        Task::Setup => setup(),
+        Task::Demo { hosts, port } => demo(debian, hosts, port),
+        Task::Test { all } => test::everything(debian, all),
+        Task::Check => check::everything(),
+        Task::Tidy => tidy::everything(),
+        Task::Sim { arguments } => sim(&arguments),
+        Task::Coverage => coverage::everything(),
+        Task::Mutants(selection) => mutants::everything(&selection),
+        Task::Image => image::build(debian, Profile::Dev),
+        Task::Lab { kernel: true, arguments } => kernel_tests(debian, &arguments),
+        Task::Lab { arguments, .. } => cargo_test(debian, "lab", &arguments),
+        Task::Chaos { arguments } => chaos(debian, &arguments),
+        Task::Browser { arguments } => browser(debian, &arguments),
+        Task::Package { rpm: true, .. } => rpm::everything(),
+        Task::Package { debug, .. } => deb::everything(if debug { Profile::Dev } else { Profile::Dist }),
+        Task::Bench { what, arguments } => bench(debian, &what, &arguments),
     }
 }
 
@@ -165,16 +164,17 @@ fn sim(arguments: &[String]) -> Result<()> {
 fn cargo_test(debian: Suite, package: &str, arguments: &[String]) -> Result<()> {
     packages::install(packages::EVERYTHING)?;
     image::build(debian, Profile::Dev)?;
+    kernel::build()?;
     let mut words = vec!["test", "--package", package, "--"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)
 }
 
 fn kernel_tests(debian: Suite, arguments: &[String]) -> Result<()> {
+    packages::install(packages::EVERYTHING)?;
     image::build(debian, Profile::Dev)?;
     kernel::build()?;
-    let mut words =
-        vec!["test", "--package", "lab", "--features", "kernel", "--test", "kernel", "--", "--test-threads", "1"];
+    let mut words = vec!["test", "--workspace", "--test", "kernel", "--", "--include-ignored", "--test-threads", "1"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)
 }
@@ -186,8 +186,12 @@ fn bench(debian: Suite, what: &str, arguments: &[String]) -> Result<()> {
         "engine" => return bench_engine(arguments),
         _ => {}
     }
-    image::build(debian, Profile::Dist)?;
-    run::cargo(&["build", "--release", "--package", "ricci", "--package", "lab", "--bins"])?;
+    image::build_with_pacemaker(debian)?;
+    run::cargo(&["build", "--release", "--package", "lab", "--bins"])?;
+    if what == "commands" {
+        // This benchmark also runs clustat outside of the hosts.
+        run::cargo(&["build", "--release", "--package", "ricci", "--bins"])?;
+    }
     let mut words = vec![what];
     words.extend(arguments.iter().map(String::as_str));
     run::released("bench", &words)

@@ -12,7 +12,7 @@ use crate::image::{self, Suite};
 use crate::lanes::{self, Program};
 use crate::scratch::Scratch;
 use crate::tally::Counts;
-use crate::{axe, check, packages, run};
+use crate::{axe, check, kernel, packages, run};
 
 /// Seeds of the simulator in this run; `cargo xtask sim --seeds N` does more.
 const SEEDS: &str = "5000";
@@ -43,6 +43,7 @@ pub(crate) fn everything(debian: Suite, all: bool) -> Result<()> {
     let programs = timed("build of the tests, the hosts' system", || build_tests_beside(debian, &archives, all))?;
     let mut counts = Counts::default();
     let scratch = Scratch::new()?;
+    let (emulated, programs): (Vec<_>, Vec<_>) = programs.into_iter().partition(Program::emulates);
     let of = |package: &str| programs.iter().filter(|program| program.package() == package).collect::<Vec<_>>();
     let is_apart =
         |program: &&Program| [WAITING, BUSY].iter().chain(&HOSTS).any(|package| program.package() == *package);
@@ -55,6 +56,7 @@ pub(crate) fn everything(debian: Suite, all: bool) -> Result<()> {
     let before = Waited::now();
     ended.extend(timed("tests on hosts", || lanes::run_all(&lanes, scratch.as_ref()))?);
     println!("processes waited meanwhile: {}", Waited::now().since(&before));
+    ended.extend(timed("tests on emulated hosts", || lanes::run_all(&[emulated.iter().collect()], scratch.as_ref()))?);
     let second = count(ended, scratch.as_ref(), &mut counts)?;
     drop(scratch);
     counts.step("simulation", timed("simulation", simulation));
@@ -84,7 +86,7 @@ fn simulation() -> Result<()> {
 /// Builds the tests while the hosts' system is installed.
 fn build_tests_beside(debian: Suite, archives: &[PathBuf], all: bool) -> Result<Vec<Program>> {
     std::thread::scope(|scope| {
-        let image = scope.spawn(|| image::install(debian, archives));
+        let image = scope.spawn(|| image::install(debian, archives, &[]).and_then(|()| kernel::build()));
         let programs = build_tests(all);
         image.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         programs
@@ -113,13 +115,13 @@ fn build_tests(all: bool) -> Result<Vec<Program>> {
     Ok(programs)
 }
 
-/// The files of tests in `tests/` of all packages, without those that need a feature.
+/// The files of tests in `tests/` of all packages.
 fn test_targets() -> Result<BTreeSet<String>> {
     let words = ["metadata", "--format-version", "1", "--no-deps", "--locked"];
     let metadata: Value = serde_json::from_str(&run::output(&run::cargo_path(), &words)?)?;
     let packages = metadata["packages"].as_array().into_iter().flatten();
     let targets = packages.flat_map(|package| package["targets"].as_array().into_iter().flatten());
-    let tests = targets.filter(|target| target["kind"][0] == "test" && target["required-features"].is_null());
+    let tests = targets.filter(|target| target["kind"][0] == "test");
     Ok(tests.filter_map(|target| target["name"].as_str().map(str::to_owned)).collect())
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS, built_programs};
-use lab::{BMC_PASSWORD, BMC_USER, HolderWatch, HttpPoller, Place, bmc_address, host_name};
+use lab::{BMC_PASSWORD, BMC_USER, HolderWatch, HttpPoller, LabOptions, Place, bmc_address, host_name};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::chromium::{Chromium, Script};
@@ -46,12 +46,12 @@ pub struct Told {
 impl Stage {
     /// Freshly installed hosts, a luci that nobody has opened yet, a window.
     pub async fn empty(hosts: usize) -> Result<Self> {
-        Self::empty_and(hosts, Script::On).await
+        Self::empty_and(LabOptions::hosts(hosts), Script::On).await
     }
 
-    async fn empty_and(hosts: usize, script: Script) -> Result<Self> {
+    async fn empty_and(hosts: LabOptions, script: Script) -> Result<Self> {
         let alone = ONE_AT_A_TIME.lock().await;
-        let suite = Suite::start(hosts, 0)?;
+        let suite = Suite::with_options(hosts, 0)?;
         let screenshots = screenshots()?;
         let browser = Chromium::open(&suite.lab, (1280, 900), script, &screenshots).await?;
         Ok(Self { browser, suite, _alone: alone })
@@ -65,7 +65,16 @@ impl Stage {
 
     /// The same in a window that runs scripts or does not.
     pub async fn with_service_and(script: Script, change: impl FnOnce(&mut ClusterOptions)) -> Result<Self> {
-        let stage = Self::empty_and(3, script).await?;
+        Self::with_service_on(LabOptions::hosts(3), script, change).await
+    }
+
+    /// The same on other hosts.
+    pub async fn with_service_on(
+        hosts: LabOptions,
+        script: Script,
+        change: impl FnOnce(&mut ClusterOptions),
+    ) -> Result<Self> {
+        let stage = Self::empty_and(hosts, script).await?;
         match stage.prepare(change).await {
             Ok(()) => Ok(stage),
             Err(error) => Err(error.context(stage.story_so_far().await)),
@@ -75,14 +84,14 @@ impl Stage {
     async fn prepare(&self, change: impl FnOnce(&mut ClusterOptions)) -> Result<()> {
         let console = self.console()?;
         console.set_up(self.suite.setup_token(), USER, PASSWORD).await?;
-        let nodes: Vec<String> = (1..=3).map(host_name).collect();
+        let nodes: Vec<String> = (1..=self.suite.lab.hosts()).map(host_name).collect();
         console.create_cluster(CLUSTER, &nodes, RICCI_PASSWORD).await?;
         self.give_service(change).await
     }
 
     /// Gives the cluster fencing and the service `web`, and opens its page.
     pub async fn give_service(&self, change: impl FnOnce(&mut ClusterOptions)) -> Result<()> {
-        let mut wanted = ClusterOptions::web(3);
+        let mut wanted = ClusterOptions::web(self.suite.lab.hosts());
         change(&mut wanted);
         // Spelt as luci's own form of a fence device spells it.
         let conf = |text: &str| {

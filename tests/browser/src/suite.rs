@@ -30,11 +30,16 @@ impl Suite {
 
     /// Like `start`, with a delay between power-on and systemd, as on real machines.
     pub fn booting_within(hosts: usize, port: u16, boot: Duration) -> Result<Self> {
-        let lab = Lab::create(LabOptions::hosts(hosts).with_console().boot_delay(boot))?;
-        for host in 1..=hosts {
+        Self::with_options(LabOptions::hosts(hosts).boot_delay(boot), port)
+    }
+
+    /// Like `start`, with any kind of hosts.
+    pub fn with_options(options: LabOptions, port: u16) -> Result<Self> {
+        let lab = Lab::create(options.with_console())?;
+        for host in 1..=lab.hosts() {
             // The page of the web server that becomes a service.
             lab.put(host, "/var/www/html/index.html", format!("{}\n", lab::host_name(host)), 0o644)?;
-            let password = format!("echo 'ricci:{RICCI_PASSWORD}' | chpasswd; systemctl disable --now corosync");
+            let password = format!("echo 'ricci:{RICCI_PASSWORD}' | chpasswd");
             lab.sh_ok(Place::Host(host), &password)?;
         }
         // Forward through the client, so that luci's machine can lose its power.

@@ -21,9 +21,10 @@ const MARIA: &str = "10.77.0.111";
 const POSTGRES: &str = "10.77.0.112";
 const NGINX: &str = "10.77.0.113";
 const CACHE: &str = "10.77.0.114";
+const SAMBA: &str = "10.77.0.115";
 /// The database clients run on the host that no service prefers.
 const CLIENT: Place = Place::Host(3);
-const SERVICES: [&str; 6] = ["web", "maria", "postgres", "redis", "cache", "nginx"];
+const SERVICES: [&str; 7] = ["web", "samba", "maria", "postgres", "redis", "cache", "nginx"];
 
 /// An empty file system on a loop device; detached when dropped.
 struct Disk {
@@ -88,6 +89,8 @@ fn options(maria: &Disk, postgres: &Disk) -> ClusterOptions {
          config_file=\"/srv/postgres/data/postgresql.conf\" pgctl=\"{bin}/pg_ctl\" psql=\"{bin}/psql\" socketdir=\"/run/pg\" \
          logfile=\"/var/log/lab-postgres.log\"/></ip></fs></service>\n\
          <service name=\"redis\" domain=\"d\"><script name=\"redis\" file=\"/etc/init.d/redis-server\"/></service>\n\
+         <service name=\"samba\" domain=\"d\"><ip address=\"{SAMBA}/24\"/>\
+         <systemd name=\"samba\" unit=\"smbd.service\"/></service>\n\
          <service name=\"cache\" domain=\"d\"><ip address=\"{CACHE}/24\"><ocf name=\"cache\" type=\"anything\" \
          binfile=\"/usr/bin/redis-server\" pidfile=\"/run/lab-cache.pid\" logfile=\"/var/log/lab-cache.log\" \
          cmdline_options=\"--port 6400 --bind {CACHE} --protected-mode no --save ''\"/></ip></service>\n\
@@ -224,6 +227,7 @@ fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is
     }
     let page = cluster.lab.sh_ok(Place::Client, &format!("curl -sf http://{NGINX}:8080/")).unwrap();
     assert_eq!(page, "nginx\n");
+    assert!(cluster.lab.sh_ok(CLIENT, &format!("smbclient -N -L {SAMBA}")).unwrap().contains("IPC$"));
     let ping = |place, words: &str| cluster.lab.sh_ok(place, &format!("redis-cli {words} ping")).unwrap();
     assert_eq!(ping(Place::Host(2), "").trim(), "PONG");
     assert_eq!(ping(CLIENT, &format!("-h {CACHE} -p 6400")).trim(), "PONG");

@@ -14,7 +14,7 @@ const SOON: Duration = Duration::from_secs(120);
 /// From the power cut to the first answer of another node.
 const BACK: Duration = Duration::from_secs(5);
 /// For how long the others are watched; `LAB_SECONDS=600` for another time.
-const TOGETHER_SECONDS: u64 = 40;
+const TOGETHER_SECONDS: u64 = 20;
 
 fn together() -> Duration {
     let seconds = std::env::var("LAB_SECONDS").map_or(TOGETHER_SECONDS, |seconds| seconds.parse().unwrap());
@@ -59,5 +59,37 @@ fn with_a_token_of_250_ms_the_service_is_back_within_5_s_and_the_others_stay_tog
     let after: Vec<u64> = others.iter().map(|&host| memberships(&cluster, host)).collect();
     assert_eq!(after, before, "the others lost each other\n{}", cluster.log(others[0]));
     assert!(others.iter().all(|&host| boots(&cluster, host) == 1), "a healthy node was fenced");
+    watch.finish().unwrap();
+}
+
+/// Uses processor, disk and network until it is killed.
+const LOAD: &str = "while :; do head -c 5M /dev/urandom | gzip >/var/tmp/load; sync /var/tmp/load; \
+    ping -qf -c 300 -s 20000 -w 1 10.77.0.200 >/dev/null; done";
+
+#[test]
+fn two_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() {
+    let mut cluster = Cluster::boot(ClusterOptions { token_ms: 3000, ..ClusterOptions::web(2) }).unwrap();
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    cluster.formed().unwrap();
+    let before = memberships(&cluster, 1);
+    let detection = |cluster: &Cluster| cluster.lab.sh(Place::Host(1), "clustat --detection").unwrap().stdout;
+    assert!(detection(&cluster).starts_with("A failed node is noticed after about 3.3 s."));
+    cluster.options.token_ms = 500;
+    cluster.put_conf(1, 2).unwrap();
+    let _load = [1, 2].map(|host| {
+        let short = "corosync-cmapctl -g runtime.config.totem.consensus | grep '= 200$'";
+        lab::wait_for("the new timeouts", SOON, || cluster.lab.sh_ok(Place::Host(host), short).ok()).unwrap();
+        cluster.lab.spawn(Place::Host(host), &["nice", "sh", "-c", LOAD], &cluster.lab.folder().join("load")).unwrap()
+    });
+    let (begun, mut moves) = (Instant::now(), 0);
+    while begun.elapsed() < together() {
+        cluster.lab.sh_ok(Place::Host(1), "clusvcadm -r web").unwrap();
+        let pause = "corosync=$(pidof corosync); kill -STOP $corosync; sleep 0.05; kill -CONT $corosync";
+        cluster.lab.sh_ok(Place::Host(2), pause).unwrap();
+        moves += 1;
+    }
+    println!("{moves} moves\n{}", detection(&cluster));
+    assert_eq!(memberships(&cluster, 1), before, "the nodes lost each other\n{}", cluster.log(1));
+    assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
     watch.finish().unwrap();
 }

@@ -4,28 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{Cut, LabOptions, Nic, Place, Running, wait_for};
+use lab::{Cut, Nic, Place, Running, wait_for};
 use shared::text::ServiceState;
 
-use crate::{NODE1, NODE2, SOON, TOKEN_MS};
+use crate::{LISTENER, NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh};
 
-/// DRBD has the second network for itself, so that its connection can fail alone.
-const RESOURCE: &str = r#"resource r0 {
-    device /dev/drbd0;
-    meta-disk internal;
-    disk { fencing resource-and-stonith; }
-    handlers { fence-peer "/usr/libexec/ricci/fence_drbd"; }
-    on node1 { disk /dev/disk/by-id/virtio-one; address 10.79.0.11:7788; }
-    on node2 { disk /dev/disk/by-id/virtio-two; address 10.79.0.12:7788; }
-}
-"#;
-
-const SERVICE: &str = r#"    <service name="db" autostart="0" recovery="relocate">
-      <drbd name="data" resource="r0" __enforce_timeouts="0">
-        <fs name="data" device="/dev/drbd0" mountpoint="/srv" fstype="ext4" force_unmount="1" __enforce_timeouts="0"/>
-      </drbd>
-    </service>
-"#;
+const SERVICE: &str = r#"<service name="db" autostart="0" recovery="relocate"/>"#;
 
 /// Writes a row, waits until it is on disk, and reports it to the client.
 const WRITER: &str = r#"
@@ -34,14 +18,6 @@ while mountpoint -q /srv && echo "$row" >>/srv/rows && sync /srv/rows; do
     echo "$row" >/dev/udp/10.77.0.200/7000
     row=$((row + 1))
 done
-"#;
-
-const LISTENER: &str = r#"
-import socket
-rows = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-rows.bind(("10.77.0.200", 7000))
-while True:
-    print(rows.recv(100).decode(), end="", flush=True)
 "#;
 
 /// Starts to write rows on a host, beginning with this number.
@@ -87,28 +63,37 @@ fn wait_owner(cluster: &Cluster, host: usize) {
     cluster.wait_owner(host, "db", host, SOON).unwrap_or_else(|error| panic!("{error:#}\n{}", journal(cluster)));
 }
 
-#[test]
-fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
-    let options = ClusterOptions {
-        token_ms: TOKEN_MS,
-        rm: SERVICE.to_owned(),
-        // On a busy machine, one node may boot much later.
-        fence_daemon: "post_join_delay=\"200\"".to_owned(),
-        files: vec![("/etc/drbd.d/r0.res".to_owned(), RESOURCE.to_owned(), 0o644)],
-        ..ClusterOptions::web(2)
+/// An administrator overrides the fencing and writes to both copies.
+fn resolve_split_brain(cluster: &Cluster) {
+    let with_data = |host, script: &str| {
+        let leave = "umount /mnt; udevadm settle; drbdadm secondary r0";
+        sh(cluster, host, &format!("drbdadm primary --force r0; mount /dev/drbd0 /mnt; {script}; {leave}"))
     };
-    let with_disks = |hosts| LabOptions::hosts(hosts).disk("one", 100).disk("two", 100).with_kernels().unwrap();
-    let cluster = Cluster::boot_named(options, with_disks).unwrap();
-    let lab = &cluster.lab;
-    cluster.wait_members(1, &[1, 2], SOON).unwrap();
-    for node in [NODE1, NODE2] {
-        lab.sh_ok(node, "drbdadm create-md r0 && systemctl enable --now drbd@r0.target").unwrap();
+    for host in [1, 2] {
+        sh(cluster, host, "drbdsetup disk-options 0 --fencing=dont-care; drbdadm disconnect r0");
+        with_data(host, &format!("touch /mnt/by-node{host}"));
     }
-    wait_disks(&cluster, 1, "Inconsistent/Inconsistent");
-    // Both disks are empty.
-    lab.sh_ok(NODE1, "drbdadm new-current-uuid --clear-bitmap r0/0").unwrap();
-    wait_disks(&cluster, 2, "UpToDate/UpToDate");
-    lab.sh_ok(NODE1, "drbdadm primary r0 && mkfs.ext4 -q /dev/drbd0 && drbdadm secondary r0").unwrap();
+    for host in [1, 2] {
+        sh(cluster, host, "drbdadm adjust r0");
+    }
+    let is_detected = |node| cluster.lab.sh_ok(node, "dmesg | grep 'Split-Brain detected'").ok();
+    wait_for("the split brain", SOON, || is_detected(NODE1).or_else(|| is_detected(NODE2))).unwrap();
+    let listed = ccs(cluster, 1, "--lsstorage");
+    assert!(listed.contains("drbd: r0, secondary. Disconnected, usually after a split brain."), "{listed}");
+    ccs(cluster, 1, "--resolvedrbd r0 discard=node1 confirm=node1");
+    wait_disks(cluster, 1, "UpToDate/UpToDate");
+    assert_eq!(with_data(1, "ls /mnt"), "by-node2\nlost+found\n");
+}
+
+#[test]
+#[ignore = "`cargo xtask lab --kernel` runs it"]
+fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
+    // DRBD uses the second link, so its connection can fail alone.
+    let cluster = boot(ClusterOptions { two_links: true, ..pair(SERVICE) }, |lab| lab.local_disks(100));
+    let lab = &cluster.lab;
+    sh(&cluster, 2, "mkfs.ext4 -q /dev/disk/by-id/virtio-local2; udevadm settle");
+    ccs(&cluster, 1, "--adddrbd r0 disks=node1/local1,node2/local2 mountpoint=/srv service=db erase=local2");
+    resolve_split_brain(&cluster);
     lab.exec_within(SOON, NODE1, &["clusvcadm", "-e", "db", "-m", "node1"]).unwrap();
     wait_owner(&cluster, 1);
 
@@ -134,7 +119,7 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     wait_for("node1 to be fenced", SOON, || (boots() > boots_before).then_some(()))
         .unwrap_or_else(|error| panic!("{error:#}\n{}", journal(&cluster)));
     wait_rows(&cluster, 5);
-    cluster.wait_members(2, &[1, 2], SOON).unwrap();
+    cluster.wait_members(1, &[1, 2], SOON).unwrap();
     lab.power_off(2).unwrap();
     drop(writer);
     let refused =
@@ -150,4 +135,19 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     cluster.wait_state(1, "db", ServiceState::Started, SOON).unwrap();
     let owner = cluster.owner(1, "db").unwrap();
     assert_eq!(missing(&cluster, owner), Vec::<usize>::new());
+
+    // The nodes lose all connections: one is fenced, and takes the data of the other when it is back.
+    cluster.wait_members(1, &[1, 2], SOON).unwrap();
+    let cuts = power_cuts(&cluster);
+    let _writer = write_rows(&cluster, owner, "2000000");
+    wait_rows(&cluster, 5);
+    lab.partition(&[&[1], &[2]], &[Nic::Ring0, Nic::Ring1]).unwrap();
+    wait_for("a node to be fenced", SOON, || (power_cuts(&cluster) > cuts).then_some(())).unwrap();
+    wait_rows(&cluster, 5);
+    lab.heal().unwrap();
+    wait_disks(&cluster, owner, "UpToDate/UpToDate");
+    cluster.wait_members(3 - owner, &[1, 2], SOON).unwrap();
+    sh(&cluster, owner, "clusvcadm -r db");
+    assert_eq!(missing(&cluster, 3 - owner), Vec::<usize>::new());
+    assert_eq!(power_cuts(&cluster), cuts + 1, "{}", journal(&cluster));
 }

@@ -1,31 +1,19 @@
 //! A GFS2 file system that every node mounts.
 
-use std::time::{Duration, Instant};
+use lab::cluster::Cluster;
+use lab::{Place, wait_for};
 
-use lab::cluster::{Cluster, ClusterOptions};
-use lab::{LabOptions, Place, wait_for};
-
-use crate::{NODE1, NODE2, SOON, TOKEN_MS, ccs, crash};
+use crate::{NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh, wait_sh};
 
 fn mounted(cluster: &Cluster, host: usize) {
     cluster.wait_owner(1, &format!("files-data-node{host}"), host, SOON).unwrap();
 }
 
-fn power_cuts(cluster: &Cluster) -> usize {
-    cluster.fencings().unwrap().iter().filter(|line| line.ends_with("set power 0")).count()
-}
-
 #[test]
+#[ignore = "`cargo xtask lab --kernel` runs it"]
 fn gfs2_is_written_by_all_nodes_and_goes_on_once_a_failed_one_is_fenced() {
-    let options = ClusterOptions { token_ms: TOKEN_MS, rm: String::new(), ..ClusterOptions::web(2) };
-    let with_disk = |hosts| LabOptions::hosts(hosts).disk("shared", 900).with_kernels().unwrap();
-    let cluster = Cluster::boot_named(options, with_disk).unwrap();
+    let cluster = boot(pair(""), |lab| lab.disk("shared", 900));
     let lab = &cluster.lab;
-    for node in [NODE1, NODE2] {
-        lab.sh_ok(node, "echo ricci:westos | chpasswd").unwrap();
-    }
-    cluster.wait_members(1, &[1, 2], SOON).unwrap();
-    cluster.wait_members(2, &[1, 2], SOON).unwrap();
 
     ccs(&cluster, 1, "--addvolume shared group=files size=600M fstype=gfs2 mountpoint=/srv/files");
     mounted(&cluster, 1);
@@ -39,12 +27,15 @@ fn gfs2_is_written_by_all_nodes_and_goes_on_once_a_failed_one_is_fenced() {
         wait_for("more space", SOON, || size().filter(|size| *size > 600)).unwrap();
     }
 
-    crash(&cluster, 2);
-    let begun = Instant::now();
-    let write = ["sh", "-c", "cat /srv/files/b; echo three >/srv/files/c; sync -f /srv/files"];
+    let status = sh(&cluster, 1, "clustat");
+    assert!(status.contains("dlm running, lvmlockd running\n  data-files   : working\n"), "{status}");
+
+    lab.crash_kernel(2).unwrap();
+    wait_sh(&cluster, 1, "clustat | grep 'data-files *: blocked'");
+    let write = ["sh", "-c", "cat /srv/files/b; echo three >/srv/files/c; sync -f /srv/files; logger written"];
     let done = lab.exec_within(SOON, NODE1, &write).unwrap();
     assert_eq!(done.stdout, "two\n", "{done:?}");
-    println!("written {:?} after the crash, with a token of {:?}", begun.elapsed(), Duration::from_millis(TOKEN_MS));
+    println!("{}", sh(&cluster, 1, "journalctl -o short-precise | grep -E 'stopped responding|was fenced|: written'"));
     assert_eq!(power_cuts(&cluster), 1, "{}", lab.journal(NODE1, "dlm").unwrap());
     mounted(&cluster, 2);
     assert_eq!(lab.sh_ok(NODE2, "cat /srv/files/c").unwrap(), "three\n");

@@ -7,37 +7,82 @@
 )]
 
 mod balancer;
+mod crashes;
 mod directors;
 mod drbd;
 mod gfs2;
+mod nfs;
 mod panic;
 mod volume;
+mod watchdog;
 
 use std::time::Duration;
 
-use lab::cluster::Cluster;
-use lab::{Place, host_name};
+use lab::cluster::{Cluster, ClusterOptions};
+use lab::{LabOptions, Place, host_name, iscsi, wait_for};
 
 const NODE1: Place = Place::Host(1);
 const NODE2: Place = Place::Host(2);
 /// Without KVM, everything takes several times as long.
-const SOON: Duration = Duration::from_secs(400);
+const SOON: Duration = Duration::from_secs(300);
 const TOKEN_MS: u64 = 10_000;
+
+/// Prints what writers on the hosts report to the client.
+const LISTENER: &str = r#"
+import socket
+rows = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+rows.bind(("10.77.0.200", 7000))
+while True:
+    print(rows.recv(100).decode(), end="", flush=True)
+"#;
 
 /// `ccs` on the administrator's machine, which is not emulated.
 fn ccs(cluster: &Cluster, node: usize, words: &str) -> String {
     let test = std::env::current_exe().unwrap();
     let program = test.ancestors().nth(2).unwrap().join("ccs");
     let (program, home) = (program.display(), cluster.lab.folder().display());
-    let script = format!("echo canary-7kTw | HOME={home} {program} -h {} -p westos {words}", host_name(node));
+    let script = format!("echo {} | HOME={home} {program} -h {} -p westos {words}", iscsi::PASSWORD, host_name(node));
     let done = cluster.lab.exec_within(SOON, Place::Client, &["sh", "-c", &script]).unwrap();
     assert!(done.ok(), "ccs {words}: {}{}", done.stdout, done.stderr);
     println!("{words}: {:?}", done.took);
     done.stdout
 }
 
-/// Crashes the kernel of a host. Its answer never comes.
-fn crash(cluster: &Cluster, host: usize) {
-    let crash = ["sh", "-c", "echo c >/proc/sysrq-trigger"];
-    let _ = cluster.lab.exec_within(Duration::from_secs(2), Place::Host(host), &crash);
+/// Two nodes with these services.
+fn pair(rm: &str) -> ClusterOptions {
+    ClusterOptions {
+        token_ms: TOKEN_MS,
+        rm: rm.to_owned(),
+        // On a busy machine, one node may boot much later.
+        fence_daemon: "post_join_delay=\"200\"".to_owned(),
+        ..ClusterOptions::web(2)
+    }
+}
+
+/// Returns when both nodes are members and accept `ccs`.
+fn boot(options: ClusterOptions, equip: impl FnOnce(LabOptions) -> LabOptions) -> Cluster {
+    let cluster =
+        Cluster::boot_named(options, |hosts| equip(LabOptions::hosts(hosts)).with_kernels().unwrap()).unwrap();
+    for host in [1, 2] {
+        sh(&cluster, host, "echo ricci:westos | chpasswd");
+        cluster.wait_members(host, &[1, 2], SOON).unwrap();
+    }
+    cluster
+}
+
+/// Runs a script in which every command must succeed.
+fn sh(cluster: &Cluster, host: usize, script: &str) -> String {
+    let done = cluster.lab.exec_within(SOON, Place::Host(host), &["bash", "-ec", script]).unwrap();
+    assert!(done.ok(), "{script}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
+    done.stdout
+}
+
+/// Repeats a script until it succeeds.
+fn wait_sh(cluster: &Cluster, host: usize, script: &str) {
+    wait_for(script, SOON, || cluster.lab.sh_ok(Place::Host(host), script).ok())
+        .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(host)));
+}
+
+fn power_cuts(cluster: &Cluster) -> usize {
+    cluster.fencings().unwrap().iter().filter(|line| line.ends_with("set power 0")).count()
 }

@@ -7,6 +7,7 @@ use lab::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, wait_for};
 use crate::{NODE1, NODE2};
 
 #[test]
+#[ignore = "`cargo xtask lab --kernel` runs it"]
 fn host_panics_and_is_power_cycled_by_its_bmc() {
     let options = LabOptions::hosts(2).mask("corosync.service").disk("shared", 64);
     let lab = Lab::create(options.with_kernels().unwrap()).unwrap();
@@ -18,7 +19,7 @@ fn host_panics_and_is_power_cycled_by_its_bmc() {
     assert!(
         lab.sh_ok(NODE2, "dd if=/dev/disk/by-id/virtio-shared iflag=direct count=1").unwrap().starts_with("by node1")
     );
-    let _ = lab.exec_within(Duration::from_secs(2), NODE1, &["sh", "-c", "echo c >/proc/sysrq-trigger"]);
+    lab.crash_kernel(1).unwrap();
     let gone = || {
         (!lab.reaches(Place::Client, lab::Nic::Ring0.address(1).into(), Duration::from_secs(1)).unwrap()).then_some(())
     };

@@ -1,0 +1,30 @@
+//! A watchdog resets a node whose rgmanager hangs, without any fence device.
+
+use lab::wait_for;
+
+use crate::{SOON, boot, ccs, pair, power_cuts, sh, wait_sh};
+
+#[test]
+#[ignore = "`cargo xtask lab --kernel` runs it"]
+fn softdog_and_i6300esb_reset_a_node_whose_rgmanager_hangs() {
+    let mut options = pair("");
+    options.fence_password = "wrong".to_owned();
+    let cluster = boot(options, |lab| lab);
+    sh(&cluster, 1, "modprobe softdog soft_margin=15; grep Software /sys/class/watchdog/watchdog0/identity");
+    sh(&cluster, 2, "modprobe i6300esb heartbeat=15; grep i6300ESB /sys/class/watchdog/watchdog0/identity");
+    ccs(&cluster, 1, "--setrm watchdog=/dev/watchdog");
+    let boot_ids = [1, 2].map(|host| {
+        wait_sh(&cluster, host, "grep -x active /sys/class/watchdog/watchdog0/state");
+        (host, cluster.lab.boot_id(host).unwrap())
+    });
+    // Nothing happens while rgmanager runs.
+    sh(&cluster, 1, "sleep 20");
+    for (host, before) in &boot_ids {
+        assert_eq!(cluster.lab.boot_id(*host).unwrap(), *before);
+        sh(&cluster, *host, "kill -STOP $(pidof rgmanager)");
+    }
+    for (host, before) in boot_ids {
+        wait_for("a new boot ID", SOON, || cluster.lab.boot_id(host).ok().filter(|now| *now != before)).unwrap();
+    }
+    assert_eq!(power_cuts(&cluster), 0);
+}
