@@ -1,12 +1,11 @@
-// Replaces parts of the page with what luci pushes, and shows whether the link to luci is alive. Everything on the
-// pages works without this script.
+// Live updates, previews, local times, focus and dragging. Every page also works without this script.
 "use strict";
 
 (() => {
   const back = document.querySelector("[data-back]");
   if (back) back.addEventListener("click", () => history.back());
 
-  // The key / opens the search, unless somebody is typing.
+  // The key / opens the search, unless a field has the focus.
   document.addEventListener("keydown", (event) => {
     const field = document.getElementById("find");
     const typing = event.target instanceof Element && event.target.closest("input, select, textarea");
@@ -16,7 +15,7 @@
     field.select();
   });
 
-  // A long form is searched as one types; what does not fit is hidden, and what was folded away opens.
+  // Filters the fields of a long form, and expands the sections that have matches.
   const filter = document.querySelector("[data-filter]");
   if (filter) {
     filter.closest("[data-filter-box]").hidden = false;
@@ -34,7 +33,7 @@
     });
   }
 
-  // Chosen files are read into the fields of the same names, as text in the encoding that they have.
+  // Loads each selected file into the field with its name, and detects the encoding.
   const files = document.querySelector("[data-files]");
   if (files) {
     files.hidden = false;
@@ -55,6 +54,79 @@
     });
   }
 
+  // luci writes all times in UTC, also inside of sentences. Quoted files and program output stay unchanged.
+  const UTC_TIME = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d{3})?) UTC/;
+  const VERBATIM = "time, pre, code, textarea, option, svg, .diff, [data-given]";
+  const language = document.documentElement.lang;
+  const relative = new Intl.RelativeTimeFormat(language, { style: "short", numeric: "auto" });
+  const zones = new Intl.DateTimeFormat(language, { timeZoneName: "short" });
+
+  const showAge = (time) => {
+    const minutes = Math.trunc((new Date(time.dateTime) - Date.now()) / 60000);
+    const [unit, size] = [["day", 1440, 2880], ["hour", 60, 120], ["minute", 1, 1], ["second", 1, 0]]
+      .find(([, , from]) => Math.abs(minutes) >= from);
+    time.dataset.age = relative.format(Math.trunc(minutes / size), unit);
+  };
+
+  const showLocalTimes = (root) => {
+    const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
+    while (texts.nextNode()) {
+      const text = texts.currentNode;
+      const [utc, day, clock] = UTC_TIME.exec(text.data) ?? [];
+      if (!utc || text.parentElement.closest(VERBATIM)) continue;
+      const at = new Date(`${day}T${clock}Z`);
+      if (Number.isNaN(at.getTime())) continue;
+      const local = new Date(at - at.getTimezoneOffset() * 60000).toISOString();
+      const zone = zones.formatToParts(at).find((part) => part.type === "timeZoneName").value;
+      const time = document.createElement("time");
+      time.dateTime = at.toISOString();
+      time.textContent = `${local.slice(0, 10)} ${local.slice(11, 11 + clock.length)}`;
+      time.title = `${zone} (${utc})`;
+      if (text.data.trim() === utc) showAge(time);
+      const rest = text.splitText(text.data.indexOf(utc));
+      rest.deleteData(0, utc.length);
+      rest.before(time);
+    }
+  };
+
+  showLocalTimes(document.body);
+  setInterval(() => document.querySelectorAll("time[data-age]").forEach(showAge), 30000);
+
+  // Selectors for an element and its ancestors. The ancestors distinguish equal buttons in different rows.
+  const pathOf = (element) => {
+    const path = [];
+    for (let at = element; at; at = at.parentElement) {
+      const name = ["data-test", "id", "href"].find((name) => at.hasAttribute(name));
+      if (name) path.unshift(`[${name}="${CSS.escape(at.getAttribute(name))}"]`);
+      else if (at === element) path.push(at.localName);
+    }
+    return path;
+  };
+
+  // If the element is gone or disabled, its row or panel gets the focus.
+  const restoreFocus = (path) => {
+    for (let length = path.length; length > 0; length--) {
+      const [element, ambiguous] = document.querySelectorAll(path.slice(0, length).join(" "));
+      if (!element || ambiguous) continue;
+      if (element.tabIndex < 0) element.tabIndex = -1;
+      element.focus({ preventScroll: true });
+      if (document.activeElement === element) return;
+    }
+  };
+
+  try {
+    const last = JSON.parse(sessionStorage.getItem("focus"));
+    sessionStorage.removeItem("focus");
+    if (last?.page === location.pathname) restoreFocus(last.path);
+    document.addEventListener("submit", (event) => {
+      const path = pathOf(event.submitter ?? document.activeElement);
+      sessionStorage.setItem("focus", JSON.stringify({ page: location.pathname, path }));
+    });
+  } catch {
+    // The browser blocks session storage.
+  }
+  document.querySelector("[aria-invalid], [data-focus]")?.focus();
+
   const words = document.body.dataset;
   const url = words.live;
   const light = document.getElementById("link-state");
@@ -67,7 +139,7 @@
     light.textContent = text;
   };
 
-  // A part in which somebody is typing or choosing is replaced when they are done.
+  // An update waits while a field of its panel has the focus.
   const busy = (element) => {
     const active = document.activeElement;
     return active && element.contains(active) && active.matches("input:not([type=hidden]), select, textarea");
@@ -83,12 +155,13 @@
     waiting.delete(id);
     const open = [...old.querySelectorAll("details[open][id]")].map((details) => details.id);
     const kept = [...old.querySelectorAll("select[id], input[id]:not([type=hidden])")].map((field) => [field.id, field.value, field.checked]);
-    const focus = document.activeElement && old.contains(document.activeElement) ? document.activeElement.dataset.test : null;
+    const focus = old.contains(document.activeElement) ? pathOf(document.activeElement) : [];
     const template = document.createElement("template");
     template.innerHTML = html;
     const fresh = template.content.querySelector("#" + CSS.escape(id));
     if (!fresh) return;
     old.replaceWith(fresh);
+    showLocalTimes(fresh);
     for (const details of open) document.getElementById(details)?.setAttribute("open", "");
     for (const [field, value, checked] of kept) {
       const element = document.getElementById(field);
@@ -96,7 +169,7 @@
       element.value = value;
       if (checked !== undefined) element.checked = checked;
     }
-    if (focus) fresh.querySelector(`[data-test="${CSS.escape(focus)}"]`)?.focus();
+    restoreFocus(focus);
   };
 
   document.addEventListener("focusout", () => {
@@ -105,7 +178,7 @@
     });
   });
 
-  // luci sends something every 5 s. A connection that is silent for longer may be broken, even if the browser keeps it open.
+  // luci sends a heartbeat every 5 s. Without it, the connection may be broken although the browser keeps it open.
   const SILENT_MS = 12000;
   const RETRY_MS = 3000;
   const ageText = document.getElementById("link-age");
@@ -132,7 +205,7 @@
     ageText.textContent = words.sayAge.replace("{age}", age());
   };
 
-  // A browser gives up a stream that was answered with an error. An answer that will not change ends the attempts.
+  // Browsers do not reopen a stream after an HTTP error. Only a permanent error ends the retries.
   const refused = async () => {
     const look = new AbortController();
     try {
