@@ -127,6 +127,68 @@
   }
   document.querySelector("[aria-invalid], [data-focus]")?.focus();
 
+  // While a form changes, luci renders its page again, and the parts listed in data-updates are replaced.
+  const TYPING_PAUSE_MS = 150;
+  for (const form of document.querySelectorAll("form[data-updates]")) {
+    const parts = () => form.dataset.updates.split(" ").flatMap((id) => document.getElementById(id) ?? []);
+    const update = async (signal) => {
+      const fields = new URLSearchParams(new FormData(form));
+      const response = await (form.method === "post"
+        ? fetch(form.action, { method: "POST", body: new URLSearchParams([["preview", "live"], ...fields]), signal })
+        : fetch(`${form.action}?${fields}`, { signal }));
+      if (!response.ok || response.redirected) return;
+      const page = new DOMParser().parseFromString(await response.text(), "text/html");
+      for (const part of parts()) {
+        const focus = part.contains(document.activeElement) ? pathOf(document.activeElement) : [];
+        part.replaceWith(page.getElementById(part.id) ?? "");
+        restoreFocus(focus);
+      }
+    };
+    let pending = null;
+    form.addEventListener("input", () => {
+      pending?.abort();
+      pending = new AbortController();
+      const { signal } = pending;
+      // The parts stay grey if the request fails.
+      for (const part of parts()) part.classList.add("outdated");
+      setTimeout(() => update(signal).catch(() => {}), TYPING_PAUSE_MS);
+    });
+  }
+
+  // Moving a node of a failover domain fills in the priority fields, which hold the actual values.
+  const ranking = document.querySelector("[data-ranking]");
+  if (ranking) {
+    const form = ranking.closest("form");
+    const member = (row) => row.querySelector("[type=checkbox]");
+    const priority = (row) => row.querySelector("[name^=priority-]");
+    // Moves the neighbour, because a moved element loses the focus and the pointer.
+    const swap = (row, neighbour) => {
+      if (!neighbour) return;
+      if (neighbour === row.previousElementSibling) row.after(neighbour);
+      else row.before(neighbour);
+      member(row).checked = true;
+      form.elements.ordered.checked = true;
+      [...ranking.rows].forEach((other, index) => (priority(other).value = index + 1));
+      document.getElementById("rank").textContent = `${priority(row).getAttribute("aria-label")}: ${priority(row).value}`;
+      form.dispatchEvent(new Event("input"));
+    };
+    for (const element of form.querySelectorAll("[data-ranking-control]")) element.hidden = false;
+    for (const row of ranking.rows) {
+      const handle = row.querySelector(".handle");
+      handle.addEventListener("keydown", (event) => {
+        if (event.key !== "ArrowUp" && event.key !== "ArrowDown") return;
+        event.preventDefault();
+        swap(row, event.key === "ArrowUp" ? row.previousElementSibling : row.nextElementSibling);
+      });
+      handle.addEventListener("pointerdown", (event) => handle.setPointerCapture(event.pointerId));
+      handle.addEventListener("pointermove", ({ pointerId, clientY }) => {
+        if (!handle.hasPointerCapture(pointerId)) return;
+        while (clientY < row.previousElementSibling?.getBoundingClientRect().bottom) swap(row, row.previousElementSibling);
+        while (clientY > row.nextElementSibling?.getBoundingClientRect().top) swap(row, row.nextElementSibling);
+      });
+    }
+  }
+
   const words = document.body.dataset;
   const url = words.live;
   const light = document.getElementById("link-state");

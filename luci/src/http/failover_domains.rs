@@ -69,7 +69,7 @@ fn sent_domain(fields: &Fields) -> Result<DomainSpec, AppError> {
     Ok(typed_domain(fields))
 }
 
-/// The same as far as it can be read, to show the form again.
+/// The domain from a form, without validation.
 fn typed_domain(fields: &Fields) -> DomainSpec {
     let ordered = fields.checked("ordered");
     let priority = |node: &str| fields.text(&format!("priority-{node}")).parse().ok().filter(|_| ordered);
@@ -84,7 +84,7 @@ fn typed_domain(fields: &Fields) -> DomainSpec {
 }
 
 /// The form as it was sent, with the priorities of nodes that are not selected.
-async fn refused_domain(
+async fn sent_form(
     app: &App,
     who: Who,
     cluster: &str,
@@ -102,9 +102,10 @@ async fn refused_domain(
     Ok(page)
 }
 
-/// The form for a new domain.
-fn empty_domain() -> DomainSpec {
-    DomainSpec { name: DomainName::default(), ordered: false, restricted: false, nofailback: false, nodes: Vec::new() }
+/// A new domain starts with all nodes as members.
+fn new_domain(conf: &Conf) -> DomainSpec {
+    let nodes = conf.nodes.iter().map(|node| DomainNodeSpec { name: node.name.clone(), priority: None }).collect();
+    DomainSpec { name: DomainName::default(), ordered: false, restricted: false, nofailback: false, nodes }
 }
 
 async fn domain_page(
@@ -119,6 +120,10 @@ async fn domain_page(
     // Includes listed nodes that have left the cluster, so that they can be removed.
     let listed = domain.nodes.iter().map(|node| node.name.clone());
     names.extend(listed.filter(|name| known.conf.node(name).is_none()).collect::<Vec<_>>());
+    names.sort_by_key(|name| {
+        let listed = domain.nodes.iter().find(|node| node.name == *name);
+        (listed.is_none(), listed.and_then(|node| node.priority))
+    });
     let nodes = names.into_iter().map(|name| {
         let listed = domain.nodes.iter().find(|node| node.name == name);
         let priority = listed.and_then(|node| node.priority).map_or_else(|| "1".into(), |p| p.to_string());
@@ -178,11 +183,15 @@ fn model_of(spec: &DomainSpec) -> Domain {
 
 /// Shows the form again with the predicted effect; nothing is saved.
 async fn preview_domain(app: &App, who: Who, cluster: &str, existing: Option<&str>, fields: &Fields) -> Page {
+    // The script sends the form after every change, so the form can be incomplete, and no node is queried.
+    if fields.text("preview") == "live" {
+        return draw(&sent_form(app, who, cluster, existing, (fields, FormErrors::default())).await?);
+    }
     let domain = match sent_domain(fields) {
         Ok(domain) => domain,
         Err(error) => {
             let errors = form_errors(error)?;
-            return draw(&refused_domain(app, who, cluster, existing, (fields, errors)).await?);
+            return draw(&sent_form(app, who, cluster, existing, (fields, errors)).await?);
         }
     };
     let known = known(app, &who, cluster).await?;
@@ -198,7 +207,8 @@ async fn preview_domain(app: &App, who: Who, cluster: &str, existing: Option<&st
 
 pub(super) async fn new_domain_form(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
     let known = known(&app, &who, &cluster).await?;
-    draw(&domain_page(&app, who, known, None, &empty_domain(), FormErrors::default()).await?)
+    let domain = new_domain(&known.conf);
+    draw(&domain_page(&app, who, known, None, &domain, FormErrors::default()).await?)
 }
 
 pub(super) async fn create_domain(
@@ -216,7 +226,7 @@ pub(super) async fn create_domain(
         app.change_conf(&who, &row, fields.base()?, &message, |_| Ok(vec![Edit::AddDomain { domain }])).await
     };
     let next = result.await.map(|done| Next::version(at(&row, "/failover-domains"), "Failover domain added", done));
-    respond(&app, who, next, |who, errors| refused_domain(&app, who, &cluster, None, (&fields, errors))).await
+    respond(&app, who, next, |who, errors| sent_form(&app, who, &cluster, None, (&fields, errors))).await
 }
 
 fn stored_domain(known: &Known, name: &str) -> Result<DomainSpec, AppError> {
@@ -268,7 +278,7 @@ pub(super) async fn edit_domain(
         Ok(Next::placement(&row, at(&row, "/failover-domains"), what, base, done))
     };
     let next = result.await;
-    respond(&app, who, next, |who, errors| refused_domain(&app, who, &cluster, Some(&name), (&fields, errors))).await
+    respond(&app, who, next, |who, errors| sent_form(&app, who, &cluster, Some(&name), (&fields, errors))).await
 }
 
 pub(super) async fn delete_domain(

@@ -68,7 +68,7 @@ pub struct DomainPage {
 }
 
 impl DomainPage {
-    /// Path for deleting the existing device.
+    /// Path for deleting the domain.
     pub fn delete_action(&self) -> String {
         let name = self.existing.as_deref().unwrap_or_default();
         format!("/clusters/{}/failover-domains/{}/delete", part(&self.cluster), part(name))
@@ -146,7 +146,7 @@ impl LossLine {
     }
 }
 
-/// One of these services.
+/// Where one service runs after the failure.
 #[derive(Debug)]
 pub struct FateLine {
     /// Empty if the domain has no service yet; the result then applies to any service.

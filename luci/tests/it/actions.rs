@@ -605,7 +605,7 @@ const STEPS: &str = r#"((action, fields, button) => {
   let missing = "";
   for (const form of forms) {
     const all = [...form.elements];
-    const press = all.find((e) => e.tagName === "BUTTON" && !e.disabled && (!button || (e.name === button[0] && e.value === button[1])));
+    const press = all.find((e) => e.type === "submit" && !e.disabled && (!button || (e.name === button[0] && e.value === button[1])));
     if (!press) { missing = "no such button that can be pressed"; continue; }
     const lacking = fields.find(([name]) => !all.some((e) => e.name === name && e.type !== "hidden"));
     if (lacking) { missing = "no field " + lacking[0]; continue; }
