@@ -1,10 +1,10 @@
 //! `ldirectord::FILE` of `haresources`: with its file, it becomes a resource of type `lvs`, which contains the file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::haresources::Resource;
-use super::ldirectord::{Director, Fault, Setting, parse, repair};
-use super::report::{File, Outcome, Place, Report};
+use super::ldirectord::{Director, Fault, Problem, Setting, parse, repair};
+use super::report::{File, Outcome, Place, Report, short};
 use super::scripts::spec;
 use super::source::{BYTES_MAX, with_plain_characters};
 use crate::conf::Severity;
@@ -29,7 +29,7 @@ pub(super) fn file_of<'t>(resource: &Resource, files: &'t BTreeMap<String, Strin
 
 /// The resource that runs the file.
 pub(super) fn translate(text: &str, place: Place, report: &mut Report) -> ResourceSpec {
-    let text = &with_plain_characters(text);
+    let text = &comment_out_unknown(&with_plain_characters(text), report);
     let director = parse(text);
     report_lines(&director, report);
     report_faults(&director, report);
@@ -49,6 +49,25 @@ pub(super) fn translate(text: &str, place: Place, report: &mut Report) -> Resour
     report.ask(place, "resource", question, "the service starts only on nodes that have it");
     let config = repair(text);
     spec("lvs", [("config", config.as_str())].into_iter())
+}
+
+/// ldirectord does not start with an unknown setting or value, so such lines become comments. Line numbers do not change.
+fn comment_out_unknown(text: &str, report: &mut Report) -> String {
+    let mut unknown = BTreeSet::new();
+    for Fault { line, problem } in parse(text).faults {
+        let (Problem::Unknown { name } | Problem::UnknownValue { name, .. }) = &problem else { continue };
+        let place = File::Ldirectord.line(line);
+        let hint = "kept as a comment, because ldirectord does not start with this line; check its spelling";
+        report.warning(place, problem.rule(), problem.text(), hint);
+        // The value of an unknown setting can be a password.
+        report.fate(place, &format!("{} = …", short(name)), Outcome::Dropped, hint);
+        unknown.insert(line);
+    }
+    let lines = (1..).zip(text.split_inclusive('\n')).map(|(number, line)| {
+        let (indent, setting) = line.split_at(line.len() - line.trim_start().len());
+        if unknown.contains(&number) { format!("{indent}# {setting}") } else { line.to_owned() }
+    });
+    lines.collect()
 }
 
 /// The text becomes a part of cluster.conf, so that nearly every setting is used.
@@ -89,5 +108,25 @@ fn report_faults(director: &Director, report: &mut Report) {
             Severity::Error => report.error(place, problem.rule(), problem.text(), problem.hint()),
             _ => report.warning(place, problem.rule(), problem.text(), problem.hint()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_settings_and_values_become_comments() {
+        let file =
+            "novelty=1\nvirtual=192.0.2.80:22\n    service=ssh\n\tpassword=geheim\n    real=192.0.2.11:22 gate\n";
+        let mut report = Report::default();
+        let config = &translate(file, File::Haresources.line(1), &mut report).attributes["config"];
+        let expected = "# novelty=1\nvirtual=192.0.2.80:22\n    # service=ssh\n\t# password=geheim\n    \
+            real=192.0.2.11:22 gate\n";
+        assert_eq!(config, expected);
+        assert_eq!(parse(config).faults, []);
+        let dropped = report.lines.iter().filter(|line| line.outcome == Outcome::Dropped);
+        assert_eq!(dropped.map(|line| line.place.line).collect::<Vec<_>>(), [1, 3, 4]);
+        assert!(!report.has_errors() && !format!("{report:?}").contains("geheim"), "{report:?}");
     }
 }

@@ -693,7 +693,7 @@ fn settings_of_a_load_balancer_are_kept_and_secrets_are_not_shown() {
     assert!(questions(&import).contains(&"ldirectord.cf:4 ldirectord-password".to_owned()));
     assert!(import.report.lines.iter().all(|line| !line.text.contains("geheim")));
     let config = &conf(&import).services[0].tree[0].children[0].attributes["config"];
-    assert_eq!(config, file);
+    assert_eq!(*config, format!("# {file}"), "the unknown setting is a comment");
 }
 
 #[test]
