@@ -42,6 +42,8 @@ pub mod path {
     /// POST `TestBalancer` → `Vec<TestedServer>`: ldirectord checks the real servers from this node. Nothing is
     /// changed.
     pub const BALANCER_TEST: &str = "/v1/load-balancer/test";
+    /// GET → `HeartbeatFiles`: the configuration of Heartbeat on this node, without `authkeys`.
+    pub const HEARTBEAT: &str = "/v1/heartbeat";
     /// GET → `ClusterStatus`; 503 `cluster-not-running` if rgmanager is not running.
     pub const STATUS: &str = "/v1/status";
     /// GET → lines of JSON `StreamItem`, without end. Query: `stream`, `sequence` to resume.

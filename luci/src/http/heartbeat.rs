@@ -5,32 +5,30 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
 use shared::conf;
-use shared::heartbeat::{self, Folder, Import};
+use shared::heartbeat::{self, Folder, HeartbeatFiles, Import};
 use shared::ids::NodeName;
 
 use super::forms::Fields;
 use super::pages::{Page, draw, draw_refused, form_errors, shell};
 use super::session::Posted;
+use crate::app::heartbeat::Source;
 use crate::app::{App, AppError, Who};
 use crate::views::form_errors::FormErrors;
-use crate::views::heartbeat::{HeartbeatPage, Home, Read};
+use crate::views::heartbeat::{HeartbeatPage, Home, Read, SourceForm};
 use crate::views::node_row::NodeRowForm;
-
-/// Field and name of each file.
-const FILES: [(&str, &str); 4] =
-    [("ha-cf", "ha.cf"), ("haresources", "haresources"), ("ldirectord", LDIRECTORD), ("cib", "cib.xml")];
-
-const LDIRECTORD: &str = "ldirectord.cf";
-
-/// Mistakes after which there is no usable cluster.conf.
-const BLOCKING: [&str; 3] = ["nodes-missing", "not-created", "not-valid"];
 
 const TITLE: &str = "Import from Heartbeat";
 
 pub(super) async fn form(State(app): State<App>, who: Who) -> Page {
     let shell = shell(&app, who, TITLE, "clusters").await?;
-    let files = FILES.map(|(field, name)| (field, name, String::new()));
-    draw(&HeartbeatPage { shell, files, read: None, errors: FormErrors::default() })
+    let (files, source) = (HeartbeatFiles::default(), SourceForm::default());
+    draw(&HeartbeatPage { shell, files, source, read: None, errors: FormErrors::default() })
+}
+
+fn sent_files(fields: &Fields) -> HeartbeatFiles {
+    let [ha_cf, haresources, ldirectord_cf, cib_xml] =
+        ["ha-cf", "haresources", "ldirectord", "cib"].map(|field| fields.raw(field).to_owned());
+    HeartbeatFiles { ha_cf, haresources, ldirectord_cf, cib_xml }
 }
 
 /// The nodes of the files, with what was entered for them, then those that were added.
@@ -54,76 +52,87 @@ fn rows(fields: &Fields, ha_cf: &str) -> Vec<(String, NodeRowForm)> {
 }
 
 /// The home nodes that only `haresources` has, with the row that was chosen for each.
-fn homes(fields: &Fields) -> Vec<Home> {
+fn homes(fields: &Fields, files: &HeartbeatFiles) -> Vec<Home> {
     let chosen = |old: &str| {
         let place =
             (0..).map_while(|place| fields.optional(&format!("old-home-{place}"))).position(|sent| sent == old)?;
         fields.text(&format!("home-{place}")).parse().ok()
     };
-    let unknown = heartbeat::unknown_homes(fields.raw("ha-cf"), fields.raw("haresources"));
+    let unknown = heartbeat::unknown_homes(&files.ha_cf, &files.haresources);
     unknown.into_iter().map(|old| Home { row: chosen(&old), old }).collect()
 }
 
-fn import(fields: &Fields, rows: &[(String, NodeRowForm)], homes: &[Home]) -> Import {
-    let text = |field: &str| Some(fields.raw(field).to_owned()).filter(|text| !text.trim().is_empty());
+fn import(files: &HeartbeatFiles, rows: &[(String, NodeRowForm)], homes: &[Home]) -> Import {
     let (old, added): (Vec<_>, Vec<_>) = rows.iter().partition(|(old, _)| !old.is_empty());
     let renamed = old.into_iter().filter(|(old, row)| !row.name.is_empty() && row.name != *old);
     let renamed = renamed.map(|(old, row)| (old.clone(), row.name.clone()));
     let named = |home: &Home| Some((home.old.clone(), rows.get(home.row?)?.1.name.clone()));
     heartbeat::import(&Folder {
-        ha_cf: text("ha-cf"),
-        haresources: text("haresources"),
-        directors: text("ldirectord").map(|text| (LDIRECTORD.to_owned(), text)).into_iter().collect(),
-        cib: text("cib"),
         renamed: renamed.chain(homes.iter().filter_map(named)).collect::<BTreeMap<_, _>>(),
         added: added.into_iter().map(|(_, row)| NodeName::from(row.name.as_str())).collect(),
-        ..Folder::default()
+        ..files.clone().into()
     })
 }
 
-pub(super) async fn submit(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
-    let mut rows = rows(&fields, fields.raw("ha-cf"));
-    let homes = homes(&fields);
-    let import = import(&fields, &rows, &homes);
+fn preview(fields: &Fields, files: &HeartbeatFiles) -> Read {
+    let rows = rows(fields, &files.ha_cf);
+    let homes = homes(fields, files);
+    let import = import(files, &rows, &homes);
     let conf = import.document.as_ref().map(conf::Document::print);
-    let blocked = import.report.mistakes.iter().any(|mistake| BLOCKING.contains(&mistake.rule));
-    let rest = fields.checked("rest");
     let named = || conf::load(conf.as_deref()?).conf.map(|conf| conf.name.to_string());
     let name = fields.optional("name").or_else(named).unwrap_or_default();
-    let errors = match fields.text("do") {
-        "create" if blocked => FormErrors::default(),
+    Read { import, conf, rest: fields.checked("rest"), name, same_secret: fields.checked("same-secret"), rows, homes }
+}
+
+/// The first submission gets the fingerprint of the node; the second one confirms it and reads the files.
+async fn query_node(app: &App, fields: &Fields, page: &mut HeartbeatPage) -> Result<(), AppError> {
+    let port = fields.number("port", "the port")?.unwrap_or(shared::api::PORT);
+    let source = Source { host: page.source.host.clone(), port };
+    let Some(fingerprint) = &page.source.fingerprint else {
+        page.source.fingerprint = Some(app.source_fingerprint(&source).await?);
+        return Ok(());
+    };
+    page.files = app.read_heartbeat(&page.shell.who, &source, fingerprint, fields.pair_secret(0)).await?;
+    page.read = Some(preview(&Fields::default(), &page.files));
+    Ok(())
+}
+
+async fn read_from_node(app: &App, who: Who, fields: &Fields) -> Page {
+    let (host, port) = (fields.text("host").to_owned(), fields.text("port").to_owned());
+    let source = SourceForm { host, port, fingerprint: fields.optional("fingerprint") };
+    let shell = shell(app, who, TITLE, "clusters").await?;
+    let mut page =
+        HeartbeatPage { shell, files: HeartbeatFiles::default(), source, read: None, errors: FormErrors::default() };
+    match query_node(app, fields, &mut page).await {
+        Ok(()) => draw(&page),
+        Err(error @ (AppError::Ricci(_) | AppError::Invalid { .. })) => {
+            draw_refused(&HeartbeatPage { errors: FormErrors(vec![("form".into(), error.to_string())]), ..page })
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) async fn submit(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
+    if fields.text("do") == "read" {
+        return read_from_node(&app, who, &fields).await;
+    }
+    let files = sent_files(&fields);
+    let mut read = preview(&fields, &files);
+    let mut errors = FormErrors::default();
+    match fields.text("do") {
         "create" => {
-            let created = if import.report.has_errors() && !rest {
-                Err(AppError::field("form", "correct the errors in the files, or import the rest"))
-            } else {
-                match fields.node_entries() {
-                    Ok(entries) => app.create_from_heartbeat(&who, &name, entries, import.edits).await,
-                    Err(error) => Err(error),
-                }
+            let create = async {
+                app.create_from_heartbeat(&who, &read.name, fields.node_entries()?, &read.import, read.rest).await
             };
-            match created {
+            match create.await {
                 Ok(task) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
-                Err(error) => form_errors(error)?,
+                Err(error) => errors = form_errors(error)?,
             }
         }
-        "more" => {
-            rows.push((String::new(), NodeRowForm::empty()));
-            FormErrors::default()
-        }
-        _ => FormErrors::default(),
-    };
-    let read = Read {
-        report: import.report,
-        conf,
-        blocked,
-        rest,
-        name,
-        same_secret: fields.checked("same-secret"),
-        rows,
-        homes,
-    };
-    let files = FILES.map(|(field, name)| (field, name, fields.raw(field).to_owned()));
-    let refused = errors.any();
-    let page = HeartbeatPage { shell: shell(&app, who, TITLE, "clusters").await?, files, read: Some(read), errors };
-    if refused { draw_refused(&page) } else { draw(&page) }
+        "more" => read.rows.push((String::new(), NodeRowForm::empty())),
+        _ => {}
+    }
+    let shell = shell(&app, who, TITLE, "clusters").await?;
+    let page = HeartbeatPage { shell, files, source: SourceForm::default(), read: Some(read), errors };
+    if page.errors.any() { draw_refused(&page) } else { draw(&page) }
 }

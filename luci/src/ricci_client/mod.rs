@@ -17,6 +17,7 @@ use shared::api::{
     StopCluster, TestBalancer, ValidateAgent, Validated, path,
 };
 use shared::balancer::{KernelTable, TestedServer};
+use shared::heartbeat::HeartbeatFiles;
 use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::socket::STORE_LIMIT;
 use shared::status::{ClusterStatus, Outcome, Request, StreamPosition};
@@ -145,16 +146,21 @@ impl RicciClients {
         let Some(fingerprint) = &node.fingerprint else {
             return Err(RicciError::NotPaired { node: node.name.clone() });
         };
+        self.pinned(&node.name, &node.host, node.port, fingerprint)
+    }
+
+    /// The ricci at an address, if it presents the certificate with this fingerprint.
+    pub fn pinned(&self, name: &NodeName, host: &str, port: u16, fingerprint: &str) -> Result<Ricci> {
         let mut known = self.known.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let client = match known.get(fingerprint) {
             Some(client) => client.clone(),
             None => {
-                let client = build(&node.name, tls::pinned_config(&self.identity, fingerprint)?)?;
-                known.insert(fingerprint.clone(), client.clone());
+                let client = build(name, tls::pinned_config(&self.identity, fingerprint)?)?;
+                known.insert(fingerprint.to_owned(), client.clone());
                 client
             }
         };
-        Ok(Ricci { node: node.name.clone(), base: base(&node.host, node.port), client })
+        Ok(Ricci { node: name.clone(), base: base(host, port), client })
     }
 
     /// The ricci of a paired node.
@@ -198,6 +204,8 @@ fn ability(asked: &str) -> &'static str {
         "store passwords"
     } else if asked == path::FENCE_KEY {
         "store the fence_xvm key"
+    } else if asked == path::HEARTBEAT {
+        "read the files of Heartbeat"
     } else if asked == path::HEALTH {
         "report its disk space, clock and links"
     } else if asked.starts_with(path::STORAGE) {
@@ -284,6 +292,10 @@ impl Ricci {
 
     pub async fn storage(&self) -> Result<NodeStorage> {
         self.call(Method::GET, path::STORAGE, None::<&()>, STORAGE).await
+    }
+
+    pub async fn heartbeat_files(&self) -> Result<HeartbeatFiles> {
+        self.call(Method::GET, path::HEARTBEAT, None::<&()>, QUICK).await
     }
 
     /// The load balancers in the kernel of the node.

@@ -1,8 +1,9 @@
 //! Import from Heartbeat: the old files, what becomes of each line, and the form of the new cluster.
 
 use askama::Template;
-use shared::heartbeat::Report;
 use shared::heartbeat::report::Place;
+use shared::heartbeat::{HeartbeatFiles, Import, ImportedGroup};
+use shared::ids::NodeName;
 
 use super::Shell;
 use super::form_errors::FormErrors;
@@ -13,21 +14,46 @@ use crate::language::filters;
 #[template(path = "heartbeat.html")]
 pub struct HeartbeatPage {
     pub shell: Shell,
-    /// Text of each file, by the name of its field.
-    pub files: [(&'static str, &'static str, String); 4],
+    pub files: HeartbeatFiles,
+    pub source: SourceForm,
     /// `None`: nothing was read yet.
     pub read: Option<Read>,
     pub errors: FormErrors,
 }
 
-/// What the files say.
+impl HeartbeatPage {
+    /// The files are collapsed unless the user must enter or correct them.
+    fn shows_files(&self) -> bool {
+        self.read.as_ref().is_none_or(|read| read.import.report.has_errors())
+    }
+
+    /// Form field, file name and text of each file.
+    fn file_fields(&self) -> [(&str, &str, &String); 4] {
+        let HeartbeatFiles { ha_cf, haresources, ldirectord_cf, cib_xml } = &self.files;
+        [
+            ("ha-cf", "ha.cf", ha_cf),
+            ("haresources", "haresources", haresources),
+            ("ldirectord", "ldirectord.cf", ldirectord_cf),
+            ("cib", "cib.xml", cib_xml),
+        ]
+    }
+}
+
+/// The form that reads the files from a node.
+#[derive(Debug, Default)]
+pub struct SourceForm {
+    pub host: String,
+    pub port: String,
+    /// `None` until luci has connected to the node.
+    pub fingerprint: Option<String>,
+}
+
+/// The preview of an import.
 #[derive(Debug)]
 pub struct Read {
-    pub report: Report,
+    pub import: Import,
     /// The new cluster.conf, if the files name nodes.
     pub conf: Option<String>,
-    /// The result cannot be used, even without the parts that have errors.
-    pub blocked: bool,
     /// Import without the parts that have errors.
     pub rest: bool,
     pub name: String,
@@ -46,6 +72,13 @@ pub struct Home {
 }
 
 impl Read {
+    /// Every node with the groups that prefer it, then the groups without a home node.
+    fn groups_by_home(&self) -> Vec<(Option<&NodeName>, Vec<&ImportedGroup>)> {
+        let homes = self.import.nodes.iter().map(Some).chain([None]);
+        let groups = |home| self.import.groups.iter().filter(|group| group.home.as_ref() == home).collect::<Vec<_>>();
+        homes.map(|home| (home, groups(home))).filter(|(home, groups)| home.is_some() || !groups.is_empty()).collect()
+    }
+
     fn place(place: &Place) -> String {
         place.to_string()
     }

@@ -570,3 +570,57 @@ async fn nothing_comes_into_force_that_the_audit_log_cannot_take() {
     luci.execute(disk_is_full).await.expect("trigger");
     assert_eq!(script.ask("GET", "/api/v1/ready", Value::Null).await.0, StatusCode::INTERNAL_SERVER_ERROR);
 }
+
+#[tokio::test]
+async fn heartbeat_files_are_read_only_with_the_right_fingerprint_and_password() {
+    let (_luci, fake, nodes, mut script) = stage().await;
+    let old = fake.node("web1").await;
+    let path = "/api/v1/import-heartbeat/read";
+    let source = |node: &FakeNode, fingerprint: &str, password: Option<&str>| {
+        let port = node.address.port();
+        json!({ "host": "127.0.0.1", "port": port, "fingerprint": fingerprint, "password": password })
+    };
+    let paired = &nodes[0];
+    for (of, password) in [(paired, Some(PASSWORD)), (&old, Some("wrong")), (&old, None)] {
+        let (status, problem) = script.ask("POST", path, source(&old, &of.fingerprint, password)).await;
+        assert!(!status.is_success(), "{problem}");
+    }
+    for (node, password, pins) in [(&old, Some(PASSWORD), 0), (paired, None, 1)] {
+        let (_, files) = script.ask("POST", path, source(node, &node.fingerprint, password)).await;
+        assert!(files["ha_cf"].as_str().is_some_and(|text| text.contains("node web1")), "{files}");
+        assert_eq!(fake.change(|world| world.nodes[&node.name].pinned.len()), pins, "pairing is unchanged");
+    }
+}
+
+fn heartbeat_input(haresources: &str) -> Value {
+    let files = json!({ "ha_cf": "node Master", "haresources": haresources });
+    json!({ "files": files, "renamed": { "Master": "node1" }, "added": ["node2"] })
+}
+
+#[tokio::test]
+async fn edits_of_a_heartbeat_preview_apply_to_a_new_cluster() {
+    let (_luci, fake, _nodes, mut script) = stage().await;
+    let (_, preview) =
+        script.ask("POST", "/api/v1/import-heartbeat/preview", heartbeat_input("master 10.0.0.80")).await;
+    assert_eq!(preview["groups"][0]["home"], "node1", "{preview}");
+    let edits = json!({ "base": 1, "message": "import", "edits": preview["edits"] });
+    let (status, changed) = script.ask("POST", "/api/v1/clusters/alpha/config/edits", edits).await;
+    assert!(status.is_success(), "{changed}");
+    assert!(fake.change(|world| world.nodes["node2"].conf.clone()).unwrap().contains("grp-10.0.0.80"));
+}
+
+#[tokio::test]
+async fn heartbeat_import_requires_its_nodes_and_creates_a_draft() {
+    let luci = TestApp::new().await;
+    let mut script = Script::new(&luci, Role::Administrator).await;
+    let port = Fake::new().node("node1").await.address.port();
+    let node = |name: &str| json!({ "name": name, "host": "127.0.0.1", "port": port, "password": PASSWORD });
+    for (second, ignore_errors, expected) in [("node9", true, 422), ("node2", false, 422), ("node2", true, 202)] {
+        let (input, nodes) = (heartbeat_input("unknown 10.0.0.80"), [node("node1"), node(second)]);
+        let body = json!({ "name": "old", "heartbeat": input, "nodes": nodes, "ignore_errors": ignore_errors });
+        let (status, answer) = script.ask("POST", "/api/v1/import-heartbeat", body).await;
+        assert_eq!(status, expected, "{answer}");
+    }
+    let draft = luci.login_again("script-administrator").await.get("/clusters/old/draft").await;
+    assert!(draft.body.contains("grp-10.0.0.80"), "{}", draft.text());
+}

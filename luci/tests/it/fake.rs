@@ -33,6 +33,7 @@ use shared::api::{
 };
 use shared::balancer::{KernelTable, TestedServer, read_table, trial_results};
 use shared::conf::{digest, load, sealed};
+use shared::heartbeat::HeartbeatFiles;
 use shared::ids::{BootId, NodeId, NodeName, ServiceName, Time};
 use shared::pauses::Pauses;
 use shared::placement::{Judgement, Level, Why};
@@ -198,6 +199,7 @@ impl Fake {
         let closed = Router::new()
             .route(path::NODE, get(report))
             .route(path::HEALTH, get(health))
+            .route(path::HEARTBEAT, get(heartbeat_files))
             .route(path::BALANCER, get(load_balancer))
             .route(path::BALANCER_TEST, post(test_load_balancer))
             .route(path::STORAGE, get(storage))
@@ -622,6 +624,11 @@ async fn only_paired(
         return next.run(request).await;
     }
     problem(StatusCode::FORBIDDEN, ProblemCode::NotPaired, "this certificate is not paired with the node")
+}
+
+async fn heartbeat_files() -> Json<HeartbeatFiles> {
+    let haresources = "web1 10.0.0.80/24 Filesystem::/dev/sdb1::/srv::ext4 httpd\n".into();
+    Json(HeartbeatFiles { ha_cf: "auto_failback on\nnode web1 web2\n".into(), haresources, ..Default::default() })
 }
 
 async fn alive() -> Json<Alive> {

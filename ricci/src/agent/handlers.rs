@@ -20,6 +20,7 @@ use shared::api::{
 };
 use shared::balancer::{KernelTable, TestedServer};
 use shared::conf::Document;
+use shared::heartbeat::HeartbeatFiles;
 use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::openmetrics::CONTENT_TYPE;
 use shared::socket::{Ask, PutConf as PutResult, Reply};
@@ -35,7 +36,8 @@ use super::request_body::JsonBody;
 use super::routes::{Caller, Manager};
 use super::socket::{SocketError, Watch, unexpected};
 use super::{
-    balancer, conf, corosync_key, fence_key, fence_test, health, metrics, openapi, pairing, secrets, storage, takeover,
+    balancer, conf, corosync_key, fence_key, fence_test, health, heartbeat, metrics, openapi, pairing, secrets,
+    storage, takeover,
 };
 use crate::rgmanager::files::PAUSES;
 use crate::rgmanager::pauses;
@@ -438,6 +440,12 @@ pub(super) async fn test_fence(
 
 pub(super) async fn storage() -> Answered<NodeStorage> {
     storage::read().await.map(Json)
+}
+
+pub(super) async fn heartbeat_files(Extension(manager): Extension<Manager>) -> Answered<HeartbeatFiles> {
+    let files = heartbeat::read().await?;
+    tracing::info!(who = %manager, "configuration of Heartbeat read");
+    Ok(Json(files))
 }
 
 pub(super) async fn load_balancer() -> Answered<KernelTable> {

@@ -20,6 +20,7 @@ mod fence_test;
 mod files;
 mod handlers;
 mod health;
+mod heartbeat;
 mod host;
 mod legacy;
 mod log;

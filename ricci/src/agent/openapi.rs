@@ -233,7 +233,7 @@ fn schemas_of_storage() -> Value {
     })
 }
 
-/// `shared::balancer`.
+/// `shared::balancer` and `shared::heartbeat`.
 fn schemas_of_balancers() -> Value {
     let text = || json!({ "type": "string" });
     let number = || json!({ "type": "integer" });
@@ -248,6 +248,9 @@ fn schemas_of_balancers() -> Value {
     json!({
         "KernelTable": object(json!({ "services": list(service) })),
         "TestBalancer": object(json!({ "config": text() })),
+        "HeartbeatFiles": object(json!({
+            "ha_cf": text(), "haresources": text(), "ldirectord_cf": text(), "cib_xml": text(),
+        })),
         "TestedServers": list(tested),
     })
 }

@@ -3,6 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use schemars::JsonSchema;
+use serde::Serialize;
+
 use super::haresources::{Group, Resource};
 use super::report::{File, Outcome, Place, Report, short};
 use super::scripts::{Ground, Translation, translate};
@@ -12,12 +15,12 @@ use crate::conf::Edit;
 use crate::conf::edit::{Attributes, DomainNodeSpec, DomainSpec, ResourceSpec, ServiceSpec};
 use crate::ids::{DomainName, NodeName, ServiceName};
 
-/// More groups or resources are not imported: far beyond any real file, they only cost time.
+/// Limits the run time of an import. Real files have far fewer groups.
 pub const GROUPS_MAX: usize = 50;
 /// Below the depth that cluster.conf may have.
 pub const RESOURCES_MAX: usize = 40;
 
-/// What the services need to know of the cluster.
+/// Cluster settings that affect the services.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cluster<'a> {
     pub(super) nodes: &'a [NodeName],
@@ -27,18 +30,30 @@ pub(super) struct Cluster<'a> {
     pub(super) ground: Ground<'a>,
 }
 
-/// A group on its way to a service.
+/// The service that a group becomes, for previews.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ImportedGroup {
+    pub service: String,
+    /// The preferred node, if there is one.
+    pub home: Option<NodeName>,
+    /// Type and name of each resource, in start order.
+    pub resources: Vec<String>,
+    pub failback: bool,
+    pub autostart: bool,
+}
+
+/// A group during its translation.
 pub(super) struct Draft<'g> {
     pub(super) group: &'g Group,
     pub(super) name: String,
     home: Option<&'g NodeName>,
     pub(super) resources: Vec<ResourceSpec>,
-    /// Else the service does not start automatically.
+    /// An incomplete service does not start automatically.
     pub(super) is_complete: bool,
 }
 
-/// The edits that add the domains, shared resources and services.
-pub(super) fn edits(groups: &[Group], cluster: Cluster<'_>, report: &mut Report) -> Vec<Edit> {
+/// The edits that add the domains, shared resources and services, and a summary of each service.
+pub(super) fn edits(groups: &[Group], cluster: Cluster<'_>, report: &mut Report) -> (Vec<Edit>, Vec<ImportedGroup>) {
     let mut names = Names::default();
     let mut drafts: Vec<Draft<'_>> = Vec::new();
     for group in groups {
@@ -53,11 +68,19 @@ pub(super) fn edits(groups: &[Group], cluster: Cluster<'_>, report: &mut Report)
     check_interfaces(&drafts, report);
     let mut edits = domains(&drafts, cluster);
     edits.extend(shared);
+    let mut imported = Vec::new();
     for draft in drafts {
         report_service(&draft, cluster, report);
+        imported.push(ImportedGroup {
+            service: draft.name.clone(),
+            home: draft.home.cloned(),
+            resources: draft.resources.iter().map(label).collect(),
+            failback: cluster.has_failback && draft.home.is_some(),
+            autostart: draft.is_complete,
+        });
         edits.push(Edit::AddService { service: service(draft) });
     }
-    edits
+    (edits, imported)
 }
 
 fn draft<'g>(group: &'g Group, cluster: Cluster<'g>, names: &mut Names, report: &mut Report) -> Draft<'g> {

@@ -1,8 +1,8 @@
 //! Import of a Heartbeat cluster: `ha.cf`, `authkeys`, and `haresources` or `cib.xml` become a cluster.conf and a report
 //! about each of their lines.
 //!
-//! Called with the text of the files by whoever reads them. Changes nothing and never fails: what cannot be imported is in
-//! the report. A file has at most `BYTES_MAX` bytes; the time grows with their number.
+//! luci and `ccs` pass in the text of the files. The import changes nothing and never fails; the report lists all
+//! problems. A file has at most `BYTES_MAX` bytes.
 
 mod address;
 pub mod authkeys;
@@ -25,7 +25,10 @@ mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use groups::{GROUPS_MAX, RESOURCES_MAX};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub use groups::{GROUPS_MAX, ImportedGroup, RESOURCES_MAX};
 pub use report::Report;
 pub use source::{BYTES_MAX, decode};
 
@@ -35,7 +38,7 @@ use crate::ids::NodeName;
 use groups::Cluster;
 use ha_cf::Entry;
 use haresources::Group;
-use report::File;
+use report::{File, Mistake};
 use scripts::Ground;
 use settings::{Failback, Settings};
 
@@ -56,12 +59,36 @@ pub struct Folder {
     pub directors: BTreeMap<String, String>,
     /// Names of the files in `resource.d`.
     pub scripts: Vec<String>,
-    /// Those of them that nobody may execute.
+    /// The scripts that are not executable.
     pub idle_scripts: Vec<String>,
     /// New names of nodes by their old ones in lower case.
     pub renamed: BTreeMap<String, String>,
     /// Nodes that the old cluster did not have.
     pub added: Vec<NodeName>,
+}
+
+/// The files that luci imports. A missing file is empty. `authkeys` is not included, because it contains the key.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct HeartbeatFiles {
+    pub ha_cf: String,
+    pub haresources: String,
+    pub ldirectord_cf: String,
+    pub cib_xml: String,
+}
+
+impl From<HeartbeatFiles> for Folder {
+    fn from(files: HeartbeatFiles) -> Self {
+        let present = |text: String| Some(text).filter(|text| !text.trim().is_empty());
+        let director = present(files.ldirectord_cf).map(|text| (File::Ldirectord.name().to_owned(), text));
+        Self {
+            ha_cf: present(files.ha_cf),
+            haresources: present(files.haresources),
+            directors: director.into_iter().collect(),
+            cib: present(files.cib_xml),
+            ..Self::default()
+        }
+    }
 }
 
 /// The result of an import.
@@ -70,8 +97,20 @@ pub struct Import {
     pub report: Report,
     /// `None`: the files name no nodes.
     pub document: Option<Document>,
-    /// What made the document from one that has only the nodes.
+    /// The edits that turn a cluster.conf with only the nodes into `document`.
     pub edits: Vec<Edit>,
+    pub nodes: Vec<NodeName>,
+    pub groups: Vec<ImportedGroup>,
+}
+
+impl Import {
+    /// The mistake that prevents a usable cluster.conf, even without the parts that have errors.
+    pub fn blocker(&self) -> Option<&Mistake> {
+        self.report
+            .mistakes
+            .iter()
+            .find(|mistake| matches!(mistake.rule, "nodes-missing" | "not-created" | "not-valid"))
+    }
 }
 
 /// Translates the files.
@@ -100,10 +139,11 @@ pub fn import(folder: &Folder) -> Import {
         directors: &folder.directors,
     };
     let cluster = Cluster { nodes: &nodes, renamed: &folder.renamed, has_failback, ground };
-    edits.extend(groups::edits(&groups, cluster, &mut report));
+    let (services, groups) = groups::edits(&groups, cluster, &mut report);
+    edits.extend(services);
     let document = build(cluster_name(&entries), &nodes, &edits, &mut report);
     report.sort();
-    Import { report, document, edits }
+    Import { report, document, edits, nodes, groups }
 }
 
 /// The nodes of an `ha.cf`, under their old names in lower case.

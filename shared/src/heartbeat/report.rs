@@ -1,15 +1,17 @@
-//! What an import tells: the fate of each line, the mistakes in the old files, and what a person must decide.
-//! Filled by the parsers and the translation; shown by whoever starts the import.
+//! The report of an import: the outcome of each line, mistakes in the old files, and open decisions.
+//! Filled by the parsers and the translation; shown by luci and `ccs`.
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::conf::Severity;
 
 /// A file that an import reads or makes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "ImportFile")]
 pub enum File {
     HaCf,
     Authkeys,
@@ -20,7 +22,7 @@ pub enum File {
 }
 
 impl File {
-    /// As it is called on disk.
+    /// The file name.
     pub fn name(self) -> &'static str {
         match self {
             Self::HaCf => "ha.cf",
@@ -43,7 +45,8 @@ impl File {
 }
 
 /// A line of a file; 0 stands for the whole file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[schemars(rename = "ImportPlace")]
 pub struct Place {
     pub file: File,
     pub line: u32,
@@ -59,8 +62,9 @@ impl fmt::Display for Place {
 }
 
 /// What became of a line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "ImportOutcome")]
 pub enum Outcome {
     /// Taken over as it is.
     Used,
@@ -70,7 +74,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// In reports.
+    /// The word that reports use.
     pub fn name(self) -> &'static str {
         match self {
             Self::Used => "used",
@@ -81,7 +85,8 @@ impl Outcome {
 }
 
 /// A line with its outcome. Comments and empty lines have none.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ImportFate")]
 pub struct Fate {
     pub place: Place,
     /// Without comments and without secrets.
@@ -90,9 +95,9 @@ pub struct Fate {
     pub reason: String,
 }
 
-/// Something wrong in the old files. An error leaves a part of them out, so that a person must look before the result is
-/// used.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// A mistake in the old files. After an error, the result is incomplete and needs a review.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ImportMistake")]
 pub struct Mistake {
     /// Stable code, for example `node-unknown`.
     pub rule: &'static str,
@@ -104,7 +109,8 @@ pub struct Mistake {
 }
 
 /// A decision that no file contains.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ImportQuestion")]
 pub struct Question {
     /// Stable code, for example `fencing`.
     pub rule: &'static str,
@@ -114,8 +120,9 @@ pub struct Question {
     pub default: String,
 }
 
-/// Everything that an import tells, in the order of the files.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+/// The complete report, in the order of the files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ImportReport")]
 pub struct Report {
     pub lines: Vec<Fate>,
     pub mistakes: Vec<Mistake>,
@@ -164,7 +171,7 @@ impl Report {
     }
 }
 
-/// At most this much of a word of the old files stands in a sentence.
+/// Truncates a word from the old files for a message.
 pub(super) fn short(word: &str) -> String {
     match word.char_indices().nth(60) {
         Some((end, _)) => format!("{}…", &word[..end]),

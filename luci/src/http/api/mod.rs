@@ -7,6 +7,7 @@ mod availability;
 mod balancers;
 mod checks;
 mod clusters;
+mod heartbeat;
 mod nodes;
 mod notifications;
 pub(super) mod once;
@@ -100,6 +101,7 @@ pub(super) fn routes() -> Vec<Route> {
     ];
     routes.extend(account::routes());
     routes.extend(clusters::routes());
+    routes.extend(heartbeat::routes());
     routes.extend(availability::routes());
     routes.extend(checks::routes());
     routes.extend(nodes::routes());
@@ -119,6 +121,7 @@ fn schemas(all: &mut Schemas) {
     users::schemas(all);
     account::schemas(all);
     clusters::schemas(all);
+    heartbeat::schemas(all);
     nodes::schemas(all);
     versions::schemas(all);
     resources::schemas(all);

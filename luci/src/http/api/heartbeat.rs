@@ -1,0 +1,133 @@
+//! Import from Heartbeat in the API: read the files from a node, preview the result, create the cluster.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::Response;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use shared::conf::{Document, Edit};
+use shared::heartbeat::{self, Folder, HeartbeatFiles, Import, ImportedGroup, Report};
+use shared::ids::NodeName;
+
+use super::clusters::{NewNodeBody, begun};
+use super::openapi::Schemas;
+use super::{Answer, Body, LUCI, takes};
+use crate::app::heartbeat::Source;
+use crate::app::tasks::PairSecret;
+use crate::app::{App, AppError, Who};
+use crate::http::door::{Route, post};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        post("/api/v1/import-heartbeat/read", LUCI, read).doc(takes(
+            "Read the files of Heartbeat from a node, without authkeys",
+            "HeartbeatSource",
+            200,
+            "HeartbeatFiles",
+        )),
+        post("/api/v1/import-heartbeat/preview", LUCI, preview).doc(takes(
+            "Translate the files of Heartbeat; nothing is changed",
+            "HeartbeatInput",
+            200,
+            "HeartbeatPreview",
+        )),
+        post("/api/v1/import-heartbeat", LUCI, create).doc(takes(
+            "Create a cluster from the files of Heartbeat; its services go into your draft",
+            "HeartbeatCluster",
+            202,
+            "Task",
+        )),
+    ]
+}
+
+pub(super) fn schemas(all: &mut Schemas) {
+    all.reads::<SourceBody>("HeartbeatSource");
+    all.reads::<HeartbeatFiles>("HeartbeatFiles");
+    all.reads::<InputBody>("HeartbeatInput");
+    all.reads::<ImportBody>("HeartbeatCluster");
+    all.sends::<PreviewBody>("HeartbeatPreview");
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct SourceBody {
+    host: String,
+    port: Option<u16>,
+    /// The output of `ricci fingerprint` on the node.
+    fingerprint: String,
+    /// Password of the system user `ricci`. A paired node needs no password or token.
+    password: Option<String>,
+    /// Token printed by `ricci token`.
+    token: Option<String>,
+}
+
+async fn read(State(app): State<App>, who: Who, Body(body): Body<SourceBody>) -> Answer<Json<HeartbeatFiles>> {
+    let source = Source { host: body.host, port: body.port.unwrap_or(shared::api::PORT) };
+    let secret = body.token.map(PairSecret::Token).or(body.password.map(PairSecret::Password));
+    Ok(Json(app.read_heartbeat(&who, &source, &body.fingerprint, secret).await?))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "HeartbeatInput")]
+struct InputBody {
+    files: HeartbeatFiles,
+    /// New node names by their names in the files.
+    #[serde(default)]
+    renamed: BTreeMap<String, String>,
+    /// Nodes that the old cluster did not have.
+    #[serde(default)]
+    added: Vec<NodeName>,
+}
+
+impl InputBody {
+    fn import(self) -> Import {
+        let renamed = self.renamed.into_iter().map(|(old, new)| (old.to_lowercase(), new)).collect();
+        heartbeat::import(&Folder { renamed, added: self.added, ..self.files.into() })
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "HeartbeatPreview")]
+struct PreviewBody {
+    report: Report,
+    nodes: Vec<NodeName>,
+    groups: Vec<ImportedGroup>,
+    /// The new cluster.conf; `null` if none can be created.
+    config: Option<String>,
+    /// For `config/edits` of a new cluster with these nodes.
+    #[schemars(with = "Vec<Map<String, Value>>")]
+    edits: Vec<Edit>,
+}
+
+async fn preview(Body(input): Body<InputBody>) -> Json<PreviewBody> {
+    let Import { report, document, edits, nodes, groups } = input.import();
+    Json(PreviewBody { report, nodes, groups, config: document.as_ref().map(Document::print), edits })
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ImportBody {
+    name: String,
+    heartbeat: InputBody,
+    /// Address and credentials of each node of the preview.
+    nodes: Vec<NewNodeBody>,
+    /// Import without the parts that have errors.
+    #[serde(default)]
+    ignore_errors: bool,
+}
+
+async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) -> Answer<Response> {
+    let import = body.heartbeat.import();
+    let entries: Vec<_> = body.nodes.into_iter().map(NewNodeBody::entry).collect();
+    let is_listed = |name: &NodeName| entries.iter().any(|entry| entry.node.name == *name);
+    if import.blocker().is_none() && (entries.len() != import.nodes.len() || !import.nodes.iter().all(is_listed)) {
+        let names = import.nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
+        let text = format!("the import has the nodes {names}; list exactly these, or use `renamed` and `added`");
+        return Err(AppError::field("nodes", text).into());
+    }
+    Ok(begun(app.create_from_heartbeat(&who, &body.name, entries, &import, body.ignore_errors).await?))
+}
