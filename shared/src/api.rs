@@ -42,6 +42,8 @@ pub mod path {
     /// POST `TestBalancer` → `Vec<TestedServer>`: ldirectord checks the real servers from this node. Nothing is
     /// changed.
     pub const BALANCER_TEST: &str = "/v1/load-balancer/test";
+    /// GET → `NodeNetwork`: IP forwarding and attached networks of this node.
+    pub const BALANCER_NETWORK: &str = "/v1/load-balancer/network";
     /// GET → `HeartbeatFiles`: the configuration of Heartbeat on this node, without `authkeys`.
     pub const HEARTBEAT: &str = "/v1/heartbeat";
     /// GET → `ClusterStatus`; 503 `cluster-not-running` if rgmanager is not running.

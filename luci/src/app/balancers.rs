@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use shared::balancer::{KernelTable, Live, TestedServer, live};
+use shared::balancer::{KernelTable, Live, NetworkFacts, TestedServer, live};
 use shared::conf::model::{Conf, Resource};
 use shared::ids::{NodeName, ServiceName};
 
@@ -37,18 +37,32 @@ impl Running {
 
 /// The load balancers of a service, with their `ldirectord.cf`.
 pub fn configs<'c>(conf: &'c Conf, service: &ServiceName) -> Vec<(&'c str, &'c str)> {
-    fn add<'c>(tree: &'c [Resource], found: &mut Vec<(&'c str, &'c str)>) {
-        for resource in tree {
-            let attribute = |name| resource.attributes.get(name).map_or("", String::as_str);
-            if resource.kind == "lvs" {
-                found.push((attribute("name"), attribute("config")));
-            }
-            add(&resource.children, found);
-        }
-    }
+    let balancers = resources(conf, service, "lvs").into_iter();
+    balancers.map(|resource| (attribute(resource, "name"), attribute(resource, "config"))).collect()
+}
+
+fn attribute<'c>(resource: &'c Resource, name: &str) -> &'c str {
+    resource.attributes.get(name).map_or("", String::as_str)
+}
+
+/// The resources of one type in a service, in document order.
+fn resources<'c>(conf: &'c Conf, service: &ServiceName, kind: &str) -> Vec<&'c Resource> {
+    let mut pending: Vec<&Resource> =
+        conf.service(service).into_iter().flat_map(|service| &service.tree).rev().collect();
     let mut found = Vec::new();
-    add(conf.service(service).map(|service| service.tree.as_slice()).unwrap_or_default(), &mut found);
+    while let Some(resource) = pending.pop() {
+        pending.extend(resource.children.iter().rev());
+        found.extend((resource.kind == kind).then_some(resource));
+    }
     found
+}
+
+/// The addresses of a service, including those of agents such as IPaddr2.
+fn service_addresses(conf: &Conf, service: &ServiceName) -> Vec<String> {
+    let of = |(kind, name)| {
+        resources(conf, service, kind).into_iter().filter_map(move |resource| resource.attributes.get::<str>(name))
+    };
+    [("ip", "address"), ("ocf", "ip")].into_iter().flat_map(of).cloned().collect()
 }
 
 /// The results of a node, or why there are none.
@@ -74,6 +88,24 @@ impl App {
             NodeTest { node: node.name, servers: servers.map_err(|error: RicciError| error.to_string()) }
         });
         Ok(join_all(tests).await)
+    }
+
+    /// Collects the input of the network checklist from every node that can run one of these services.
+    pub async fn balancer_network(
+        &self,
+        cluster: &Cluster,
+        conf: &Conf,
+        services: &[ServiceName],
+    ) -> Result<NetworkFacts, AppError> {
+        let known = &self.repo.nodes_of(cluster.id).await?;
+        let queries = nodes_of(conf, services).into_iter().map(|name| async move {
+            let node = known.iter().find(|node| node.name == name);
+            let network = async { self.clients.paired(node?).ok()?.balancer_network().await.ok() }.await;
+            (name, network)
+        });
+        let nodes = join_all(queries).await;
+        let service_addresses = services.iter().flat_map(|service| service_addresses(conf, service)).collect();
+        Ok(NetworkFacts { service_addresses, nodes })
     }
 
     /// Queries the owner of a service.

@@ -16,7 +16,7 @@ use shared::api::{
     NodeHealth, NodeReport, PairRequest, Paired, Problem, ProblemCode, PutConf, Secret, SecretNames, StartCluster,
     StopCluster, TestBalancer, ValidateAgent, Validated, path,
 };
-use shared::balancer::{KernelTable, TestedServer};
+use shared::balancer::{KernelTable, NodeNetwork, TestedServer};
 use shared::heartbeat::HeartbeatFiles;
 use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::socket::STORE_LIMIT;
@@ -301,6 +301,10 @@ impl Ricci {
     /// The load balancers in the kernel of the node.
     pub async fn load_balancer(&self) -> Result<KernelTable> {
         self.call(Method::GET, path::BALANCER, None::<&()>, QUICK).await
+    }
+
+    pub async fn balancer_network(&self) -> Result<NodeNetwork> {
+        self.call(Method::GET, path::BALANCER_NETWORK, None::<&()>, QUICK).await
     }
 
     /// Checks the real servers of a load balancer from the node.

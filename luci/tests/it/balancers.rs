@@ -93,3 +93,18 @@ async fn state_of_real_servers_is_in_the_api() {
         stage.browser.json("GET", &address.replace("web", "mail"), &token, &[], &serde_json::Value::Null).await;
     assert_eq!(missing.status, 404);
 }
+
+#[tokio::test]
+async fn checklist_names_the_node_without_ip_forwarding() {
+    let mut stage = with_balancer().await;
+    let add = format!("{SERVICE}/add-resource");
+    let fields = [("parent", ""), ("kind", "ip"), ("a-address", "192.0.2.80")];
+    stage.done(&format!("{add}?parent=&kind=ip"), &add, &fields).await;
+    stage.apply().await;
+    let token = token(&stage, Role::Viewer).await;
+    let answer = stage.browser.get_with_token(&format!("/api/v1{SERVICE}/load-balancer/checklist"), &token).await;
+    let list: Vec<serde_json::Value> = serde_json::from_str(&answer.body).expect("JSON");
+    let states: Vec<_> = list.iter().filter_map(|item| item["state"].as_str()).collect();
+    assert_eq!(states, ["passed", "failed", "passed", "manual"], "{list:?}");
+    assert_eq!(list[1]["subjects"], serde_json::json!(["node2"]));
+}

@@ -31,7 +31,7 @@ use shared::api::{
     NodeReport, PairRequest, Paired, Problem, ProblemCode, PutConf, Secret, TestBalancer, ValidateAgent, Validated,
     path,
 };
-use shared::balancer::{KernelTable, TestedServer, read_table, trial_results};
+use shared::balancer::{KernelTable, NodeNetwork, TestedServer, read_table, trial_results};
 use shared::conf::{digest, load, sealed};
 use shared::heartbeat::HeartbeatFiles;
 use shared::ids::{BootId, NodeId, NodeName, ServiceName, Time};
@@ -200,6 +200,7 @@ impl Fake {
             .route(path::NODE, get(report))
             .route(path::HEALTH, get(health))
             .route(path::HEARTBEAT, get(heartbeat_files))
+            .route(path::BALANCER_NETWORK, get(balancer_network))
             .route(path::BALANCER, get(load_balancer))
             .route(path::BALANCER_TEST, post(test_load_balancer))
             .route(path::STORAGE, get(storage))
@@ -629,6 +630,15 @@ async fn only_paired(
 async fn heartbeat_files() -> Json<HeartbeatFiles> {
     let haresources = "web1 10.0.0.80/24 Filesystem::/dev/sdb1::/srv::ext4 httpd\n".into();
     Json(HeartbeatFiles { ha_cf: "auto_failback on\nnode web1 web2\n".into(), haresources, ..Default::default() })
+}
+
+/// IP forwarding is off on node2.
+async fn balancer_network(State(server): State<Server>) -> Json<NodeNetwork> {
+    Json(NodeNetwork {
+        forwards_ipv4: server.name != "node2",
+        forwards_ipv6: false,
+        attached: vec!["192.0.2.0/24".into()],
+    })
 }
 
 async fn alive() -> Json<Alive> {

@@ -18,7 +18,7 @@ use shared::api::{
     Paired, ProblemCode, PutConf, Secret, SecretNames, StartCluster, StopCluster, TestBalancer, ValidateAgent,
     Validated,
 };
-use shared::balancer::{KernelTable, TestedServer};
+use shared::balancer::{KernelTable, NodeNetwork, TestedServer};
 use shared::conf::Document;
 use shared::heartbeat::HeartbeatFiles;
 use shared::ids::{NodeName, RequestId, ServiceName};
@@ -450,6 +450,10 @@ pub(super) async fn heartbeat_files(Extension(manager): Extension<Manager>) -> A
 
 pub(super) async fn load_balancer() -> Answered<KernelTable> {
     balancer::table().await.map(Json)
+}
+
+pub(super) async fn load_balancer_network() -> Answered<NodeNetwork> {
+    balancer::network().await.map(Json)
 }
 
 pub(super) async fn test_load_balancer(

@@ -247,6 +247,9 @@ fn schemas_of_balancers() -> Value {
     }));
     json!({
         "KernelTable": object(json!({ "services": list(service) })),
+        "NodeNetwork": object(json!({
+            "forwards_ipv4": { "type": "boolean" }, "forwards_ipv6": { "type": "boolean" }, "attached": list(text()),
+        })),
         "TestBalancer": object(json!({ "config": text() })),
         "HeartbeatFiles": object(json!({
             "ha_cf": text(), "haresources": text(), "ldirectord_cf": text(), "cib_xml": text(),

@@ -203,6 +203,8 @@ pub(super) fn table() -> Vec<Route> {
         .within(70)
         .takes("TestBalancer")
         .gives(200, "TestedServers"),
+        route(Get, path::BALANCER_NETWORK, "IP forwarding and attached networks.", handlers::load_balancer_network)
+            .gives(200, "NodeNetwork"),
         route(Get, path::HEARTBEAT, "The configuration of Heartbeat, without authkeys.", handlers::heartbeat_files)
             .gives(200, "HeartbeatFiles"),
         route(Get, path::STATUS, "Status of the cluster, as reported by this member.", handlers::status)

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use reqwest::StatusCode;
 use serde_json::json;
 use shared::api::path;
-use shared::balancer::{KernelTable, TestedServer};
+use shared::balancer::{KernelTable, NodeNetwork, TestedServer};
 
 use crate::support::Node;
 
@@ -56,4 +56,12 @@ async fn real_servers_are_tested_by_ldirectord_and_nothing_stays_behind() {
     assert_eq!(refused.status(), StatusCode::CONFLICT);
     assert!(refused.text().await.unwrap().contains("refuses the configuration: Unknown command"));
     assert!(!node.path("state/load-balancer-test").exists());
+}
+
+#[tokio::test]
+async fn network_settings_are_read_from_the_kernel() {
+    let node = Node::start();
+    let network: NodeNetwork = node.paired().await.get(&node, path::BALANCER_NETWORK).await.json().await.unwrap();
+    let setting = std::fs::read_to_string("/proc/sys/net/ipv4/ip_forward").unwrap();
+    assert_eq!(network.forwards_ipv4, setting.trim() == "1");
 }

@@ -220,6 +220,8 @@ async fn the_openapi_document_has_every_path() {
         path::LOG,
         path::BALANCER,
         path::BALANCER_TEST,
+        path::BALANCER_NETWORK,
+        path::HEARTBEAT,
         path::STORAGE,
         path::STORAGE_TARGETS,
         path::STORAGE_STEP,

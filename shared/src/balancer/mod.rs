@@ -3,6 +3,7 @@
 //!
 //! Pure. ricci reads the table on the node that runs the service; luci compares it with `ldirectord.cf`.
 
+mod checklist;
 mod fallback;
 mod live;
 mod table;
@@ -11,6 +12,7 @@ mod trial;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use checklist::{NetworkFacts, NodeNetwork, Requirement, RequirementState, checklist};
 pub use fallback::page_addresses;
 pub use live::{Live, LiveServer, Use, live};
 pub use table::read_table;

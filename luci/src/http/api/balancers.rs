@@ -1,10 +1,14 @@
 //! Load balancers in the API: real servers beside their state in the kernel.
 
+use std::sync::Arc;
+
 use axum::Json;
 use axum::extract::{Path, State};
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::balancer::{Live, LiveServer, TestedServer};
+use shared::balancer::{Live, LiveServer, Requirement, TestedServer, checklist};
+use shared::conf::model::Conf;
+use shared::heartbeat::ldirectord;
 use shared::ids::{NodeName, ServiceName};
 
 use super::openapi::Schemas;
@@ -12,6 +16,7 @@ use super::{Answer, OPERATOR, VIEWER, says};
 use crate::app::balancers::{Running, configs};
 use crate::app::{App, AppError};
 use crate::http::door::{Route, get, post};
+use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -19,6 +24,11 @@ pub(super) fn routes() -> Vec<Route> {
             "Get the real servers of a service's load balancer, with their state and connections",
             200,
             "LoadBalancer",
+        )),
+        get("/api/v1/clusters/{cluster}/services/{service}/load-balancer/checklist", VIEWER, requirements).doc(says(
+            "Check the network requirements of NAT, direct routing and tunnels",
+            200,
+            "LoadBalancerChecklist",
         )),
         post("/api/v1/clusters/{cluster}/services/{service}/load-balancer/test", OPERATOR, test).doc(says(
             "Check the real servers now, from all nodes that can run the service; the load balancer is not changed",
@@ -30,6 +40,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 pub(super) fn schemas(all: &mut Schemas) {
     all.sends::<BalancerBody>("LoadBalancer");
+    all.sends::<Vec<Requirement>>("LoadBalancerChecklist");
     all.sends::<Vec<TestBody>>("LoadBalancerTests");
 }
 
@@ -45,20 +56,24 @@ struct BalancerBody {
     on_fallback: Vec<String>,
 }
 
+/// Looks up a service that has a load balancer.
+async fn find(app: &App, cluster: &str, service: &str) -> Result<(Cluster, ServiceName, Arc<Conf>), AppError> {
+    let cluster = app.cluster(cluster).await?;
+    let service = ServiceName::parse(service);
+    match app.known_conf(cluster.id).await?.filter(|conf| !configs(conf, &service).is_empty()) {
+        Some(conf) => Ok((cluster, service, conf)),
+        None => Err(AppError::NoSuch { what: "load balancer", name: service.0 }),
+    }
+}
+
 async fn balancer(
     State(app): State<App>,
     Path((cluster, service)): Path<(String, String)>,
 ) -> Answer<Json<BalancerBody>> {
-    let cluster = app.cluster(&cluster).await?;
-    let service = ServiceName::parse(&service);
-    let conf = app.known_conf(cluster.id).await?;
-    let configs = conf.as_deref().map(|conf| configs(conf, &service)).unwrap_or_default();
-    if configs.is_empty() {
-        return Err(AppError::NoSuch { what: "load balancer", name: service.0 }.into());
-    }
+    let (cluster, service, conf) = find(&app, &cluster, &service).await?;
     let running = app.running_balancer(&cluster, &service).await?;
     let mut all = Live::default();
-    for live in configs.iter().filter_map(|(_, config)| running.live(config)) {
+    for live in configs(&conf, &service).iter().filter_map(|(_, config)| running.live(config)) {
         all.servers.extend(live.servers);
         all.on_fallback.extend(live.on_fallback);
     }
@@ -70,7 +85,18 @@ async fn balancer(
     Ok(Json(BalancerBody { node, problem, servers: all.servers, on_fallback: all.on_fallback }))
 }
 
-/// What a node found.
+async fn requirements(
+    State(app): State<App>,
+    Path((cluster, service)): Path<(String, String)>,
+) -> Answer<Json<Vec<Requirement>>> {
+    let (cluster, service, conf) = find(&app, &cluster, &service).await?;
+    let virtuals: Vec<_> =
+        configs(&conf, &service).iter().flat_map(|(_, config)| ldirectord::parse(config).services).collect();
+    let facts = app.balancer_network(&cluster, &conf, &[service]).await?;
+    Ok(Json(checklist(&virtuals, Some(&facts))))
+}
+
+/// The test results of one node.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "LoadBalancerTest")]
 struct TestBody {
@@ -81,16 +107,10 @@ struct TestBody {
 }
 
 async fn test(State(app): State<App>, Path((cluster, service)): Path<(String, String)>) -> Answer<Json<Vec<TestBody>>> {
-    let cluster = app.cluster(&cluster).await?;
-    let service = ServiceName::parse(&service);
-    let conf = app.known_conf(cluster.id).await?;
-    let configs = conf.as_deref().map(|conf| configs(conf, &service)).unwrap_or_default();
-    let (Some(conf), false) = (conf.as_deref(), configs.is_empty()) else {
-        return Err(AppError::NoSuch { what: "load balancer", name: service.0 }.into());
-    };
+    let (cluster, service, conf) = find(&app, &cluster, &service).await?;
     let mut bodies = Vec::new();
-    for (_, config) in configs {
-        let tests = app.test_balancer(&cluster, conf, std::slice::from_ref(&service), config).await?;
+    for (_, config) in configs(&conf, &service) {
+        let tests = app.test_balancer(&cluster, &conf, std::slice::from_ref(&service), config).await?;
         bodies.extend(tests.into_iter().map(|test| {
             let (problem, servers) = match test.servers {
                 Ok(servers) => (None, servers),

@@ -51,5 +51,9 @@ pub(super) async fn tested(
     services: &[ServiceName],
 ) -> Result<Option<TestPanel>, PageError> {
     let config = subject.attributes.get("config").map_or("", String::as_str);
-    Ok(Some(TestPanel::new(app.test_balancer(&known.cluster, &known.conf, services, config).await?)))
+    let (tests, network) = tokio::try_join!(
+        app.test_balancer(&known.cluster, &known.conf, services, config),
+        app.balancer_network(&known.cluster, &known.conf, services),
+    )?;
+    Ok(Some(TestPanel::new(tests, network)))
 }

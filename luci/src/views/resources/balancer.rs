@@ -2,8 +2,9 @@
 //! results of checks on request.
 
 use askama::Template;
-use shared::balancer::{Live, LiveServer, TestedServer, Use};
+use shared::balancer::{Live, LiveServer, NetworkFacts, Requirement, RequirementState, TestedServer, Use, checklist};
 
+use super::ResourcePage;
 use crate::app::balancers::{NodeTest, Running};
 use crate::language::filters;
 use crate::views::badge::{Badge, Kind, UNKNOWN};
@@ -60,6 +61,7 @@ pub struct TestPanel {
     pub rows: Vec<TestRow>,
     /// Nodes without results, and why.
     pub problems: Vec<(String, String)>,
+    network: NetworkFacts,
 }
 
 #[derive(Debug)]
@@ -71,8 +73,8 @@ pub struct TestRow {
 }
 
 impl TestPanel {
-    pub fn new(tests: Vec<NodeTest>) -> Self {
-        let mut panel = Self { nodes: Vec::new(), rows: Vec::new(), problems: Vec::new() };
+    pub fn new(tests: Vec<NodeTest>, network: NetworkFacts) -> Self {
+        let mut panel = Self { nodes: Vec::new(), rows: Vec::new(), problems: Vec::new(), network };
         for test in tests {
             let servers = match test.servers {
                 Ok(servers) => servers,
@@ -96,6 +98,28 @@ impl TestPanel {
             }
         }
         panel
+    }
+}
+
+impl ResourcePage {
+    /// The network requirements under the title of each forwarding method.
+    pub(super) fn checklist(&self) -> Vec<(&'static str, Vec<(Badge, Requirement)>)> {
+        let all = checklist(&self.services, self.tests.as_ref().map(|tests| &tests.network));
+        let titles = [("masq", "NAT (masq)"), ("gate", "Direct routing (gate)"), ("ipip", "Tunnel (ipip)")];
+        let sections = titles.into_iter().map(|(method, title)| {
+            let items = all.iter().filter(|item| item.method == method);
+            (title, items.map(|item| (requirement_badge(item.state), item.clone())).collect::<Vec<_>>())
+        });
+        sections.filter(|(_, items)| !items.is_empty()).collect()
+    }
+}
+
+fn requirement_badge(state: RequirementState) -> Badge {
+    match state {
+        RequirementState::Passed => Badge { kind: Kind::Ok, word: "passed" },
+        RequirementState::Failed => Badge { kind: Kind::Bad, word: "failed" },
+        RequirementState::Untested => Badge { kind: Kind::Unknown, word: "not checked" },
+        RequirementState::Manual => Badge { kind: Kind::Off, word: "check manually" },
     }
 }
 

@@ -2,6 +2,7 @@
 //! clients when no real server responds, and connections that survive a change of nodes. The agent of `<lvs>` runs them.
 
 mod connections;
+mod network;
 mod page;
 mod trial;
 
@@ -13,6 +14,7 @@ use super::files::{self, off_loop};
 use super::problem::ApiError;
 
 pub(super) use connections::synchronize;
+pub(super) use network::network;
 pub use page::serve_page;
 pub(super) use trial::test_servers;
 
