@@ -1,5 +1,5 @@
-//! Work that outlives a request: writes a task with its steps and wakes `tasks`, which carries it out. Only passwords are
-//! kept in memory alone.
+//! Long-running work: stores a task with its steps and wakes `tasks`, which runs it. Passwords stay in memory and
+//! are never stored.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,10 +17,10 @@ use crate::ids::{ClusterId, NodeRow};
 use crate::repo::RepoError;
 use crate::repo::tasks::{StepKind, Task, TaskKind, TaskState};
 
-/// Proof that a node may be controlled.
+/// The credentials for pairing with a node.
 #[derive(Clone)]
 pub enum PairSecret {
-    /// Of the system user `ricci`.
+    /// The password of the system user `ricci`.
     Password(String),
     /// Printed by `ricci token` on the node.
     Token(String),
@@ -64,7 +64,7 @@ impl Secrets {
     }
 }
 
-/// What a task is about.
+/// The parameters of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "task", rename_all = "kebab-case")]
 pub enum Input {
@@ -99,7 +99,7 @@ pub enum Input {
     },
 }
 
-/// A task to be begun.
+/// A new task.
 #[derive(Debug)]
 pub struct Plan {
     pub kind: TaskKind,
@@ -108,7 +108,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Stages in order; the steps of one stage run side by side.
+    /// Stages in order; the steps of one stage run in parallel.
     fn stages(&self) -> Vec<(StepKind, Vec<NodeRow>)> {
         use StepKind::{
             Adopt, ClusterConf, ComeBack, Conf, Contact, Drain, FenceTest, Forget, Key, Leave, MakeKey, Member, Pair,
@@ -166,12 +166,12 @@ impl Plan {
 /// Stands for the cluster as a whole in a step.
 pub const WHOLE_CLUSTER: NodeRow = NodeRow(0);
 
-/// What the task is about.
+/// Parses the stored parameters of a task.
 pub fn input(task: &Task) -> Result<Input, AppError> {
     serde_json::from_str(&task.input).map_err(|error| AppError::Internal(error.to_string()))
 }
 
-/// Tasks that have something to do, until `tasks` takes them.
+/// The queue of tasks that are ready to run.
 #[derive(Clone, Default)]
 pub(crate) struct Woken {
     tasks: Arc<Mutex<BTreeSet<String>>>,
@@ -184,7 +184,7 @@ impl Woken {
         self.more.notify_one();
     }
 
-    /// Waits until there is one.
+    /// Waits until a task is ready.
     pub(crate) async fn take(&self) -> BTreeSet<String> {
         loop {
             let tasks = std::mem::take(&mut *self.lock());
@@ -281,7 +281,7 @@ impl App {
         Ok(self.audit(who, cluster.as_deref(), action, task, "", "done").await?)
     }
 
-    /// Takes back what only luci knows of a task that was given up.
+    /// Removes luci's own records of a canceled task.
     async fn clean_up(&self, task: &Task) -> Result<(), RepoError> {
         let Ok(input) = input(task) else { return Ok(()) };
         match (input, task.cluster_id) {
@@ -291,7 +291,7 @@ impl App {
             }
             (Input::ImportCluster { node }, None) => self.repo.remove_node(node).await,
             (Input::ProveFencing { .. }, _) => {
-                // A node that was put in standby for the proof is not left there.
+                // Ends the standby that the fence test started.
                 if let Some(card) = self.repo.proof(&task.id).await?
                     && let Err(error) = self.end_standby(task, &card).await
                 {

@@ -1,4 +1,4 @@
-//! Talks to the ricci of a node, over TLS pinned to the certificate that an operator confirmed. Called by `app`,
+//! The client for ricci, over TLS pinned to the certificate that an operator confirmed. Called by `app`,
 //! `tasks` and `watcher`. Every call has a deadline; errors say what to do next.
 
 mod stream;
@@ -29,21 +29,21 @@ pub use stream::StatusStream;
 use crate::repo::nodes::Node;
 use crate::tls::{self, Identity};
 
-/// A connection that takes longer is not going to work.
+/// Timeout for opening a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A node that loses its power says nothing; only a ping without an answer tells it from one that has nothing to say.
+/// A node without power does not close its connections. Pings distinguish it from an idle node.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// After this the connection is given up and the next member is asked.
+/// After this timeout, luci closes the connection and tries the next member.
 const PING_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Questions that ricci answers from what it knows.
+/// Timeout for simple queries.
 const QUICK: Duration = Duration::from_secs(5);
-/// Work on the node: pairing asks PAM, daemons start.
+/// Timeout for slow operations, such as PAM checks and starting daemons.
 const SLOW: Duration = Duration::from_secs(60);
-/// A fence agent looks at its device; ricci itself gives up after 70 s.
+/// Timeout for a fence device test; ricci's own timeout is 70 s.
 const FENCE_TEST: Duration = Duration::from_secs(80);
 /// How long a page waits until all members have saved a new version. A version that becomes active later is noticed.
 pub(crate) const STORE: Duration = Duration::from_secs(25);
-/// The same for a task, which nobody watches. ricci itself gives up after `STORE_LIMIT`.
+/// How long a background task waits for the save; ricci's own timeout is `STORE_LIMIT`.
 pub(crate) const STORE_OF_TASK: Duration = STORE_LIMIT.saturating_add(Duration::from_secs(20));
 /// Disks and volume groups are read by programs, which a slow disk delays.
 const STORAGE: Duration = Duration::from_secs(20);
@@ -51,12 +51,12 @@ const STORAGE: Duration = Duration::from_secs(20);
 const STORAGE_STEP: Duration = Duration::from_secs(130);
 /// ldirectord checks one real server after the other; ricci itself gives up after 70 s.
 const BALANCER_TEST: Duration = Duration::from_secs(75);
-/// How long ricci may hold back the answer to "has the request ended".
+/// Timeout for the long poll on the result of a request.
 const OUTCOME_WAIT: Duration = Duration::from_secs(90);
 /// Longest body that is read from a node.
 const BODY_MAX_BYTES: usize = 8 * 1024 * 1024;
 
-/// What came of a call.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RicciError {
     /// No connection, no answer in time, or the connection broke.
@@ -65,7 +65,7 @@ pub enum RicciError {
     /// The node responds, but not all members have saved the new configuration yet.
     #[error("the nodes are still saving the configuration; it becomes active when all of them have saved it")]
     Saving { node: NodeName },
-    /// Another certificate than the pinned one.
+    /// The certificate differs from the pinned one.
     #[error(
         "the certificate of {node} has changed. If ricci was reinstalled, pair the node again; otherwise the \
             connection may be intercepted"
@@ -74,13 +74,13 @@ pub enum RicciError {
     /// The node was never paired.
     #[error("{node} is not paired with luci; pair it on the Nodes page")]
     NotPaired { node: NodeName },
-    /// ricci understood and said no.
+    /// ricci refused the request.
     #[error("{}", problem.text)]
     Problem { node: NodeName, problem: Box<Problem> },
-    /// It has no such path: its ricci is of an earlier release than this luci.
+    /// The path is unknown because ricci is older than luci.
     #[error("ricci on {node} is too old and cannot {what}; update ricci on that node")]
     Older { node: NodeName, what: &'static str },
-    /// Something that is not ricci, or another version of it.
+    /// The server is not ricci, or its version is incompatible.
     #[error("unexpected response from ricci on {node} ({status})")]
     Strange { node: NodeName, status: u16 },
     #[error("TLS settings")]
@@ -88,7 +88,7 @@ pub enum RicciError {
 }
 
 impl RicciError {
-    /// The problem's code, when ricci said no.
+    /// The problem, if ricci refused the request.
     pub fn problem(&self) -> Option<&Problem> {
         match self {
             Self::Problem { problem, .. } => Some(problem),
@@ -96,7 +96,7 @@ impl RicciError {
         }
     }
 
-    /// Whether another member may be asked instead.
+    /// Whether the call can be retried on another member.
     pub fn is_about_the_node(&self) -> bool {
         match self {
             Self::Silent { .. }
@@ -116,7 +116,7 @@ impl RicciError {
 
 type Result<T> = std::result::Result<T, RicciError>;
 
-/// Makes and keeps the connections to all nodes.
+/// Opens and caches the connections to all nodes.
 #[derive(Debug, Clone)]
 pub struct RicciClients {
     identity: Identity,
@@ -136,7 +136,7 @@ impl RicciClients {
         Self { identity, known: Arc::default() }
     }
 
-    /// luci's own certificate and key, as the nodes know them.
+    /// luci's client certificate and key.
     pub(crate) fn identity(&self) -> &Identity {
         &self.identity
     }
@@ -171,7 +171,7 @@ impl RicciClients {
         self.of(node)
     }
 
-    /// First contact: who is there, and with which certificate. Sends nothing secret.
+    /// Gets the version and fingerprint of an unverified node. Sends no secrets.
     pub async fn look(&self, name: &NodeName, host: &str, port: u16) -> Result<(Alive, String)> {
         let (config, seen) = tls::looking_config(&self.identity)?;
         let ricci = Ricci { node: name.clone(), base: base(host, port), client: build(name, config)? };
@@ -198,7 +198,7 @@ fn part(name: &str) -> String {
     name.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
 }
 
-/// What a node lacks whose ricci does not have this path: doors that came after the first release are named.
+/// Names the feature behind a path, for the error about an old ricci.
 fn ability(asked: &str) -> &'static str {
     if asked.starts_with(path::SECRETS) {
         "store passwords"
@@ -268,7 +268,7 @@ fn connect_reason(chain: &str) -> String {
 }
 
 impl Ricci {
-    /// The node's name, as luci knows it.
+    /// The name of the node in luci.
     pub fn node(&self) -> &NodeName {
         &self.node
     }
@@ -277,7 +277,7 @@ impl Ricci {
         self.call(Method::POST, path::PAIR, Some(request), SLOW).await
     }
 
-    /// Makes the node forget luci's certificate.
+    /// Removes luci's certificate from the node.
     pub async fn unpair(&self) -> Result<()> {
         self.send(Method::DELETE, path::PAIR, None::<&()>, QUICK).await.map(|_| ())
     }
@@ -346,7 +346,7 @@ impl Ricci {
         }
     }
 
-    /// Hands in a request; accepted unless it is an error.
+    /// Submits a request; a refusal is an error.
     pub async fn request(&self, request: &Request) -> Result<()> {
         self.send(Method::POST, path::REQUESTS, Some(request), QUICK).await.map(|_| ())
     }
@@ -361,7 +361,7 @@ impl Ricci {
         self.read(answer).await.map(Some)
     }
 
-    /// Why a service is where and as it is.
+    /// Explains the state and placement of a service.
     pub async fn explain(&self, service: &ServiceName) -> Result<Explanation> {
         let path = path::WHY.replace("{service}", &part(service.as_str()));
         self.call(Method::GET, &path, None::<&()>, QUICK).await
@@ -373,7 +373,7 @@ impl Ricci {
         self.call(Method::GET, &path, None::<&()>, QUICK).await
     }
 
-    /// What would come of something; nothing is done.
+    /// Predicts the result of an assumption. Nothing is changed.
     pub async fn predict(&self, assumption: &Assumption) -> Result<Prediction> {
         self.call(Method::POST, path::PREDICT, Some(assumption), QUICK).await
     }
@@ -389,7 +389,7 @@ impl Ricci {
         tokio::time::timeout(wait, call).await.unwrap_or_else(saving)
     }
 
-    /// The agents installed there.
+    /// The agents installed on the node.
     pub async fn agents(&self, class: AgentClass) -> Result<Vec<AgentSummary>> {
         let path = match class {
             AgentClass::Resource => path::RESOURCE_AGENTS,
@@ -398,28 +398,28 @@ impl Ricci {
         self.call(Method::GET, path, None::<&()>, SLOW).await
     }
 
-    /// What an agent there says of itself.
+    /// The parameters and actions of an agent.
     pub async fn agent_schema(&self, class: AgentClass, name: &str) -> Result<AgentSchema> {
         let path = match class {
             AgentClass::Resource => path::RESOURCE_AGENT_SCHEMA,
             AgentClass::Fence => path::FENCE_AGENT_SCHEMA,
         };
-        // Names of agents are plain words with colons; one that is not is not found there.
+        // Valid agent names need no escaping.
         self.call(Method::GET, &path.replace("{name}", name), None::<&()>, SLOW).await
     }
 
-    /// Has a resource agent there judge parameters; secrets may be references.
+    /// Validates parameters with the resource agent; secrets can be references.
     pub async fn validate_agent(&self, name: &str, parameters: &[(String, String)]) -> Result<Validated> {
         let path = path::RESOURCE_AGENT_VALIDATE.replace("{name}", name);
         self.call(Method::POST, &path, Some(&ValidateAgent { parameters: parameters.to_vec() }), SLOW).await
     }
 
-    /// Runs a harmless action of a fence agent there.
+    /// Runs a fence agent without switching power.
     pub async fn test_fence(&self, test: &FenceTest) -> Result<FenceTested> {
         self.call(Method::POST, path::FENCE_TEST, Some(test), FENCE_TEST).await
     }
 
-    /// The key of fence_xvm of that node, for another one.
+    /// The fence_xvm key, to copy it to another node.
     pub async fn fence_key(&self) -> Result<FenceKey> {
         self.call(Method::GET, path::FENCE_KEY, None::<&()>, QUICK).await
     }
@@ -432,7 +432,7 @@ impl Ricci {
         self.send(Method::PUT, path::FENCE_KEY, Some(key), QUICK).await.map(|_| ())
     }
 
-    /// A secret of that node, for another one. Nobody keeps it here.
+    /// A secret, to copy it to another node. luci does not store it.
     pub async fn secret(&self, name: &str) -> Result<Secret> {
         self.call(Method::GET, &path::SECRET.replace("{name}", name), None::<&()>, QUICK).await
     }
@@ -442,7 +442,7 @@ impl Ricci {
         self.call(Method::GET, path::SECRETS, None::<&()>, QUICK).await
     }
 
-    /// Forgets a secret there; refused while the node's cluster.conf refers to it.
+    /// Removes a secret; refused while the node's cluster.conf refers to it.
     pub async fn remove_secret(&self, name: &str) -> Result<()> {
         self.send(Method::DELETE, &path::SECRET.replace("{name}", name), None::<&()>, QUICK).await.map(|_| ())
     }
@@ -471,7 +471,7 @@ impl Ricci {
         self.send(Method::POST, path::CLUSTER_STOP, Some(stop), SLOW).await.map(|_| ())
     }
 
-    /// The node gives up key and configuration.
+    /// Deletes the cluster key and configuration on the node.
     pub async fn forget_cluster(&self) -> Result<()> {
         self.send(Method::DELETE, path::CLUSTER, None::<&()>, SLOW).await.map(|_| ())
     }

@@ -1,4 +1,4 @@
-//! The status stream of a member: lines of JSON, one item each, until the link breaks or falls silent.
+//! The status stream of a member: one JSON item per line, until the connection fails or times out.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use shared::status::StreamItem;
 
 use super::{RicciError, silent};
 
-/// A member says something at least every five seconds; after two that are missing it is taken for hung.
+/// A member sends an item at least every five seconds. Two missed items mean that it hangs.
 const SILENCE: Duration = Duration::from_secs(11);
 /// Longest item that is read.
 const LINE_MAX_BYTES: usize = 16 * 1024 * 1024;
@@ -18,7 +18,7 @@ pub struct StatusStream {
     node: NodeName,
     answer: reqwest::Response,
     buffer: Vec<u8>,
-    /// How much of the buffer is known to hold no line end.
+    /// Length of the buffer that was already searched for a line end.
     searched: usize,
 }
 

@@ -21,7 +21,7 @@ use shared::text::ServiceState;
 /// Fields of a form: name, value. A check box is ticked by its value; `off` clears it.
 type Fields = &'static [(&'static str, &'static str)];
 
-/// How it is judged whether an action did what it says.
+/// The expected effect of an action.
 enum Check {
     /// cluster.conf of node1 has this, in force on the nodes.
     Conf(&'static str),
@@ -221,7 +221,7 @@ fn notifications() -> Vec<Story> {
     ]
 }
 
-/// The end: the window is somebody else afterwards.
+/// Runs last, because these actions end the session.
 fn farewell() -> Vec<Story> {
     vec![
         story("/login", "/login", "/login", &[("name", "admin"), ("password", "correct horse")], Check::LoggedIn(true)),
@@ -653,7 +653,7 @@ const REACHED: &str = r#"((mark) => {
   return document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2) === menu;
 })"#;
 
-/// Before whom a play is given.
+/// The browser settings of a run.
 #[derive(Debug, Clone, Copy)]
 struct Seat {
     script: bool,
@@ -671,7 +671,7 @@ impl Seat {
     }
 }
 
-/// The whole play: luci, the nodes, the window, and somebody else who looks.
+/// A test run: luci, the nodes, the window, and a second session that verifies the results.
 struct Play {
     luci: TestApp,
     fake: Fake,
@@ -680,7 +680,7 @@ struct Play {
     window: Window,
     judge: Browser,
     pressed: BTreeSet<&'static str>,
-    /// Stories that did not come true; the others are told all the same.
+    /// Failed actions; the run continues after a failure.
     failures: Vec<String>,
     /// What was wrong with the words and the width of the pages on the way.
     complaints: BTreeSet<String>,
@@ -720,7 +720,7 @@ impl Play {
         }
     }
 
-    /// Everybody is content with the play, or says why not.
+    /// Closes the window and reports all failures.
     async fn end(self) {
         self.window.driver.quit().await.expect("the window closes");
         assert!(self.failures.is_empty(), "{} stories:\n{}", self.failures.len(), self.failures.join("\n\n"));
@@ -733,7 +733,7 @@ impl Play {
         let button = button.map(|(name, value)| json!([name, value]));
         let call = format!("{STEPS}({}, {}, {})", json!(action), json!(fields), json!(button));
         let mut trouble = String::new();
-        // A part that is pushed in this very moment takes the marks with it.
+        // A live update can remove the marks, so retry.
         for _ in 0..3 {
             let steps = self.window.ask(&call).await;
             let Ok(steps) = serde_json::from_value::<Vec<(String, String)>>(steps.clone()) else {
@@ -755,7 +755,7 @@ impl Play {
                 return Err(format!("step {mark}: the menu cannot be clicked"));
             }
             let done = match what.as_str() {
-                // A person has it from elsewhere.
+                // Long texts are pasted, not typed.
                 "paste" => {
                     let paste = format!("document.querySelector('[data-step=\"{mark}\"]').value = {}", json!(text));
                     let clicked = element.click().await;
@@ -777,7 +777,7 @@ impl Play {
         Ok(())
     }
 
-    /// Tells one story; the error is what went wrong.
+    /// Runs one action and records a failure.
     async fn tell(&mut self, story: Story) {
         self.pressed.insert(story.route);
         let before = match story.check {
@@ -826,7 +826,7 @@ impl Play {
         let wait = async {
             while !self.holds(check, before).await {
                 changes.mark_unchanged();
-                // What luci does by itself is told to nobody here.
+                // Changes inside luci do not trigger this channel.
                 let _ = tokio::time::timeout(Duration::from_millis(100), changes.changed()).await;
             }
         };
@@ -909,7 +909,7 @@ impl Play {
         task
     }
 
-    /// The page that the window comes to, for a click is answered before its form is; else where it stays.
+    /// Waits for a page with this path prefix. The error is the current path.
     async fn led_to(&self, begin: &str) -> Result<String, String> {
         let end = tokio::time::Instant::now() + PATIENCE;
         loop {
@@ -1052,7 +1052,7 @@ impl Play {
     }
 }
 
-/// A node of today: it keeps secrets.
+/// A node that can store secrets.
 async fn new_node(fake: &Fake, name: &str) -> FakeNode {
     let node = fake.node(name).await;
     fake.change(|world| world.nodes.get_mut(name).expect("node").secrets = Some(Default::default()));

@@ -57,7 +57,7 @@ pub fn now() -> Time {
     Time(u64::try_from(since.as_millis()).expect("fits"))
 }
 
-/// What one node is and has.
+/// The state of one node.
 #[derive(Debug, Clone, Default)]
 pub struct NodeState {
     pub pinned: BTreeSet<String>,
@@ -84,7 +84,7 @@ pub struct NodeState {
     pub fault: Option<fn(&mut NodeHealth)>,
     /// Its ricci is of the first release.
     pub is_old: bool,
-    /// Another one than on the other nodes.
+    /// Overrides the default version.
     pub corosync_version: Option<String>,
 }
 
@@ -110,10 +110,10 @@ pub struct Hold {
     pub reached: bool,
 }
 
-/// A question to an agent: node, agent, parameters.
+/// A validation request: node, agent, parameters.
 pub type Judged = (String, String, Vec<(String, String)>);
 
-/// Everything.
+/// The state that all nodes share.
 #[derive(Debug, Default)]
 pub struct World {
     pub nodes: BTreeMap<String, NodeState>,
@@ -143,7 +143,7 @@ pub struct World {
     pub hold: Option<Hold>,
     /// Steps that changed the storage, by node.
     pub storage_steps: Vec<(String, Step)>,
-    /// Victims and how far fencing them is.
+    /// The fencing progress of failed nodes.
     pub fencing: BTreeMap<String, FencingStatus>,
 }
 
@@ -236,7 +236,7 @@ impl Fake {
             .with_state(server)
     }
 
-    /// What the members say.
+    /// The cluster status as a node reports it.
     pub fn status(&self, local: &str) -> ClusterStatus {
         let world = self.world.lock().expect("lock");
         world.status(local)

@@ -14,12 +14,12 @@ use shared::conf::elements::ELEMENTS;
 
 use crate::sources::{files, literals, root};
 
-/// Rooms whose texts a person reads on a page.
+/// Folders whose texts appear on pages.
 const SPOKEN: &[&str] = &["luci/src/views", "luci/src/http", "luci/src/app", "luci/src/tasks", "luci/src/watcher"];
-/// Rooms whose finished sentences are recognised when a page shows them.
+/// Folders whose formatted messages the console recognises and translates.
 const HEARD: &[&str] = &["luci/src", "shared/src", "engine/src", "ricci/src"];
 
-/// The texts that templates say: `{{ "Nodes"|say }}`.
+/// The translated texts in templates: `{{ "Nodes"|say }}`.
 fn said_in_templates() -> Vec<(PathBuf, String)> {
     let mut said = Vec::new();
     for path in files("templates", "html") {

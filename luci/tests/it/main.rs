@@ -1,4 +1,4 @@
-//! luci as people, scripts and nodes meet it. One program: each further one would link the whole console again.
+//! Integration tests of luci. They are one program, because each test program links the whole console.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
 
 mod actions;

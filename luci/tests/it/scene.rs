@@ -1,4 +1,4 @@
-//! What the tests in a true browser play on: a luci that serves on a port, and a cluster of fake nodes with one of each thing.
+//! The fixture of browser tests: luci on a port, and a cluster of fake nodes with one object of each type.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::support::{Browser, TestApp};
 use crate::window::Window;
 
 /// A running cluster `alpha` of three nodes with fencing, a failover domain, shared resources and two services, of which `web`
-/// runs; a browser of the administrator who made it, and the task that did.
+/// runs. Returns the session of its administrator and the task that created it.
 pub(crate) async fn cluster(luci: &TestApp, fake: &Fake) -> (Browser, String) {
     let mut browser = luci.login("admin", Role::Administrator).await;
     let mut nodes = Vec::new();
@@ -29,7 +29,7 @@ pub(crate) async fn cluster(luci: &TestApp, fake: &Fake) -> (Browser, String) {
     (browser, task.trim_start_matches("/tasks/").to_owned())
 }
 
-/// A configuration that has one of each, through the page for experts.
+/// Saves the configuration through the cluster.conf editor.
 async fn write_conf(browser: &mut Browser) {
     let page = "/clusters/alpha/configure/text";
     let form = browser.get(page).await;
@@ -62,7 +62,7 @@ pub(crate) async fn serve(luci: &TestApp) -> String {
     serve_by(luci, luci::http::router(luci.app.clone())).await
 }
 
-/// The same by a router that may answer differently.
+/// Like `serve`, with a custom router.
 pub(crate) async fn serve_by(luci: &TestApp, router: axum::Router) -> String {
     let identity = tls::load_or_make(luci.dir.path(), "server", "localhost", Purpose::Server).expect("certificate");
     let config = RustlsConfig::from_config(Arc::new(tls::server_config(&identity).expect("settings")));
@@ -83,13 +83,13 @@ pub(crate) async fn log_in(window: &Window, base: &str) {
     press(window, fill, "login", "[data-test=account]").await;
 }
 
-/// Presses a button; what it leads to shows the mark.
+/// Clicks a button and waits for `mark` on the next page.
 async fn press(window: &Window, fill: &str, button: &str, mark: &'static str) {
     use thirtyfour::extensions::query::ElementQueryable as _;
     window.ask(fill).await;
     let css = format!("[data-test={button}]");
     window.driver.find(thirtyfour::By::Css(css)).await.expect(button).click().await.expect("click");
-    // Asks until it is there: a click may come back before the next page has.
+    // A click can return before the next page has loaded.
     window.driver.query(thirtyfour::By::Css(mark)).first().await.expect(mark);
 }
 
@@ -118,7 +118,7 @@ pub(crate) async fn switch_factor_on(window: &Window, base: &str) -> Vec<String>
     confirm_factor(window).await
 }
 
-/// Gives name and password of an account with a second factor: the code is asked for.
+/// Logs in up to the prompt for the second factor.
 pub(crate) async fn begin_login(window: &Window, base: &str) {
     window.visit(&format!("{base}/login")).await;
     let fill =

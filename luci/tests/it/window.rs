@@ -1,4 +1,4 @@
-//! A true Chromium on this machine, headless, whose width, theme, language and script are changed without opening another.
+//! A headless Chromium whose width, theme, language and script support can change while it runs.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -20,7 +20,7 @@ pub(crate) struct Window {
     _profile: TempDir,
 }
 
-/// How a page is looked at.
+/// Window width and theme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Look {
     pub(crate) width: u32,
@@ -63,7 +63,7 @@ impl Window {
         self.driver.cdp().send_raw(method, params).await.unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
-    /// Which language the browser asks for from now on.
+    /// Sets the preferred language of the browser.
     pub(crate) async fn accept_language(&self, tag: &str) {
         self.tell("Network.enable", json!({})).await;
         self.tell("Network.setExtraHTTPHeaders", json!({"headers": {"Accept-Language": tag}})).await;
@@ -74,8 +74,8 @@ impl Window {
         self.tell("Emulation.setScriptExecutionDisabled", json!({"value": !allowed})).await;
     }
 
-    /// Width and theme of the page that is open, and of all to come. What is so already is not said again: it lays the page
-    /// out anew.
+    /// Sets the width and theme. Unchanged values are skipped, because each change triggers
+    /// a new layout.
     pub(crate) async fn look(&self, look: Look) {
         let last = self.last_look.lock().expect("lock").replace(look);
         if last.is_none_or(|last| last.width != look.width) {
@@ -93,7 +93,7 @@ impl Window {
         self.driver.goto(url).await.unwrap_or_else(|error| panic!("{url}: {error}"));
     }
 
-    /// What a script says of the page; runs also where the page's own may not.
+    /// Evaluates a script, even if the page's own scripts are disabled.
     pub(crate) async fn ask(&self, script: &str) -> Value {
         let params = json!({"expression": script, "awaitPromise": true, "returnByValue": true});
         let said = self.tell("Runtime.evaluate", params).await;
@@ -101,7 +101,7 @@ impl Window {
         said["result"]["value"].clone()
     }
 
-    /// What is wrong with the words and the width of the page, which is to be in this language.
+    /// Translation and layout problems of the open page.
     pub(crate) async fn findings(&self, language: Language, script: bool) -> Vec<String> {
         said(&self.ask(&format!("{INSPECT}('{}', {script})", language.tag())).await)
     }
@@ -116,8 +116,8 @@ impl Window {
     }
 }
 
-/// What is wrong with a page, by a script that looks at it: words without a translation, places that were not filled, English
-/// in another language, what is wider than the window, and a page that does not say that nothing on it moves.
+/// Finds missing translations, unfilled placeholders, content that is wider than the window,
+/// and a missing notice that live updates are off.
 const INSPECT: &str = r#"((wanted, script) => {
   const found = [];
   const lang = document.documentElement.lang;
@@ -136,13 +136,13 @@ const INSPECT: &str = r#"((wanted, script) => {
   return found;
 })"#;
 
-/// The texts of a list that a script said.
+/// The strings in the result of a script.
 pub(crate) fn said(value: &Value) -> Vec<String> {
     let all = value.as_array().expect("the script answers with a list");
     all.iter().filter_map(|one| one.as_str().map(str::to_owned)).collect()
 }
 
-/// How often a driver is started anew that could not keep the port it chose: it takes one address after the other.
+/// Start attempts. chromedriver binds its addresses one by one, so another process can take the port.
 const STARTS: usize = 5;
 
 /// A driver, and the port on which it listens.
@@ -173,7 +173,7 @@ async fn port_of(chromedriver: &mut Child) -> Option<u16> {
     None
 }
 
-/// axe-core, which judges a page by the rules of WCAG. It is fetched, not kept: it has a licence of its own.
+/// axe-core checks pages against WCAG. It has its own licence, so it is not in the repository.
 pub(crate) fn axe_core() -> String {
     let path = std::env::var_os("AXE_CORE").map_or_else(
         || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/axe-core/package/axe.min.js")),

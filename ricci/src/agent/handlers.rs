@@ -1,5 +1,5 @@
-//! One function per path of `shared::api`: take the parsed request, one call, answer. Named after what is asked.
-//! Who may call and for how long is decided before they run (`routes`).
+//! One handler per path of `shared::api`. Each takes the parsed request, makes one call and responds.
+//! `routes` enforces access rules and timeouts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,17 +42,17 @@ use super::{
 use crate::rgmanager::files::PAUSES;
 use crate::rgmanager::pauses;
 
-/// For questions that rgmanager answers from memory.
+/// Timeout for queries that rgmanager serves from memory.
 const ASK_WAIT: Duration = Duration::from_secs(3);
-/// For a small part of a report.
+/// Timeout for an optional part of the node report.
 const WATCHES_WAIT: Duration = Duration::from_secs(1);
 /// A request is multicast before it is answered.
 const REQUEST_WAIT: Duration = Duration::from_secs(4);
-/// How long a question for an outcome waits before it answers "not yet".
+/// Duration of the long poll on the result of a request.
 const OUTCOME_WAIT: Duration = Duration::from_secs(20);
-/// A new stream begins with everything, at once.
+/// A new stream sends the complete status immediately.
 const STREAM_WAIT: Duration = Duration::from_secs(4);
-/// A resumed one begins with what was missed, which may be nothing for a while.
+/// A resumed stream sends only the missed changes, and there may be none.
 const RESUME_WAIT: Duration = Duration::from_secs(1);
 /// rgmanager sends something every few seconds; silence this long means that it hangs.
 const STREAM_SILENCE: Duration = Duration::from_secs(12);
@@ -130,7 +130,7 @@ pub(super) async fn metrics(State(app): Shared) -> Result<Response, ApiError> {
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response())
 }
 
-/// Told by rgmanager, which may hang; the rest of the report must not wait for it.
+/// Uses a short timeout, so that a hanging rgmanager does not block the node report.
 async fn watches(app: &App) -> Vec<shared::watch::Watch> {
     match app.rgmanager.ask(&Ask::Status, WATCHES_WAIT).await {
         Ok(Reply::Status { status }) => status.nodes.into_iter().find(|node| node.local).map(|node| node.watches),
@@ -188,14 +188,14 @@ pub(super) async fn stream_status(
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response())
 }
 
-/// The next line of a stream; `None` ends it, and the reader comes back with its position.
+/// The next line of a stream. `None` ends the stream; the client can resume from its position.
 async fn next_item(app: &App, manager: &Manager, watch: &mut Watch) -> Option<StreamItem> {
     let mut stopping = app.stopping.clone();
     let item = tokio::select! {
         item = watch.next(STREAM_SILENCE) => item,
         _ = stopping.wait_for(|stopping| *stopping) => return None,
     };
-    // Whoever was unpaired meanwhile hears no more.
+    // Unpairing ends the client's streams.
     app.pins.find(&manager.0.fingerprint)?;
     match item {
         Ok(item) => Some(item),
@@ -231,7 +231,7 @@ pub(super) async fn outcome(State(app): Shared, Path(id): Path<String>) -> Resul
     match app.rgmanager.ask(&ask, OUTCOME_WAIT).await {
         Ok(Reply::Outcome { outcome }) => Ok(Json::<Outcome>(outcome).into_response()),
         Ok(other) => Err(unexpected(&other).into()),
-        // A hanging rgmanager looks the same from here; every other question tells them apart.
+        // A hanging rgmanager also times out here; other queries detect that.
         Err(SocketError::TooSlow { .. }) => Ok(StatusCode::NO_CONTENT.into_response()),
         Err(error) => Err(error.into()),
     }
@@ -296,7 +296,7 @@ pub(super) async fn explain(State(app): Shared, Path(service): Path<String>) -> 
     match app.rgmanager.ask(&Ask::Explain { service }, ASK_WAIT).await {
         Ok(Reply::Explanation { explanation }) => Ok(Json(explanation)),
         Ok(other) => Err(unexpected(&other).into()),
-        // rgmanager's own words: no such service, or no member yet.
+        // The service does not exist, or this node is not a member yet.
         Err(SocketError::Told(text)) => Err(ApiError::new(ProblemCode::NotFound, text)),
         Err(error) => Err(error.into()),
     }
@@ -306,7 +306,7 @@ pub(super) async fn explain_node(State(app): Shared, Path(node): Path<String>) -
     match app.rgmanager.ask(&Ask::ExplainNode { node: NodeName(node) }, ASK_WAIT).await {
         Ok(Reply::Explanations { explanations }) => Ok(Json(explanations)),
         Ok(other) => Err(unexpected(&other).into()),
-        // An rgmanager that was not restarted since ricci was replaced does not know the question.
+        // After an upgrade, the old rgmanager may still run and not support this query.
         Err(SocketError::Told(text)) => Err(ApiError::new(ProblemCode::NotFound, text)),
         Err(error) => Err(error.into()),
     }

@@ -1,9 +1,9 @@
 //! ricci: the HTTP interface of one node over TLS. Pairing, cluster.conf and the corosync key on disk, start and stop of
-//! the cluster here, agents' metadata, fence tests, logs; questions about the running cluster go on to rgmanager.
+//! the cluster, agent metadata, fence tests and logs. Queries about the running cluster are forwarded to rgmanager.
 //!
 //! `main` of the program `ricci` calls `serve` and the small commands. Nothing here decides about services, and
-//! nothing here uses the engine. Answers have deadlines; whatever hangs (rgmanager, an agent, PAM, a client) costs one
-//! bounded answer and nothing else.
+//! nothing here uses the engine. Every request has a timeout, so a hanging rgmanager, agent, PAM module or client
+//! affects only that request.
 
 mod app;
 pub mod arguments;

@@ -1,5 +1,5 @@
-//! The OpenAPI document, made from the table of routes. Bodies are described as far as a caller fills them in; what
-//! comes from rgmanager is described by the name of its type.
+//! The OpenAPI document, generated from the table of routes. Request bodies are described in full; responses
+//! from rgmanager are described only by their type name.
 
 use serde_json::{Map, Value, json};
 

@@ -1,5 +1,5 @@
-//! The one table of routes: path, who may call, how long it may take, how much it takes in, what it is for. The router,
-//! the guard before every handler and the OpenAPI document are made from it.
+//! The table of routes, with access rule, timeout, body limit and summary. The router,
+//! the guard and the OpenAPI document are generated from it.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use crate::fingerprint::Fingerprint;
 
-/// The other end of the connection; put into every request by the server.
+/// The client; the server adds it to every request.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) address: SocketAddr,
@@ -50,7 +50,7 @@ pub(super) enum Access {
     Paired,
 }
 
-/// What is known of a route beside its handler.
+/// The properties of a route.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Spec {
     pub(super) method: Verb,
@@ -58,7 +58,7 @@ pub(super) struct Spec {
     pub(super) access: Access,
     /// Longest body.
     pub(super) body_max: usize,
-    /// After this the answer is 504, whatever hangs.
+    /// After this timeout, the response is 504.
     pub(super) deadline_s: u64,
     pub(super) summary: &'static str,
     /// Name of the schema of the body, if it takes one.
@@ -106,7 +106,7 @@ const SMALL: usize = 64 * 1024;
 /// A cluster.conf of 1 MiB whose quotes and line breaks are escaped.
 const CONF: usize = 4 * 1024 * 1024;
 
-/// A route for paired callers with a small body and a short deadline; the builders below say what differs.
+/// The defaults: paired clients only, a small body and a short timeout.
 fn route<H, T>(method: Verb, path: &'static str, summary: &'static str, handler: H) -> Route
 where
     H: Handler<T, Arc<App>>,
@@ -341,7 +341,7 @@ pub(super) fn router(app: &Arc<App>) -> Router {
     routes.fallback(no_such_path).method_not_allowed_fallback(no_such_method).with_state(Arc::clone(app))
 }
 
-/// Before every handler: is the caller allowed, does the body fit; then the handler, within its deadline.
+/// Checks access and body size, then runs the handler with its timeout.
 async fn guard(
     State((app, spec)): State<(Arc<App>, Spec)>,
     Extension(caller): Extension<Caller>,

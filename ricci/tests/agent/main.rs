@@ -1,4 +1,4 @@
-//! ricci as consoles meet it, over TLS.
+//! Integration tests of the HTTP interface of ricci, over TLS.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
 
 mod bad_input;
