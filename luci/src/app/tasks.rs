@@ -6,16 +6,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use shared::api::PairRequest;
+use shared::conf::Edit;
 use shared::ids::NodeName;
 use shared::storage;
 use tokio::sync::Notify;
 
-use super::conf::names_node;
+use super::clusters::check_host_name;
+use super::conf::{first_version, names_node};
 use super::{App, AppError, Who};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 use crate::repo::RepoError;
-use crate::repo::tasks::{StepKind, Task, TaskKind, TaskState};
+use crate::repo::drafts::{Step as DraftStep, StepContent};
+use crate::repo::nodes::{NewNode, Node};
+use crate::repo::tasks::{Step, StepKind, StepState, Task, TaskKind, TaskState};
 
 /// The credentials for pairing with a node.
 #[derive(Clone)]
@@ -171,6 +175,51 @@ pub fn input(task: &Task) -> Result<Input, AppError> {
     serde_json::from_str(&task.input).map_err(|error| AppError::Internal(error.to_string()))
 }
 
+/// Whether the name and address of the step's node can be corrected: no node has a configuration with them yet.
+pub fn is_correctable(task: &Task, step: &Step) -> bool {
+    task.state == TaskState::Failed
+        && matches!(task.kind, TaskKind::CreateCluster | TaskKind::AddNode)
+        && step.state == StepState::Failed
+        && matches!(step.step, StepKind::Contact | StepKind::Pair)
+}
+
+/// Applies corrections to the nodes of a cluster, and returns the nodes that changed with their old names.
+fn apply_corrections(
+    nodes: &mut [Node],
+    corrections: Vec<(NodeRow, NewNode)>,
+) -> Result<Vec<(NodeName, Node)>, AppError> {
+    let mut changed = Vec::new();
+    for (row, NewNode { name, host, port }) in corrections {
+        let checked = check_host_name("name", name.as_str()).and(check_host_name("host", &host));
+        checked.map_err(|error| AppError::Invalid { fields: vec![error] })?;
+        let Some(node) = nodes.iter_mut().find(|node| node.id == row) else { continue };
+        let corrected = Node { name, host, port, ..node.clone() };
+        if corrected != *node {
+            let old = std::mem::replace(node, corrected.clone());
+            if nodes.iter().any(|other| other.id != row && other.name == corrected.name) {
+                return Err(AppError::field("name", format!("{} is listed twice", corrected.name)));
+            }
+            changed.push((old.name, corrected));
+        }
+    }
+    Ok(changed)
+}
+
+/// The draft of an import from Heartbeat names the nodes in its failover domains.
+fn rename_in_domains(steps: &mut [DraftStep], changed: &[(NodeName, Node)]) {
+    for step in steps {
+        let StepContent::Edits(edits) = &mut step.content else { continue };
+        for edit in edits {
+            let Edit::AddDomain { domain } = edit else { continue };
+            for member in &mut domain.nodes {
+                if let Some((_, node)) = changed.iter().find(|(old, _)| *old == member.name) {
+                    member.name = node.name.clone();
+                }
+            }
+        }
+    }
+}
+
 /// The queue of tasks that are ready to run.
 #[derive(Clone, Default)]
 pub(crate) struct Woken {
@@ -241,6 +290,58 @@ impl App {
         }
         self.audit_task(who, "confirm-fingerprints", task).await?;
         self.woken.wake(task.to_owned());
+        Ok(())
+    }
+
+    /// Corrects nodes that could not be reached or paired. After a change, the fingerprints must be confirmed again.
+    pub async fn correct_nodes(
+        &self,
+        who: &Who,
+        id: &str,
+        corrections: Vec<(NodeRow, NewNode)>,
+    ) -> Result<(), AppError> {
+        if corrections.is_empty() {
+            return Ok(());
+        }
+        let too_late = || AppError::Conflict("this node can no longer be changed; reload the page".into());
+        let task = self.repo.task(id).await?.ok_or_else(too_late)?;
+        let steps = self.repo.steps(id).await?;
+        if !corrections.iter().all(|(row, _)| steps.iter().any(|step| step.node == *row && is_correctable(&task, step)))
+        {
+            return Err(too_late());
+        }
+        let cluster = self.repo.cluster(task.cluster_id.ok_or_else(too_late)?).await?.ok_or_else(too_late)?;
+        let mut nodes = self.repo.nodes_of(cluster.id).await?;
+        let changed = apply_corrections(&mut nodes, corrections)?;
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<NodeName> = nodes.into_iter().map(|node| node.name).collect();
+        let first = (task.kind == TaskKind::CreateCluster)
+            .then(|| first_version(&cluster.name, &names, &task.user_name))
+            .transpose()?;
+        let corrected: Vec<&Node> = changed.iter().map(|(_, node)| node).collect();
+        if !self.repo.correct_task_nodes(&task, &corrected, first.as_ref()).await? {
+            return Err(too_late());
+        }
+        if let Some(user) = self.repo.user_by_name(&task.user_name).await?
+            && let Some(mut draft) = self.repo.draft(cluster.id, user.id).await?
+        {
+            rename_in_domains(&mut draft.steps, &changed);
+            self.repo.set_draft(cluster.id, user.id, draft.base, &draft.steps).await?;
+        }
+        for (old, Node { name, host, port, .. }) in &changed {
+            self.audit(
+                who,
+                Some(&cluster.name),
+                "correct-node",
+                old.as_str(),
+                &format!("{name} ({host}:{port})"),
+                "done",
+            )
+            .await?;
+        }
+        self.watchers.nudge(cluster.id);
         Ok(())
     }
 

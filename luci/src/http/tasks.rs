@@ -3,10 +3,12 @@
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 
+use super::forms::Fields;
 use super::pages::{Page, draw, go, shell};
 use super::session::Posted;
 use crate::app::{App, AppError, Who};
 use crate::ids::NodeRow;
+use crate::repo::nodes::NewNode;
 use crate::repo::tasks::{Task, TaskState};
 use crate::repo::users::Role;
 use crate::views::tasks::{TaskLine, TaskPage, TaskPanel, TasksPage, TasksPanel};
@@ -58,6 +60,18 @@ pub(super) async fn confirm_task(State(app): State<App>, Path(id): Path<String>,
     Ok(Redirect::to(&format!("/tasks/{id}")).into_response())
 }
 
+/// The names and addresses in the retry form.
+fn corrections(fields: &Fields, rows: &[(usize, NodeRow)]) -> Result<Vec<(NodeRow, NewNode)>, AppError> {
+    let mut corrections = Vec::new();
+    for (place, row) in rows {
+        let Some(name) = fields.optional(&format!("node-{place}-name")) else { continue };
+        let host = fields.optional(&format!("node-{place}-host")).unwrap_or_else(|| name.clone());
+        let port = fields.number(&format!("node-{place}-port"), "the port")?.unwrap_or(shared::api::PORT);
+        corrections.push((*row, NewNode { name: name.into(), host, port }));
+    }
+    Ok(corrections)
+}
+
 pub(super) async fn retry_task(State(app): State<App>, Path(id): Path<String>, Posted { who, fields }: Posted) -> Page {
     let rows: Vec<(usize, NodeRow)> = fields
         .prefixed("row-")
@@ -71,6 +85,11 @@ pub(super) async fn retry_task(State(app): State<App>, Path(id): Path<String>, P
         .iter()
         .filter_map(|(place, row)| Some((*row, fields.pair_secret(*place).or_else(|| same.clone())?)))
         .collect();
+    let corrected = async { app.correct_nodes(&who, &id, corrections(&fields, &rows)?).await }.await;
+    if let Err(error @ AppError::Invalid { .. }) = &corrected {
+        return go(&app, &who, &format!("/tasks/{id}"), "bad", error.to_string()).await;
+    }
+    corrected?;
     app.retry_task(&who, &id, secrets).await?;
     Ok(Redirect::to(&format!("/tasks/{id}")).into_response())
 }

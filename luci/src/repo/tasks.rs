@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::nodes::Node;
+use super::versions::StoredConf;
 use super::{Repo, Result};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
@@ -222,6 +224,42 @@ impl Repo {
             .bind(id)
             .execute(&mut tx)
             .await?;
+        tx.commit().await?;
+        Ok(true)
+    }
+
+    /// Saves corrected nodes, repeats their connection step and voids the confirmation. `first` replaces the only
+    /// configuration of a new cluster. Returns false if the task has not failed.
+    pub async fn correct_task_nodes(&self, task: &Task, nodes: &[&Node], first: Option<&StoredConf>) -> Result<bool> {
+        let mut tx = self.pool.begin().await?;
+        let reset = self.query("UPDATE tasks SET confirmed_at = NULL WHERE id = $1 AND state = 'failed'");
+        if reset.bind(&task.id).execute(&mut tx).await?.rows_affected() != 1 {
+            return Ok(false);
+        }
+        for node in nodes {
+            self.query("UPDATE nodes SET name = $2, host = $3, port = $4, fingerprint = NULL WHERE id = $1")
+                .bind(node.id)
+                .bind(node.name.as_str())
+                .bind(&node.host)
+                .bind(i64::from(node.port))
+                .execute(&mut tx)
+                .await?;
+            self.query("UPDATE task_steps SET state = 'failed' WHERE task_id = $1 AND node_id = $2 AND step = $3")
+                .bind(&task.id)
+                .bind(node.id)
+                .bind(StepKind::Contact)
+                .execute(&mut tx)
+                .await?;
+        }
+        if let Some(conf) = first {
+            self.query("UPDATE conf_versions SET digest = $2, text = $3 WHERE cluster_id = $1 AND version = $4")
+                .bind(task.cluster_id)
+                .bind(conf.digest.as_str())
+                .bind(&conf.text)
+                .bind(i64::try_from(conf.version.0).unwrap_or(i64::MAX))
+                .execute(&mut tx)
+                .await?;
+        }
         tx.commit().await?;
         Ok(true)
     }

@@ -3,6 +3,8 @@
 use askama::Template;
 
 use super::badge::{self, Badge};
+use super::form_errors::FormErrors;
+use super::node_row::NodeRowForm;
 use super::{Shell, time};
 use crate::app::{self, tasks::Input};
 use crate::clock::{duration_text, now_ms};
@@ -101,6 +103,8 @@ pub struct NodeProgress {
     pub steps: Vec<StepLine>,
     /// The node needs its password again.
     pub needs_secret: bool,
+    /// The name and address, while they can be corrected.
+    pub correction: Option<NodeRowForm>,
 }
 
 /// The part of a task's page that updates live.
@@ -160,6 +164,10 @@ impl TaskPanel {
         self.nodes.iter().filter(|node| node.needs_secret).count() > 1
     }
 
+    pub fn can_correct(&self) -> bool {
+        self.nodes.iter().any(|node| node.correction.is_some())
+    }
+
     pub fn has_failed(&self) -> bool {
         self.state == TaskState::Failed
     }
@@ -188,8 +196,15 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
         host: node.map_or_else(String::new, |node| format!("{} port {}", node.host, node.port)),
         fingerprint: node.and_then(|node| node.fingerprint.as_deref()).map(spoken_fingerprint),
         needs_secret: failed_pair,
+        correction: node.filter(|_| own.iter().any(|step| app::tasks::is_correctable(task, step))).map(correction),
         steps: own.into_iter().map(step_line).collect(),
     }
+}
+
+/// A hostname that equals the node name stays empty, so that it follows a corrected name.
+fn correction(node: &Node) -> NodeRowForm {
+    let host = if node.host == node.name.as_str() { String::new() } else { node.host.clone() };
+    NodeRowForm { name: node.name.to_string(), host, port: node.port.to_string(), token: false }
 }
 
 fn step_line(step: &Step) -> StepLine {

@@ -447,7 +447,12 @@ async fn work(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: NodeR
     said!(out, repo.set_step("task", 1, node, StepState::Running, "drains"));
     said!(out, repo.set_step("task", 1, node, StepState::Failed, "cannot"));
     said!(out, repo.set_task_state("task", TaskState::Failed));
+    let failed = said!(out, repo.task("task")).expect("task");
+    let corrected = said!(out, repo.node(node)).expect("node");
+    let first = said!(out, repo.newest_conf(cluster));
+    assert!(said!(out, repo.correct_task_nodes(&failed, &[&corrected], first.as_ref())));
     assert!(said!(out, repo.retry_task("task")));
+    assert!(!said!(out, repo.correct_task_nodes(&failed, &[&corrected], None)));
     assert!(!said!(out, repo.retry_task("task")));
     said!(out, repo.steps("task"));
     said!(out, repo.running_tasks());

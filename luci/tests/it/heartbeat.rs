@@ -88,3 +88,37 @@ async fn a_home_node_that_only_haresources_has_is_one_of_the_nodes() {
     assert!(!named.text().contains("is not a node of ha.cf"), "{}", named.text());
     assert!(named.text().contains("home-web2"), "{}", named.text());
 }
+
+#[tokio::test]
+async fn corrected_node_needs_a_new_confirmation_and_is_renamed_in_the_draft() {
+    let fake = Fake::new();
+    let [first, wrong, right] = [fake.node("web1").await, fake.node("wbe2").await, fake.node("web2").await]
+        .map(|node| node.address.port().to_string());
+    let luci = TestApp::new().await;
+    let mut browser = luci.login("anna", Role::Administrator).await;
+    let files = [("ha-cf", "node web1 wbe2"), ("haresources", "web1 10.0.0.80"), ("name", "alpha"), ("do", "create")];
+    let web1 =
+        [("node-0-name", "web1"), ("node-0-host", "127.0.0.1"), ("node-0-port", &first), ("node-0-secret", PASSWORD)];
+    let second = |name, port, secret| {
+        [("node-1-name", name), ("node-1-host", "127.0.0.1"), ("node-1-port", port), ("node-1-secret", secret)]
+    };
+    let old = [("old-0", "web1"), ("old-1", "wbe2")];
+    let fields = [&files[..], &old, &web1, &second("wbe2", wrong.as_str(), "wrong")].concat();
+    let task = browser.submit(PAGE, PAGE, &fields).await.location.expect("task");
+    let (confirm, retry) = (format!("{task}/confirm"), format!("{task}/retry"));
+    browser.wait_for(&task, "confirm-pairing").await;
+    browser.submit(&task, &confirm, &[]).await;
+    let row = browser.wait_for(&task, "task-failed").await.hidden("row-1").expect("the failed node");
+    let corrected = |name| [&second(name, right.as_str(), PASSWORD)[..], &[("row-1", row.as_str())]].concat();
+    for (name, expected) in [("web1", "listed twice"), ("web 2", "a hostname"), ("web2", "confirm-pairing")] {
+        browser.submit(&task, &retry, &corrected(name)).await;
+        browser.wait_for(&task, expected).await;
+    }
+    assert!(fake.change(|world| world.nodes["web2"].pinned.is_empty()), "the password waits for the confirmation");
+    browser.submit(&task, &confirm, &[]).await;
+    browser.wait_for(&task, "task-done").await;
+    assert_eq!(browser.submit(&task, &retry, &corrected("web3")).await.status, StatusCode::CONFLICT);
+    browser.submit("/clusters/alpha/draft", "/clusters/alpha/draft/apply", &[]).await;
+    let conf = fake.change(|world| world.nodes["web2"].conf.clone()).expect("conf");
+    assert!(conf.contains("<failoverdomainnode name=\"web2\"") && !conf.contains("wbe2"), "{conf}");
+}
