@@ -11,6 +11,7 @@ mod bulk;
 mod checks;
 mod clusters;
 mod conf;
+mod consequences;
 mod door;
 mod drafts;
 mod error;

@@ -478,6 +478,9 @@ impl World {
                     });
                 }
             }
+            Assumption::Request { command: Command::Standby { node } | Command::Fence { node } } => {
+                return self.predict(&Assumption::NodeLost { node: node.clone() }, status);
+            }
             Assumption::Request { command } => {
                 if let Some(service) = command.service().filter(|name| status.service(name).is_none()) {
                     return refused(&format!("{service} does not exist"));

@@ -210,3 +210,23 @@ async fn the_page_of_a_failover_domain_tells_what_the_engine_would_do() {
     let shown = anna.get(&format!("{domain}?lost=node1")).await;
     assert!(shown.body.contains("data-test=\"foreseen-unknown\"") && shown.body.contains("data-test=\"placement\""));
 }
+
+#[tokio::test]
+async fn confirmation_names_the_move_and_its_downtime() {
+    use shared::status::FactKind::{ServiceStarted, ServiceStarting, ServiceStopped, ServiceStopping};
+    let (luci, fake) = (TestApp::new().await, Fake::new());
+    let (mut browser, _) = crate::scene::cluster(&luci, &fake).await;
+    let page = "/clusters/alpha/nodes/node1/standby";
+    browser.wait_for(page, "web will move to node2.").await;
+    let now = crate::fake::now().0;
+    fake.change(|world| {
+        for (after, kind) in
+            [(100, ServiceStopping), (1100, ServiceStopped), (5000, ServiceStarting), (7000, ServiceStarted)]
+        {
+            world.fact(shared::status::Subject::Service("service:web".into()), kind, "moved");
+            world.facts.last_mut().expect("a fact").at.0 = now + after;
+        }
+    });
+    browser.wait_for(page, "web will be down for about 3.0 s while it moves to node2.").await;
+    browser.wait_for("/clusters/alpha/nodes/node1/fence", "web will move to node2.").await;
+}

@@ -10,6 +10,7 @@ use super::node_address;
 use crate::app::nodes::NodeOrder;
 use crate::app::{App, Who};
 use crate::http::bulk::{Tally, chosen};
+use crate::http::consequences::consequences;
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, draw, draw_refused, go, request_flash, shell};
 use crate::http::session::Posted;
@@ -81,8 +82,9 @@ async fn order_page(
     order: &str,
     error: Option<String>,
 ) -> Result<ConfirmPage, PageError> {
-    let Some((heading, paragraphs, button)) = order_words(order, node) else { return Err(PageError::NoSuchPage) };
+    let Some((heading, mut paragraphs, button)) = order_words(order, node) else { return Err(PageError::NoSuchPage) };
     app.node(cluster, node).await?;
+    paragraphs.extend(consequences(app, cluster, node, order).await?);
     let back = node_address(cluster, node);
     Ok(ConfirmPage {
         shell: shell(app, who, &heading, "nodes").await?,

@@ -1,0 +1,58 @@
+//! Predicts for a confirmation page which services an action on a node moves or stops.
+
+use std::time::Duration;
+
+use shared::ids::ServiceName;
+use shared::status::Command;
+use shared::why::{Assumption, PredictedChange};
+
+use crate::app::{App, AppError};
+use crate::repo::clusters::Cluster;
+use crate::repo::events::Event;
+use crate::views::incidents::seconds;
+
+/// A confirmation must also open while the cluster does not respond.
+const WAIT: Duration = Duration::from_secs(2);
+
+/// One sentence per affected service. Empty for actions that the engine does not predict, and without a prediction.
+pub(super) async fn consequences(
+    app: &App,
+    cluster: &Cluster,
+    node: &str,
+    order: &str,
+) -> Result<Vec<String>, AppError> {
+    let (command, events) = match order {
+        "standby" => (Command::Standby { node: node.into() }, Some(app.latest_events(cluster).await?)),
+        // The downtime depends on the fence device, so earlier moves give no estimate.
+        "fence" => (Command::Fence { node: node.into() }, None),
+        _ => return Ok(Vec::new()),
+    };
+    let assumption = Assumption::Request { command };
+    let Ok(Ok(prediction)) = tokio::time::timeout(WAIT, app.predict(cluster, &assumption)).await else {
+        return Ok(Vec::new());
+    };
+    let downtime = |service| last_move_ms(events.as_deref()?, service);
+    Ok(prediction.what.changes.iter().filter_map(|change| describe(change, downtime(&change.service))).collect())
+}
+
+fn describe(change: &PredictedChange, downtime_ms: Option<i64>) -> Option<String> {
+    let (service, owner) = (change.service.bare(), change.from.1.as_ref()?);
+    match (&change.to.1, downtime_ms.map(seconds)) {
+        (None, _) => Some(format!("{service} will stop and stay down.")),
+        (Some(node), _) if node == owner => None,
+        (Some(node), None) => Some(format!("{service} will move to {node}.")),
+        (Some(node), Some(time)) => Some(format!("{service} will be down for about {time} while it moves to {node}.")),
+    }
+}
+
+/// The duration of the service's last stop plus that of its last start. `events` are sorted newest first.
+fn last_move_ms(events: &[Event], service: &ServiceName) -> Option<i64> {
+    let own: Vec<&Event> =
+        events.iter().filter(|event| event.subject == service.as_str() && event.kind.starts_with("service-")).collect();
+    let took = |begin: &str, ends: &[&str]| {
+        let pair = own.windows(2).find(|pair| pair[1].kind == begin && ends.contains(&pair[0].kind.as_str()))?;
+        Some(pair[0].at - pair[1].at)
+    };
+    let stop = took("service-stopping", &["service-stopped", "service-disabled", "service-starting"])?;
+    Some(stop + took("service-starting", &["service-started"])?)
+}
