@@ -15,6 +15,7 @@ mod databases;
 mod detection;
 mod disk;
 mod drafts;
+mod everyday;
 mod fake;
 mod fencing;
 mod foresight;

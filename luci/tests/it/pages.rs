@@ -174,7 +174,7 @@ struct Round {
     looks: Looks,
 }
 
-const WIDE: Look = Look { width: 1280, dark: false };
+pub(crate) const WIDE: Look = Look { width: 1280, dark: false };
 const WIDE_DARK: Look = Look { width: 1280, dark: true };
 const NARROW: Look = Look { width: 390, dark: false };
 const NARROW_DARK: Look = Look { width: 390, dark: true };
@@ -252,6 +252,14 @@ async fn inspect(
             window.picture(&pictures.join(language.tag()).join(look.name()).join(name)).await;
         }
     }
+}
+
+/// Checks an open English page that has no address of its own, and saves pictures of it.
+pub(crate) async fn assert_complete(window: &Window, name: &str) {
+    let (axe, mut complaints) = (format!("{}; undefined", axe_core()), Complaints::default());
+    inspect(window, name, (Language::English, true), IN_ENGLISH, &axe, &mut complaints).await;
+    window.look(WIDE).await;
+    assert!(complaints.0.is_empty(), "{:#?}", complaints.0);
 }
 
 async fn look_over(window: &Window, base: &str, pages: &[String], rounds: &[Round], axe: &str) -> Complaints {

@@ -69,6 +69,10 @@ impl Window {
         self.tell("Network.setExtraHTTPHeaders", json!({"headers": {"Accept-Language": tag}})).await;
     }
 
+    pub(crate) async fn set_time_zone(&self, zone: &str) {
+        self.tell("Emulation.setTimezoneOverride", json!({"timezoneId": zone})).await;
+    }
+
     /// Whether pages may run scripts from now on.
     pub(crate) async fn allow_script(&self, allowed: bool) {
         self.tell("Emulation.setScriptExecutionDisabled", json!({"value": !allowed})).await;
