@@ -286,6 +286,11 @@ impl Ricci {
         self.call(Method::GET, path::NODE, None::<&()>, QUICK).await
     }
 
+    /// For tasks, which must not fail because a node is busy: ricci runs several programs for its report.
+    pub async fn wait_node_report(&self) -> Result<NodeReport> {
+        self.call(Method::GET, path::NODE, None::<&()>, SLOW).await
+    }
+
     pub async fn health(&self) -> Result<NodeHealth> {
         self.call(Method::GET, path::HEALTH, None::<&()>, QUICK).await
     }

@@ -79,7 +79,7 @@ async fn contact(app: &App, node: &Node) -> Result<String, AppError> {
 async fn pair(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let ricci = app.clients.of(node)?;
     // The credential may have been consumed just before luci was killed.
-    let report = match ricci.node_report().await {
+    let report = match ricci.wait_node_report().await {
         Ok(report) => report,
         Err(RicciError::Problem { .. }) => {
             let secret = app.secrets.of(&task.id, node.id).ok_or_else(|| {
@@ -89,7 +89,7 @@ async fn pair(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
                 ))
             })?;
             ricci.pair(&secret.request("luci")).await?;
-            ricci.node_report().await?
+            ricci.wait_node_report().await?
         }
         Err(error) => return Err(error.into()),
     };
@@ -225,7 +225,7 @@ async fn leave(app: &App, task: &Task, node: &Node) -> Result<String, AppError> 
     ricci.stop_cluster(&StopCluster { disable: true }).await?;
     let until = tokio::time::Instant::now() + LEAVE_WAIT;
     loop {
-        let report = ricci.node_report().await?;
+        let report = ricci.wait_node_report().await?;
         if !report.rgmanager.running && !report.corosync.running {
             if let Some(cluster) = task.cluster_id {
                 app.watchers.nudge(cluster);
@@ -286,7 +286,7 @@ async fn cluster_conf(app: &App, task: &Task) -> Result<String, AppError> {
 async fn adopt(app: &App, task: &Task, node: &Node) -> Result<String, AppError> {
     let ricci = app.clients.paired(node)?;
     let document = ricci.conf().await?;
-    let report = ricci.node_report().await?;
+    let report = ricci.wait_node_report().await?;
     let (cluster_name, names) = conf::cluster_and_nodes(&document.text)?;
     let id = match node.cluster {
         Some(id) => id,

@@ -10,8 +10,8 @@ use crate::agent::process::{Ended, Run};
 
 const SYSTEMCTL: &str = "/usr/bin/systemctl";
 const QDEVICE: &str = "corosync-qdevice.service";
-/// Timeout for queries. systemd either responds immediately or hangs.
-const ASK_WAIT: Duration = Duration::from_secs(5);
+/// Timeout for queries. systemd does not respond while it reloads its units, which takes seconds on a busy node.
+const ASK_WAIT: Duration = Duration::from_secs(25);
 /// `TimeoutStartSec` of the units is 90 s.
 const START_WAIT: Duration = Duration::from_secs(120);
 

@@ -149,7 +149,7 @@ impl Hosts<'_> {
     fn key_of(&self, hosts: &[String]) -> Result<Option<CorosyncKey>, Fault> {
         let mut first = None;
         for remote in hosts.iter().filter_map(|host| self.open(host).ok()) {
-            let report: Result<NodeReport, _> = remote.fetch(Method::GET, path::NODE, None::<&()>, QUICK);
+            let report: Result<NodeReport, _> = remote.fetch(Method::GET, path::NODE, None::<&()>, SLOW);
             match report {
                 Ok(report) if report.rgmanager.running => {
                     first = Some(remote);
@@ -279,7 +279,7 @@ fn wait_for_end(remote: &Remote, kind: HostOperationKind) -> Result<(), Fault> {
         HostOperationKind::Stop | HostOperationKind::Reboot => ("stop", ""),
     };
     while begun.elapsed() < OPERATION_LIMIT {
-        let report: NodeReport = remote.fetch(Method::GET, path::NODE, None::<&()>, QUICK)?;
+        let report: NodeReport = remote.fetch(Method::GET, path::NODE, None::<&()>, SLOW)?;
         if let Some(operation) =
             report.operation.filter(|operation| operation.kind == kind && operation.ended_ms.is_some())
         {
