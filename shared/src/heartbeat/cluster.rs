@@ -18,8 +18,6 @@ const NODES_MAX: usize = 100;
 const TOKEN_MS_MIN: u64 = 1000;
 /// Corosync accepts no longer one.
 const TOKEN_MS_MAX: u64 = 1_000_000_000;
-/// What corosync adds to the token for each node above two.
-const TOKEN_MS_PER_NODE: u64 = 650;
 const PING_INTERVAL_MS_MIN: u64 = 200;
 
 /// The nodes in the order of the file, under their new names.
@@ -66,16 +64,13 @@ pub(super) fn check_renamed(
 
 /// The token with which corosync notices a dead node after `deadtime`: it waits for the token, then 1.2 times as long for a
 /// consensus.
-fn token_ms(deadtime_ms: u64, nodes: usize) -> u64 {
-    let more = u64::try_from(nodes.saturating_sub(2)).unwrap_or(u64::MAX).saturating_mul(TOKEN_MS_PER_NODE);
-    let token = (deadtime_ms.min(3 * TOKEN_MS_MAX) * 5 / 11).saturating_sub(more);
-    token.clamp(TOKEN_MS_MIN, TOKEN_MS_MAX)
+fn token_ms(deadtime_ms: u64) -> u64 {
+    (deadtime_ms.min(3 * TOKEN_MS_MAX) * 5 / 11).clamp(TOKEN_MS_MIN, TOKEN_MS_MAX)
 }
 
 /// How long corosync needs to notice a dead node.
-fn detection_ms(token_ms: u64, nodes: usize) -> u64 {
-    let more = u64::try_from(nodes.saturating_sub(2)).unwrap_or_default() * TOKEN_MS_PER_NODE;
-    (token_ms + more) * 11 / 5
+fn detection_ms(token_ms: u64) -> u64 {
+    token_ms * 11 / 5
 }
 
 fn ping_interval_ms(settings: &Settings, token_ms: u64) -> u64 {
@@ -88,7 +83,7 @@ fn changes(pairs: &[(&str, &str)]) -> AttributeChanges {
 
 /// The edits that give a new cluster the settings of the old one.
 pub(super) fn edits(entries: &[Entry], settings: &Settings, nodes: usize) -> Vec<Edit> {
-    let token = token_ms(settings.deadtime_ms, nodes);
+    let token = token_ms(settings.deadtime_ms);
     let (interval, timeout) = (ping_interval_ms(settings, token).to_string(), (token / 2).to_string());
     let pings = changes(&[("knet_ping_interval", &interval), ("knet_ping_timeout", &timeout)]);
     let delay = settings.initdead_ms.div_ceil(1000).to_string();
@@ -97,6 +92,11 @@ pub(super) fn edits(entries: &[Entry], settings: &Settings, nodes: usize) -> Vec
         Edit::SetLink { number: 0, attributes: pings },
         Edit::SetFenceDaemon { attributes: changes(&[("post_join_delay", &delay)]) },
     ];
+    if nodes == 2 {
+        // The default for two nodes is shorter, and a node would be fenced before `deadtime`.
+        let consensus = (token * 6 / 5).min(TOKEN_MS_MAX).to_string();
+        edits.push(Edit::SetTotem { attributes: changes(&[("consensus", &consensus)]) });
+    }
     if let Some(facility) = facility(entries) {
         let attributes = changes(&[("syslog_facility", facility)]);
         edits.push(Edit::SetLogging { daemon: None, subsys: None, attributes });
@@ -146,7 +146,7 @@ fn fate_of_ipfail(entry: &Entry, entries: &[Entry], settings: &Settings) -> Opti
 
 /// Directives whose successor has a value that follows from theirs.
 fn fate_of_setting(entry: &Entry, settings: &Settings, nodes: &[NodeName]) -> Option<(Outcome, String)> {
-    let token = token_ms(settings.deadtime_ms, nodes.len());
+    let token = token_ms(settings.deadtime_ms);
     let reason = match entry.name {
         "node" => {
             let is_node = |word: &String| nodes.iter().any(|node| node.0.eq_ignore_ascii_case(word));
@@ -157,7 +157,7 @@ fn fate_of_setting(entry: &Entry, settings: &Settings, nodes: &[NodeName]) -> Op
         }
         "keepalive" => format!("links are checked every {}", seconds(ping_interval_ms(settings, token))),
         "deadtime" => {
-            let detection = seconds(detection_ms(token, nodes.len()).next_multiple_of(100));
+            let detection = seconds(detection_ms(token).next_multiple_of(100));
             format!("a failed node is noticed after about {detection} (token {token} ms)")
         }
         "initdead" => {
@@ -203,18 +203,11 @@ mod tests {
 
     #[test]
     fn a_dead_node_is_noticed_after_deadtime() {
-        for (deadtime_ms, nodes, token) in [
-            (20_000, 2, 9090),
-            (30_000, 2, 13_636),
-            (5000, 2, 2272),
-            (30_000, 4, 12_336),
-            (1000, 2, 1000),
-            (2000, 40, 1000),
-            (u64::MAX, 2, 1_000_000_000),
-        ] {
-            assert_eq!(token_ms(deadtime_ms, nodes), token, "{deadtime_ms} ms, {nodes} nodes");
+        for (deadtime_ms, token) in
+            [(20_000, 9090), (30_000, 13_636), (5000, 2272), (1000, 1000), (u64::MAX, 1_000_000_000)]
+        {
+            assert_eq!(token_ms(deadtime_ms), token, "{deadtime_ms} ms");
         }
-        assert_eq!(detection_ms(9090, 2), 19_998);
-        assert_eq!(detection_ms(12_336, 4), 29_999);
+        assert_eq!(detection_ms(9090), 19_998);
     }
 }
