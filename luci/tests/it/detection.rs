@@ -23,6 +23,8 @@ async fn records_of_pauses_lead_to_an_advised_token_timeout_that_one_button_appl
     browser.wait_for(page, "data-test=\"use-token\"").await;
     let shown = browser.get(page).await;
     assert!(shown.body.contains("in 14 days: 61 ms"), "{}", shown.text());
+    let body = browser.get("/api/v1/clusters/alpha/detection").await.body;
+    assert!(body.contains(r#""longest_pause_ms":61,"advised_token_ms":700"#), "{body}");
     let applied = browser.submit(page, page, &[("section", "totem"), ("a-token", "700")]).await;
     assert_eq!(applied.status, StatusCode::SEE_OTHER, "{}", applied.text());
     let conf = fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");

@@ -7,6 +7,7 @@ mod availability;
 mod balancers;
 mod checks;
 mod clusters;
+mod detection;
 mod heartbeat;
 mod nodes;
 mod notifications;
@@ -103,6 +104,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(clusters::routes());
     routes.extend(heartbeat::routes());
     routes.extend(availability::routes());
+    routes.extend(detection::routes());
     routes.extend(checks::routes());
     routes.extend(nodes::routes());
     routes.extend(versions::routes());
@@ -129,6 +131,7 @@ fn schemas(all: &mut Schemas) {
     storage::schemas(all);
     tasks::schemas(all);
     availability::schemas(all);
+    detection::schemas(all);
     checks::schemas(all);
     notifications::schemas(all);
     problem::schemas(all);

@@ -1,0 +1,28 @@
+//! How soon a cluster notices a failed node, and which token timeout is safe.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use shared::pauses::Detection;
+
+use super::openapi::Schemas;
+use super::{Answer, VIEWER, says};
+use crate::app::{App, AppError};
+use crate::http::door::{Route, get};
+use crate::http::pages::snapshot;
+use crate::views::detection::detection;
+
+pub(super) fn routes() -> Vec<Route> {
+    let doc = says("Get how soon a failed node is noticed, and the advised token timeout", 200, "Detection");
+    vec![get("/api/v1/clusters/{cluster}/detection", VIEWER, read).doc(doc)]
+}
+
+pub(super) fn schemas(all: &mut Schemas) {
+    all.sends::<Detection>("Detection");
+}
+
+async fn read(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<Detection>> {
+    let cluster = app.cluster(&name).await?;
+    let conf = app.current_conf(&cluster).await?.loaded.conf;
+    let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
+    Ok(Json(detection(&conf, &snapshot(&app, &cluster))))
+}
