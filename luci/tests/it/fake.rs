@@ -42,7 +42,7 @@ use shared::status::{
     FencedHow, FencingStatus, Membership, NodeStatus, Outcome, Phase, Quorum, Reason, Refusal,
     Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus, StreamItem, StreamPosition, Subject,
 };
-use shared::storage::{Disk, NodeStorage, Session, Step, StepDone, StepRequest, Volume, VolumeGroup};
+use shared::storage::{Disk, Lockspace, NodeStorage, Session, Step, StepDone, StepRequest, Volume, VolumeGroup, drbd};
 use shared::text::{ResultCode, ServiceState};
 use shared::watch::{Source, Watch};
 use shared::why::{Assumption, Explanation, NodeExplanation, PredictedChange, Prediction, Test, Verdict};
@@ -794,8 +794,19 @@ async fn storage(State(server): State<Server>) -> Response {
             disk("0x6001405b2", if is_owner { "sdb" } else { "sdc" }, &[], &[]),
         ],
         groups: vec![group("mail", is_owner)],
+        clustered_groups: vec!["rhel6".into()],
         ..NodeStorage::default()
     };
+    found.locks.lockspaces.push(Lockspace { name: "data-files".into(), blocked: true });
+    let is_resolved = world.storage_steps.iter().any(|(_, step)| matches!(step, Step::ConnectDrbd { .. }));
+    found.drbd.extend((is_owner || server.name == "node2").then(|| drbd::Resource {
+        name: "db".into(),
+        minors: vec![0],
+        port: Some(7788),
+        primary: is_owner,
+        condition: if is_resolved { drbd::Condition::InSync } else { drbd::Condition::Disconnected },
+        out_of_sync_bytes: 12 << 20,
+    }));
     for (node, step) in &world.storage_steps {
         match step {
             Step::LogIn { portal, target, .. } if *node == server.name => {

@@ -1,5 +1,7 @@
 //! The program under the load of strangers, with little memory and few files: it stays small, and serves its users meanwhile.
 
+#![expect(clippy::print_stdout, reason = "the figures are a result")]
+
 use std::time::{Duration, Instant};
 
 use axum::http::Method;
@@ -12,7 +14,7 @@ use crate::support::TestApp;
 
 const REQUESTS: usize = 2_000;
 const AT_ONCE: usize = 200;
-const GROWTH_MAX_MIB: usize = 150;
+const GROWTH_MAX_MIB: usize = 50;
 /// Address space and open files of the program.
 const LIMITS: [&str; 4] = ["prlimit", "--as=2147483648", "--nofile=400", "--"];
 /// The page of a user may take so many times as long as without strangers, who share the processors with the program here.
@@ -89,6 +91,7 @@ async fn strangers_cost_little_memory_and_users_are_served_meanwhile() {
     let (idle, busy) = (median(idle), median(busy));
     let figures =
         format!("{} answers, memory {before} + {grown} MiB, page {idle:?} idle, {busy:?} busy", answered.len());
+    println!("{figures}");
     assert!(answered.iter().all(|status| *status < 500), "{figures}: {answered:?}");
     // luci refuses some connections: all come from one address here.
     assert!(answered.len() > REQUESTS / 4, "{figures}");

@@ -106,3 +106,19 @@ async fn password_of_a_target_goes_to_the_nodes_and_not_to_the_database() {
     let answer = stage.browser.json("POST", "/api/v1/clusters/alpha/storage", &token, &[], &wrong).await;
     assert!(answer.status == 422 && answer.body.contains("The volume group mail has 20 GB free"), "{}", answer.body);
 }
+
+#[tokio::test]
+async fn split_brain_is_explained_and_resolved_after_confirmation() {
+    let mut stage = cluster().await;
+    stage.browser.wait_for(PAGE, "12 MB changed on this node").await;
+    let fields =
+        |confirm| [("plan", "resolve-split-brain"), ("resource", "db"), ("discard", "node2"), ("confirm", confirm)];
+    let refused = stage.browser.submit(PAGE, PAGE, &fields("yes")).await.text();
+    assert!(refused.contains("All changes to db on node2 since the split will be lost"), "{refused}");
+    assert!(stage.fake.change(|world| world.storage_steps.is_empty()));
+    let task = stage.done(PAGE, PAGE, &fields("node2")).await.location.unwrap();
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
+    let first = stage.fake.change(|world| world.storage_steps[0].clone());
+    assert_eq!(first, ("node2".into(), Step::ConnectDrbd { resource: "db".into(), discard: true }));
+    stage.browser.wait_for(PAGE, "Both nodes have the same data.").await;
+}

@@ -202,30 +202,42 @@ fn schemas_of_health() -> Value {
 
 /// `shared::storage`.
 fn schemas_of_storage() -> Value {
+    let flag = || json!({ "type": "boolean" });
     let text = || json!({ "type": "string" });
     let perhaps = || json!({ "type": ["string", "null"] });
     let number = || json!({ "type": "integer" });
     let list = |item: Value| json!({ "type": "array", "items": item });
     let disk = object(json!({
         "id": text(), "name": text(), "size_bytes": number(), "model": text(), "content": list(text()), "users": list(text()),
-        "paths": number(),
+        "paths": number(), "link": perhaps(),
     }));
     let volume = object(json!({
-        "name": text(), "uuid": text(), "size_bytes": number(), "active": json!({ "type": "boolean" }),
+        "name": text(), "uuid": text(), "size_bytes": number(), "active": flag(),
     }));
     let group = object(json!({
         "name": text(), "uuid": text(), "size_bytes": number(), "free_bytes": number(), "system_id": text(),
-        "volumes": list(volume),
+        "shared": flag(), "volumes": list(volume),
+    }));
+    let lockspace = object(json!({ "name": text(), "blocked": flag() }));
+    let locks = object(json!({ "dlm_running": flag(), "lvmlockd_running": flag(), "lockspaces": list(lockspace) }));
+    let drbd = object(json!({
+        "name": text(), "minors": list(number()), "port": { "type": ["integer", "null"] }, "primary": flag(),
+        "condition": text(), "out_of_sync_bytes": number(),
     }));
     json!({
         "NodeStorage": object(json!({
             "initiator": perhaps(), "sessions": list(object(json!({ "portal": text(), "target": text() }))),
             "disks": list(disk), "groups": list(group), "fstab": list(text()), "missing": list(text()),
+            "missing_modules": list(text()), "hostname": text(), "addresses": list(text()),
+            "clustered_groups": list(text()), "locks": locks, "drbd": list(drbd), "drbd_problem": perhaps(),
         })),
         "IscsiTargets": list(text()),
         "StorageStep": { "type": "object", "required": ["step"], "properties": {
             "step": { "type": "object", "required": ["step"], "properties": {
-                "step": { "enum": ["log-in", "rescan", "create-volume", "grow-volume"] },
+                "step": { "enum": [
+                    "log-in", "rescan", "create-volume", "grow-volume", "add-journals", "convert-group", "create-drbd",
+                    "format-drbd", "connect-drbd",
+                ] },
             } },
             "password": perhaps(),
         } },
