@@ -42,6 +42,9 @@ pub struct Target {
     pub addresses: Vec<IpAddr>,
     /// `None`: the addresses are pinged; else a TCP connection is opened.
     pub port: Option<u16>,
+    /// Send ARP requests instead of pings.
+    #[serde(default)]
+    pub arp: bool,
 }
 
 impl Default for Connectivity {
@@ -88,6 +91,7 @@ impl Reader<'_> {
                 name: self.text(target, "name").unwrap_or_default().to_owned(),
                 addresses: words(addresses).filter_map(|address| address.parse().ok()).collect(),
                 port: self.number(target, "port"),
+                arp: self.text(target, "probe").is_some_and(|probe| probe.eq_ignore_ascii_case("arp")),
             });
         }
         Connectivity {

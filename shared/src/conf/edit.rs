@@ -199,6 +199,9 @@ pub struct TargetSpec {
     /// Absent: the addresses are pinged.
     #[serde(default)]
     pub port: Option<u16>,
+    /// Send ARP requests instead of pings.
+    #[serde(default)]
+    pub arp: bool,
 }
 
 /// A fence method of a node.

@@ -635,6 +635,11 @@ pub const ELEMENTS: &[Element] = &[
                 .required()
                 .example("192.0.2.254"),
             attribute("port", PORT, "Open a TCP connection to this port. Default: ping."),
+            attribute(
+                "probe",
+                Values::Words(&["ping", "arp"]),
+                "arp: for a router in the same network that drops pings.",
+            ),
         ],
     )
     .repeats(),

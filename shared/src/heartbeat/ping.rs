@@ -17,7 +17,7 @@ const INTERVAL_MS_MIN: u64 = 1_000;
 
 /// The targets that a line of `ha.cf` names: each address by itself, or a group of which one is enough.
 fn targets_of(entry: &Entry) -> Vec<TargetSpec> {
-    let target = |name: &str, address: String| TargetSpec { name: name.to_owned(), address, port: None };
+    let target = |name: &str, address: String| TargetSpec { name: name.to_owned(), address, port: None, arp: false };
     let usable = |words: &[String]| words.iter().filter(|word| is_address(word)).cloned().collect::<Vec<_>>();
     match (entry.name, entry.words()) {
         ("ping_group", [name, addresses @ ..]) => {

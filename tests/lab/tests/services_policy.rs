@@ -248,3 +248,18 @@ fn a_service_leaves_a_host_that_no_longer_reaches_the_gateway_and_nobody_is_fenc
     assert_eq!(cluster.fencings().unwrap(), fencings);
     watch.finish().unwrap();
 }
+
+#[test]
+fn arp_reaches_a_gateway_that_drops_pings() {
+    let targets = r#"<connectivity interval="1" lost_after="3" action="watch">
+        <target name="absent" address="10.77.0.250" probe="arp"/>
+        <target name="arp" address="10.77.0.200" probe="arp"/>
+        <target name="ping" address="10.77.0.200"/></connectivity>"#;
+    let cluster = Cluster::boot(ClusterOptions { rm: targets.to_owned(), ..ClusterOptions::web(2) }).unwrap();
+    cluster.lab.sh_ok(Place::Client, "echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all").unwrap();
+    wait_for("only ARP to reach the gateway", SOON, || {
+        let reached: Vec<bool> = cluster.status(1)?.nodes.first()?.targets.iter().map(|one| one.reached).collect();
+        (reached == [false, true, false]).then_some(())
+    })
+    .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(1)));
+}

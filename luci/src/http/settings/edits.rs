@@ -100,12 +100,13 @@ fn connectivity_edits(fields: &Fields) -> Result<Vec<Edit>, AppError> {
             continue;
         }
         let field = format!("target-{row}-port");
-        let port = Some(target.port.as_str()).filter(|port| !port.is_empty()).map(str::parse).transpose();
+        let arp = target.port.eq_ignore_ascii_case("arp");
+        let port = Some(target.port.as_str()).filter(|port| !port.is_empty() && !arp).map(str::parse).transpose();
         let port =
             port.map_err(|_| AppError::field(&field, "enter a port from 1 to 65535, or leave the field empty"))?;
         // A target without a name is named after its address.
         let name = if target.name.is_empty() { target.address.replace([',', ' '], "-") } else { target.name };
-        targets.push(TargetSpec { name, address: target.address, port });
+        targets.push(TargetSpec { name, address: target.address, port, arp });
     }
     if targets.is_empty() {
         return Err(AppError::field("target-0-address", "enter the address of a router or server"));

@@ -74,7 +74,8 @@ pub(super) fn qdevice(document: &Document, values: &Attributes) -> SectionForm {
 pub(super) fn connectivity(document: &Document, values: &Attributes) -> SectionForm {
     let targets = document.select("/cluster/rm/connectivity/target").into_iter().map(|id| {
         let text = |name: &str| document.attribute(id, name).unwrap_or_default().to_owned();
-        TargetRow { name: text("name"), address: text("address"), port: text("port") }
+        let port = if text("probe").eq_ignore_ascii_case("arp") { text("probe") } else { text("port") };
+        TargetRow { name: text("name"), address: text("address"), port }
     });
     let mut targets: Vec<TargetRow> = targets.collect();
     let removable = !targets.is_empty();

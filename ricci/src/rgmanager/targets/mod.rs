@@ -1,6 +1,7 @@
 //! Checks the connectivity targets in cluster.conf from this node and reports which ones it reaches. The engine
 //! decides what follows.
 
+mod arp;
 mod judge;
 mod ping;
 
@@ -114,6 +115,7 @@ async fn ask(target: &Target, patience: Duration) -> io::Result<Option<Duration>
         Box::pin(async move {
             match target.port {
                 Some(port) => TcpStream::connect((*address, port)).await.map(drop),
+                None if target.arp => arp::request(*address).await,
                 None => ping::ping(*address).await,
             }
         })

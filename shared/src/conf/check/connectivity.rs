@@ -38,6 +38,11 @@ fn check_targets(ctx: &mut Context<'_>) {
             let text = format!("connectivity target {name} has no address");
             ctx.error("target-address", ctx.document.place(target), text, "enter the address of a router or server");
         }
+        let is_arp = ctx.text(target, "probe").is_some_and(|probe| probe.eq_ignore_ascii_case("arp"));
+        if is_arp && (addresses.contains(':') || ctx.text(target, "port").is_some()) {
+            let text = format!("connectivity target {name} cannot be checked with ARP");
+            ctx.error("target-probe", ctx.document.place(target), text, "ARP requires IPv4 addresses and no port");
+        }
         for address in words(addresses) {
             check_address(ctx, target, address);
         }

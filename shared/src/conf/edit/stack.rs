@@ -123,5 +123,6 @@ fn new_heuristic(spec: &HeuristicSpec) -> NewElement {
 fn new_target(spec: &TargetSpec) -> NewElement {
     let mut attributes = vec![("name".to_owned(), spec.name.clone()), ("address".to_owned(), spec.address.clone())];
     attributes.extend(spec.port.map(|port| ("port".to_owned(), port.to_string())));
+    attributes.extend(spec.arp.then(|| ("probe".to_owned(), "arp".to_owned())));
     NewElement { name: "target".to_owned(), attributes, children: Vec::new() }
 }

@@ -1,0 +1,21 @@
+//! One ARP request and its reply, for routers that drop pings. Uses arping(8) of iputils.
+
+use std::io;
+use std::net::IpAddr;
+use std::process::Stdio;
+
+use tokio::process::Command;
+
+/// Succeeds if the address replies. Fails with `Unsupported` if this node cannot send the request.
+pub(super) async fn request(address: IpAddr) -> io::Result<()> {
+    let mut command = Command::new("arping");
+    command.args(["-q", "-f", "-c", "1", &address.to_string()]).kill_on_drop(true);
+    match command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status().await {
+        Ok(status) if status.success() => Ok(()),
+        Ok(_) => Err(io::ErrorKind::HostUnreachable.into()),
+        Err(error) => {
+            let text = format!("cannot run arping ({error}); install the package iputils-arping");
+            Err(io::Error::new(io::ErrorKind::Unsupported, text))
+        }
+    }
+}
