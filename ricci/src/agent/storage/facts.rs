@@ -265,7 +265,7 @@ pub(super) struct Groups {
 pub(super) async fn groups() -> Result<Groups, ApiError> {
     let report = |report: &'static str, columns: &'static str| async move {
         // With locks, the report would block while dlm waits for fencing.
-        let scope = [report, "--foreign", "--shared", "--nolocking"];
+        let scope = [report, "--foreign", "--shared", "--nolocking", "--nohints"];
         let format = ["--reportformat", "json", "--units", "b", "--nosuffix", "--options", columns];
         run("lvm", &[&scope[..], &format].concat()).await
     };

@@ -47,18 +47,22 @@ pub(super) async fn add_journals(group: &str, volume: &str, wanted: usize) -> Re
     let Some(mount_point) = gfs2_mount_point(&device).await else {
         return Err(ApiError::refused(format!("{group}/{volume} is not mounted as GFS2 on this node")));
     };
-    let present = count_journals(&mount_point).await?;
-    if present < wanted {
-        run("gfs2_jadd", &["-q", "-j", &(wanted - present).to_string(), &mount_point]).await?;
+    let sizes = journal_sizes(&mount_point).await?;
+    let present = sizes.len();
+    // By default gfs2_jadd uses 128 MB, even on a small file system.
+    if let Some(bytes) = sizes.first().filter(|_| present < wanted) {
+        let (count, size_mb) = ((wanted - present).to_string(), (bytes >> 20).to_string());
+        run("gfs2_jadd", &["-q", "-j", &count, "-J", &size_mb, &mount_point]).await?;
     }
     Ok(format!("{group}/{volume} has {} journals", present.max(wanted)))
 }
 
 /// Lists the journals as gfs2_jadd does. The blocks on the disk are outdated while the file system is mounted.
-async fn count_journals(mount_point: &str) -> Result<usize, ApiError> {
+async fn journal_sizes(mount_point: &str) -> Result<Vec<u64>, ApiError> {
     // The mount ends with its namespace.
-    let list = r#"mount -t gfs2meta "$0" /mnt && ls /mnt/jindex"#;
-    Ok(run("unshare", &["--mount", "sh", "-c", list, mount_point]).await?.stdout.lines().count())
+    let list = r#"mount -t gfs2meta "$0" /mnt && stat --format %s /mnt/jindex/*"#;
+    let listed = run("unshare", &["--mount", "sh", "-c", list, mount_point]).await?;
+    Ok(listed.stdout.lines().filter_map(|size| size.parse().ok()).collect())
 }
 
 /// mkfs.gfs2 allows letters, digits, dashes and underscores.
