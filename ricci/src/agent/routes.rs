@@ -105,6 +105,8 @@ pub(super) struct Route {
 const SMALL: usize = 64 * 1024;
 /// A cluster.conf of 1 MiB whose quotes and line breaks are escaped.
 const CONF: usize = 4 * 1024 * 1024;
+/// For requests that query systemd several times or stop corosync. luci and `ccs` wait 60 s.
+const WITH_SYSTEMD_S: u64 = 55;
 
 /// The defaults: paired clients only, a small body and a short timeout.
 fn route<H, T>(method: Verb, path: &'static str, summary: &'static str, handler: H) -> Route
@@ -178,7 +180,7 @@ pub(super) fn table() -> Vec<Route> {
         .takes("PairRequest")
         .gives(200, "Paired"),
         route(Delete, path::PAIR, "Unpair: remove the client's certificate.", handlers::unpair).gives_nothing(204),
-        route(Get, path::NODE, "Status of this node.", handlers::node).gives(200, "NodeReport"),
+        route(Get, path::NODE, "Status of this node.", handlers::node).within(WITH_SYSTEMD_S).gives(200, "NodeReport"),
         route(Get, path::HEALTH, "Disk space, clock, certificates and links of this node.", handlers::node_health)
             .gives(200, "NodeHealth"),
         route(Get, path::STORAGE, "Disks, volume groups and iSCSI sessions of this node.", handlers::storage)
@@ -271,9 +273,11 @@ pub(super) fn table() -> Vec<Route> {
         route(Delete, path::SECRET, "Remove an unused secret.", handlers::remove_secret).gives_nothing(204),
         route(Get, path::COROSYNC_KEY, "The corosync key.", handlers::corosync_key).gives(200, "CorosyncKey"),
         route(Put, path::COROSYNC_KEY, "Save the corosync key.", handlers::put_corosync_key)
+            .within(WITH_SYSTEMD_S)
             .takes("CorosyncKey")
             .gives_nothing(204),
         route(Post, path::COROSYNC_KEY, "Create a corosync key if there is none.", handlers::make_corosync_key)
+            .within(WITH_SYSTEMD_S)
             .gives(200, "CorosyncKey"),
         route(Post, path::CLUSTER_START, "Start the cluster on this node.", handlers::start_cluster)
             .takes("StartCluster")

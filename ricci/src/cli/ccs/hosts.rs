@@ -56,13 +56,13 @@ impl Hosts<'_> {
     pub(super) fn sync(&self, from: &Remote) -> Result<(), Fault> {
         let conf = host_conf(from)?
             .ok_or_else(|| Fault::new(format!("{} has no cluster.conf; create one with --createcluster", from.host)))?;
-        let key: CorosyncKey = from.fetch(Method::POST, path::COROSYNC_KEY, None::<&()>, QUICK)?;
+        let key: CorosyncKey = from.fetch(Method::POST, path::COROSYNC_KEY, None::<&()>, SLOW)?;
         each(&self.nodes(&conf.text, Some(&from.address)), |host| {
             if host == &from.address {
                 return Ok(());
             }
             let remote = self.open(host)?;
-            let _: Option<()> = remote.fetch(Method::PUT, path::COROSYNC_KEY, Some(&key), QUICK)?;
+            let _: Option<()> = remote.fetch(Method::PUT, path::COROSYNC_KEY, Some(&key), SLOW)?;
             if !sealed::references(&Document::parse(&conf.text).0).is_empty() {
                 Self::hand_on_secrets(from, &remote, &conf.text)?;
             }
@@ -136,7 +136,7 @@ impl Hosts<'_> {
         let key = self.key_of(&nodes)?;
         each(&nodes, |host| {
             let remote = self.open(host)?;
-            let _: Option<()> = remote.fetch(Method::PUT, path::COROSYNC_KEY, key.as_ref(), QUICK)?;
+            let _: Option<()> = remote.fetch(Method::PUT, path::COROSYNC_KEY, key.as_ref(), SLOW)?;
             match host_conf(&remote)? {
                 Some(present) if present.digest == digest(text) => Ok(()),
                 _ => self.hand_over(&remote, text),
@@ -159,7 +159,7 @@ impl Hosts<'_> {
                 Err(_) => {}
             }
         }
-        first.map(|remote| remote.fetch(Method::POST, path::COROSYNC_KEY, None::<&()>, QUICK)).transpose()
+        first.map(|remote| remote.fetch(Method::POST, path::COROSYNC_KEY, None::<&()>, SLOW)).transpose()
     }
 
     /// `--checkconf`: whether all nodes have this text.
