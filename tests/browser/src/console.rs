@@ -37,7 +37,7 @@ impl Console {
         let http = reqwest::Client::builder()
             .cookie_store(true)
             .tls_danger_accept_invalid_certs(true)
-            .timeout(Duration::from_secs(20))
+            .timeout(Duration::from_secs(60))
             .build()?;
         Ok(Self { http, base: base.to_owned() })
     }

@@ -27,6 +27,11 @@ pub const SERVICE: &str = "service:web";
 /// From a fault until the cluster has dealt with it, on a busy machine.
 pub const FAILOVER: Duration = Duration::from_secs(120);
 
+/// ricci runs every installed agent once for its metadata, which costs more processor time than most tests. Tests that
+/// begin with [`Stage::empty`] keep all agents.
+const REMOVE_UNUSED_AGENTS: &str = "{ grep -lE '^#!.*python' /usr/sbin/fence_* -I; ls -d /usr/lib/ocf/resource.d/heartbeat/*; } | \
+    grep -vE '/(fence_ipmilan|IPaddr2|apache|Filesystem|LVM-activate)$' | xargs rm";
+
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 /// A lab, luci and a browser.
@@ -82,6 +87,9 @@ impl Stage {
     }
 
     async fn prepare(&self, change: impl FnOnce(&mut ClusterOptions)) -> Result<()> {
+        for host in 1..=self.suite.lab.hosts() {
+            self.suite.lab.sh_ok(Place::Host(host), REMOVE_UNUSED_AGENTS)?;
+        }
         let console = self.console()?;
         console.set_up(self.suite.setup_token(), USER, PASSWORD).await?;
         let nodes: Vec<String> = (1..=self.suite.lab.hosts()).map(host_name).collect();
