@@ -35,6 +35,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const PING_EVERY: Duration = Duration::from_secs(1);
 /// After this timeout, luci closes the connection and tries the next member.
 const PING_TIMEOUT: Duration = Duration::from_millis(1500);
+/// For operations that no other node can take over.
+const PATIENT_PING_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for simple queries.
 const QUICK: Duration = Duration::from_secs(5);
 /// Timeout for slow operations, such as PAM checks and starting daemons.
@@ -120,7 +122,7 @@ type Result<T> = std::result::Result<T, RicciError>;
 #[derive(Debug, Clone)]
 pub struct RicciClients {
     identity: Identity,
-    known: Arc<Mutex<HashMap<String, Client>>>,
+    known: Arc<Mutex<HashMap<String, (Client, Arc<rustls::ClientConfig>)>>>,
 }
 
 /// One node's ricci.
@@ -129,6 +131,7 @@ pub struct Ricci {
     node: NodeName,
     base: String,
     client: Client,
+    tls: Arc<rustls::ClientConfig>,
 }
 
 impl RicciClients {
@@ -152,15 +155,16 @@ impl RicciClients {
     /// The ricci at an address, if it presents the certificate with this fingerprint.
     pub fn pinned(&self, name: &NodeName, host: &str, port: u16, fingerprint: &str) -> Result<Ricci> {
         let mut known = self.known.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let client = match known.get(fingerprint) {
-            Some(client) => client.clone(),
+        let (client, tls) = match known.get(fingerprint) {
+            Some(known) => known.clone(),
             None => {
-                let client = build(name, tls::pinned_config(&self.identity, fingerprint)?)?;
-                known.insert(fingerprint.to_owned(), client.clone());
-                client
+                let tls = Arc::new(tls::pinned_config(&self.identity, fingerprint)?);
+                let client = build(name, &tls, PING_TIMEOUT)?;
+                known.insert(fingerprint.to_owned(), (client.clone(), Arc::clone(&tls)));
+                (client, tls)
             }
         };
-        Ok(Ricci { node: name.clone(), base: base(host, port), client })
+        Ok(Ricci { node: name.clone(), base: base(host, port), client, tls })
     }
 
     /// The ricci of a paired node.
@@ -174,7 +178,12 @@ impl RicciClients {
     /// Gets the version and fingerprint of an unverified node. Sends no secrets.
     pub async fn look(&self, name: &NodeName, host: &str, port: u16) -> Result<(Alive, String)> {
         let (config, seen) = tls::looking_config(&self.identity)?;
-        let ricci = Ricci { node: name.clone(), base: base(host, port), client: build(name, config)? };
+        let ricci = Ricci {
+            node: name.clone(),
+            base: base(host, port),
+            client: build(name, &config, PING_TIMEOUT)?,
+            tls: Arc::new(config),
+        };
         let alive: Alive = ricci.call(Method::GET, path::ALIVE, None::<&()>, QUICK).await?;
         match seen.fingerprint() {
             Some(fingerprint) if alive.program == "ricci" => Ok((alive, fingerprint)),
@@ -217,15 +226,15 @@ fn ability(asked: &str) -> &'static str {
     }
 }
 
-fn build(node: &NodeName, config: rustls::ClientConfig) -> Result<Client> {
+fn build(node: &NodeName, config: &rustls::ClientConfig, ping_timeout: Duration) -> Result<Client> {
     Client::builder()
-        .tls_backend_preconfigured(config)
+        .tls_backend_preconfigured(config.clone())
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
-        .connect_timeout(CONNECT_TIMEOUT)
+        .connect_timeout(CONNECT_TIMEOUT.max(ping_timeout))
         .tcp_keepalive(Duration::from_secs(20))
         .http2_keep_alive_interval(PING_EVERY)
-        .http2_keep_alive_timeout(PING_TIMEOUT)
+        .http2_keep_alive_timeout(ping_timeout)
         .http2_keep_alive_while_idle(true)
         .pool_idle_timeout(Duration::from_secs(60))
         .build()
@@ -274,7 +283,7 @@ impl Ricci {
     }
 
     pub async fn pair(&self, request: &PairRequest) -> Result<Paired> {
-        self.call(Method::POST, path::PAIR, Some(request), SLOW).await
+        self.patient()?.call(Method::POST, path::PAIR, Some(request), SLOW).await
     }
 
     /// Removes luci's certificate from the node.
@@ -288,7 +297,7 @@ impl Ricci {
 
     /// For tasks, which must not fail because a node is busy: ricci runs several programs for its report.
     pub async fn wait_node_report(&self) -> Result<NodeReport> {
-        self.call(Method::GET, path::NODE, None::<&()>, SLOW).await
+        self.patient()?.call(Method::GET, path::NODE, None::<&()>, SLOW).await
     }
 
     pub async fn health(&self) -> Result<NodeHealth> {
@@ -296,7 +305,7 @@ impl Ricci {
     }
 
     pub async fn storage(&self) -> Result<NodeStorage> {
-        self.call(Method::GET, path::STORAGE, None::<&()>, STORAGE).await
+        self.patient()?.call(Method::GET, path::STORAGE, None::<&()>, STORAGE).await
     }
 
     pub async fn heartbeat_files(&self) -> Result<HeartbeatFiles> {
@@ -325,7 +334,7 @@ impl Ricci {
     }
 
     pub async fn storage_step(&self, request: &StepRequest) -> Result<StepDone> {
-        self.call(Method::POST, path::STORAGE_STEP, Some(request), STORAGE_STEP).await
+        self.patient()?.call(Method::POST, path::STORAGE_STEP, Some(request), STORAGE_STEP).await
     }
 
     pub async fn status(&self) -> Result<ClusterStatus> {
@@ -457,7 +466,7 @@ impl Ricci {
     }
 
     pub async fn make_key(&self) -> Result<CorosyncKey> {
-        self.call(Method::POST, path::COROSYNC_KEY, None::<&()>, SLOW).await
+        self.patient()?.call(Method::POST, path::COROSYNC_KEY, None::<&()>, SLOW).await
     }
 
     pub async fn key(&self) -> Result<CorosyncKey> {
@@ -465,20 +474,20 @@ impl Ricci {
     }
 
     pub async fn put_key(&self, key: &CorosyncKey) -> Result<()> {
-        self.send(Method::PUT, path::COROSYNC_KEY, Some(key), SLOW).await.map(|_| ())
+        self.patient()?.send(Method::PUT, path::COROSYNC_KEY, Some(key), SLOW).await.map(|_| ())
     }
 
     pub async fn start_cluster(&self, start: &StartCluster) -> Result<()> {
-        self.send(Method::POST, path::CLUSTER_START, Some(start), SLOW).await.map(|_| ())
+        self.patient()?.send(Method::POST, path::CLUSTER_START, Some(start), SLOW).await.map(|_| ())
     }
 
     pub async fn stop_cluster(&self, stop: &StopCluster) -> Result<()> {
-        self.send(Method::POST, path::CLUSTER_STOP, Some(stop), SLOW).await.map(|_| ())
+        self.patient()?.send(Method::POST, path::CLUSTER_STOP, Some(stop), SLOW).await.map(|_| ())
     }
 
     /// Deletes the cluster key and configuration on the node.
     pub async fn forget_cluster(&self) -> Result<()> {
-        self.send(Method::DELETE, path::CLUSTER, None::<&()>, SLOW).await.map(|_| ())
+        self.patient()?.send(Method::DELETE, path::CLUSTER, None::<&()>, SLOW).await.map(|_| ())
     }
 
     pub async fn reboot(&self) -> Result<()> {
@@ -494,6 +503,12 @@ impl Ricci {
     ) -> Result<T> {
         let answer = self.send(method, path, body, deadline).await?;
         self.read(answer).await
+    }
+
+    /// The same ricci over a new connection that survives short stalls of the node. Closing a connection cancels its
+    /// requests, which would interrupt a mkfs or the stop of corosync.
+    fn patient(&self) -> Result<Self> {
+        Ok(Self { client: build(&self.node, &self.tls, PATIENT_PING_TIMEOUT)?, ..self.clone() })
     }
 
     async fn send(
