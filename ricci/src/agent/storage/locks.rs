@@ -12,6 +12,8 @@ const LOCKING: [&str; 2] = ["--config", "global/use_lvmlockd=1"];
 /// The name by which nodes of one cluster know each other's GFS2 file systems.
 const CLUSTER_NAME: &str = "/sys/kernel/config/dlm/cluster/cluster_name";
 const LONGEST_TABLE: usize = 30;
+/// gfs2_jadd 3.5 refuses the smaller journals that mkfs.gfs2 creates.
+const ADDED_JOURNAL_MB_MIN: u64 = 32;
 
 /// The arguments that LVM commands need for the volume group of a file system.
 pub(super) fn options(kind: FileSystem) -> &'static [&'static str] {
@@ -51,7 +53,7 @@ pub(super) async fn add_journals(group: &str, volume: &str, wanted: usize) -> Re
     let present = sizes.len();
     // By default gfs2_jadd uses 128 MB, even on a small file system.
     if let Some(bytes) = sizes.first().filter(|_| present < wanted) {
-        let (count, size_mb) = ((wanted - present).to_string(), (bytes >> 20).to_string());
+        let (count, size_mb) = ((wanted - present).to_string(), (bytes >> 20).max(ADDED_JOURNAL_MB_MIN).to_string());
         run("gfs2_jadd", &["-q", "-j", &count, "-J", &size_mb, &mount_point]).await?;
     }
     Ok(format!("{group}/{volume} has {} journals", present.max(wanted)))
