@@ -65,8 +65,15 @@ const HOSTS: &[&str] = &[
 /// Servers that the tests run as services.
 const SERVERS: &[&str] = &["mariadb-server", "nginx-light", "postgresql", "redis-server"];
 
-const BROWSER: &[&str] =
-    &["chromium", "chromium-driver", "fonts-dejavu-core", "fonts-noto-cjk", "openssl", "prometheus"];
+const BROWSER: &[&str] = &[
+    "chromium",
+    "chromium-driver",
+    "chromium-headless-shell",
+    "fonts-dejavu-core",
+    "fonts-noto-cjk",
+    "openssl",
+    "prometheus",
+];
 
 /// To fetch axe-core where there is no npm yet.
 pub(crate) const NPM: &[&[&str]] = &[&["npm"]];

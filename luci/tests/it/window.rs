@@ -39,6 +39,8 @@ impl Window {
         let profile = tempfile::tempdir().expect("folder");
         let (chromedriver, port) = driver().await;
         let mut capabilities = DesiredCapabilities::chrome();
+        // The same engine without toolbars and tabs, which needs less processor time.
+        capabilities.set_binary("/usr/bin/chromium-headless-shell").expect("capability");
         for argument in [
             "--headless=new",
             "--no-sandbox",
