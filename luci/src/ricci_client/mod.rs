@@ -118,11 +118,14 @@ impl RicciError {
 
 type Result<T> = std::result::Result<T, RicciError>;
 
+/// The connection pool and the TLS settings for one certificate.
+type Pinned = (Client, Arc<rustls::ClientConfig>);
+
 /// Opens and caches the connections to all nodes.
 #[derive(Debug, Clone)]
 pub struct RicciClients {
     identity: Identity,
-    known: Arc<Mutex<HashMap<String, (Client, Arc<rustls::ClientConfig>)>>>,
+    known: Arc<Mutex<HashMap<String, Pinned>>>,
 }
 
 /// One node's ricci.
@@ -397,7 +400,8 @@ impl Ricci {
     }
 
     pub async fn put_conf(&self, put: &PutConf, wait: Duration) -> Result<ConfAccepted> {
-        let call = self.call(Method::PUT, path::CONF, Some(put), STORE_OF_TASK);
+        let ricci = if wait > STORE { &self.patient()? } else { self };
+        let call = ricci.call(Method::PUT, path::CONF, Some(put), STORE_OF_TASK);
         // A node that is down fails the call sooner.
         let saving = |_| Err(RicciError::Saving { node: self.node.clone() });
         tokio::time::timeout(wait, call).await.unwrap_or_else(saving)
