@@ -104,8 +104,8 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == luci-one-line.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 11 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         2:58 warning node-not-fenced /cluster/clusternodes/clusternode[@name='x1']
             node x1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
             → add a fence device and a method for the node
@@ -115,8 +115,8 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == many-types.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         11:78 info attribute-ignored /cluster/rm/resources/apache[@name='www']/@shutdown_wait
             shutdown_wait of <apache> has no effect
             → replaced by the stop timeout: <action name="stop" timeout="…"/>
@@ -149,8 +149,8 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == nasty-format.conf
         4:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         10:15 warning node-not-fenced /cluster/clusternodes/clusternode[@name='n1']
             node n1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
             → add a fence device and a method for the node
@@ -169,8 +169,8 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == nfs.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         16:25 info attribute-ignored /cluster/rm/service[@name='nfs']/@nfslock
             nfslock of <service> has no effect
             → exports release their locks when they stop; an nfsserver resource moves client locks along
@@ -212,8 +212,8 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == service-in-resources.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         4:9 warning node-not-fenced /cluster/clusternodes/clusternode[@name='s1']
             node s1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
             → add a fence device and a method for the node
@@ -243,8 +243,8 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == two-node-apache.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 11 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         23:95 info secret-plain /cluster/fencedevices/fencedevice[@name='ilo-node1']/@passwd
             cluster.conf contains 2 plain-text passwords
             → to move passwords to a root-only file on each node, use luci (Fence devices) or ccs --movesecrets
@@ -254,8 +254,8 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == vendor-elements.conf
         3:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         3:46 info attribute-unknown /cluster/@acme:owner
             unknown attribute acme:owner of <cluster>; it has no effect
             → no action needed
@@ -280,13 +280,13 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == virtual-machines.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
 
         == windows-line-ends.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 22 s
-            → set token="3000" in <totem> to detect a failed node after about 7 s
+            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            → set token="3000" in <totem> to detect a failed node three times as fast
         4:5 warning node-not-fenced /cluster/clusternodes/clusternode[@name='w1']
             node w1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
             → add a fence device and a method for the node

@@ -3,8 +3,6 @@
 
 mod drbd;
 mod file_system;
-#[cfg(test)]
-mod tests;
 mod volumes;
 
 use schemars::JsonSchema;
@@ -201,3 +199,6 @@ pub fn compare(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Finding> {
     }
     findings
 }
+
+#[cfg(test)]
+mod tests;
