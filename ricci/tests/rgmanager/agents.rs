@@ -223,7 +223,7 @@ async fn huge_output_uses_bounded_memory_and_keeps_the_tail() {
     stage.agent("head -c 104857600 /dev/zero | tr '\\0' x\necho; echo the end; exit 1");
     let finished = stage.run(spec(Operation::Monitor)).await;
     assert_eq!((finished.code, finished.output.as_str()), (Some(1), "the end"));
-    assert!(peak() - before < 16_384, "memory grew by {} KiB", peak() - before);
+    assert!(peak().saturating_sub(before) < 16_384, "memory grew by {} KiB", peak().saturating_sub(before));
 }
 
 #[tokio::test(flavor = "multi_thread")]

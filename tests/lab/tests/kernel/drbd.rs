@@ -86,7 +86,7 @@ fn resolve_split_brain(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "`cargo xtask lab --kernel` runs it"]
+#[ignore = "`cargo xtask test --all` runs it"]
 fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     // DRBD uses the second link, so its connection can fail alone.
     let cluster = boot(ClusterOptions { two_links: true, ..pair(SERVICE) }, |lab| lab.local_disks(100));

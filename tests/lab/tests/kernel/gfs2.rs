@@ -10,7 +10,7 @@ fn mounted(cluster: &Cluster, host: usize) {
 }
 
 #[test]
-#[ignore = "`cargo xtask lab --kernel` runs it"]
+#[ignore = "`cargo xtask test --all` runs it"]
 fn gfs2_is_written_by_all_nodes_and_goes_on_once_a_failed_one_is_fenced() {
     let cluster = boot(pair(""), |lab| lab.disk("shared", 900));
     let lab = &cluster.lab;

@@ -13,13 +13,13 @@ sed -i 's/"RESIZEABLE", "READ", "WRITE"/&, "CLUSTERED"/' /run/old
 vgcfgrestore -f /run/old old
 "#;
 
-/// As the template of the console creates it.
+/// The export is the root of NFSv4, because the kernel cannot export the 9p root of these hosts.
 const SERVER: &str = r#"<nfsserver name="nfs">
-    <nfsclient name="nfs" target="10.77.0.0/24" options="rw,sync,no_root_squash"/></nfsserver>"#;
+    <nfsclient name="nfs" fsid="0" target="10.77.0.0/24" options="rw,sync,no_root_squash"/></nfsserver>"#;
 
 /// Linux fails all writes to a file whose lock was lost.
 const CLIENT: &str = r#"
-mount -t nfs4 -o timeo=50 10.77.0.100:/srv/nfs /mnt
+mount -t nfs4 -o timeo=50 10.77.0.100:/ /mnt
 exec 3>>/mnt/rows
 flock 3
 for step in before crashed moved; do
@@ -64,7 +64,7 @@ fn fail_over_and_back(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "`cargo xtask lab --kernel` runs it"]
+#[ignore = "`cargo xtask test --all` runs it"]
 fn nfs_client_keeps_its_lock_on_ext4() {
     let service = format!(
         r#"<lvm name="old" vg_name="old" vg_access_mode="system_id"/>
@@ -74,7 +74,7 @@ fn nfs_client_keeps_its_lock_on_ext4() {
 }
 
 #[test]
-#[ignore = "`cargo xtask lab --kernel` runs it"]
+#[ignore = "`cargo xtask test --all` runs it"]
 fn nfs_client_keeps_its_lock_on_gfs2() {
     let service = format!(
         r#"<clusterfs name="nfs" device="/dev/old/data" mountpoint="/srv/nfs" fstype="gfs2" options="localflocks"
