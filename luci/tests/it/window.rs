@@ -37,10 +37,10 @@ impl Window {
     /// Opens a window. Chromium and chromedriver must be installed (`cargo xtask setup`).
     pub(crate) async fn open() -> Self {
         let profile = tempfile::tempdir().expect("folder");
-        let (chromedriver, port) = driver().await;
+        let (chromedriver, port) = driver(profile.path()).await;
         let mut capabilities = DesiredCapabilities::chrome();
         // The same engine without toolbars and tabs, which needs less processor time.
-        capabilities.set_binary("/usr/bin/chromium-headless-shell").expect("capability");
+        capabilities.set_binary("/usr/lib/chromium/chromium-headless-shell").expect("capability");
         for argument in [
             "--headless=new",
             "--no-sandbox",
@@ -54,8 +54,6 @@ impl Window {
         ] {
             capabilities.add_arg(argument).expect("argument");
         }
-        let folder = profile.path().join("profile");
-        capabilities.add_arg(&format!("--user-data-dir={}", folder.display())).expect("argument");
         capabilities.accept_insecure_certs(true).expect("capability");
         let driver = WebDriver::new(format!("http://127.0.0.1:{port}"), capabilities).await.expect("a window");
         Self { driver, last_look: Mutex::new(None), _chromedriver: chromedriver, _profile: profile }
@@ -152,10 +150,12 @@ pub(crate) fn said(value: &Value) -> Vec<String> {
 const STARTS: usize = 5;
 
 /// A driver, and the port on which it listens.
-async fn driver() -> (Child, u16) {
+async fn driver(folder: &Path) -> (Child, u16) {
     for _ in 0..STARTS {
         let mut chromedriver = Command::new("chromedriver")
             .arg("--port=0")
+            // For the profile. With --user-data-dir, chromedriver opens no first page in the headless shell.
+            .env("TMPDIR", folder)
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .kill_on_drop(true)

@@ -62,9 +62,6 @@ impl Chromium {
         if script == Script::Off {
             let blocked = serde_json::json!({"profile.managed_default_content_settings.javascript": 2});
             capabilities.add_experimental_option("prefs", blocked)?;
-        } else {
-            // The same engine without toolbars and preferences, which needs less processor time.
-            capabilities.set_binary("/usr/bin/chromium-headless-shell")?;
         }
         let driver = WebDriver::new(format!("http://{}", forward.local()), capabilities)
             .await
