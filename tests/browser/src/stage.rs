@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS, built_programs};
-use lab::{BMC_PASSWORD, BMC_USER, HolderWatch, HttpPoller, LabOptions, Place, bmc_address, host_name};
+use lab::{BMC_PASSWORD, BMC_USER, BmcMode, HolderWatch, HttpPoller, Lab, LabOptions, Place, bmc_address, host_name};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::chromium::{Chromium, Script};
@@ -191,6 +191,17 @@ impl Stage {
     pub async fn wait_badge(&self, host: usize, badge: &str) -> Result<()> {
         let what = format!("the matrix to say that {} is {badge:?}", host_name(host));
         until(&what, FAILOVER, async || (self.node_badge(host).await? == badge).then_some(())).await
+    }
+
+    /// Causes a fault and waits until the matrix shows that the host is being fenced. Its BMC does not respond until
+    /// then, because fencing can end before the page is updated.
+    pub async fn fail_visibly<T>(&self, host: usize, fault: impl FnOnce(&Lab) -> Result<T>) -> Result<T> {
+        let lab = &self.suite.lab;
+        lab.set_bmc(host, BmcMode::Silent)?;
+        let result = fault(lab)?;
+        self.wait_badge(host, "being fenced").await?;
+        lab.set_bmc(host, BmcMode::Works)?;
+        Ok(result)
     }
 
     /// `clustat -x` on a host.

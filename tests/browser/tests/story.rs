@@ -195,8 +195,7 @@ async fn lose_the_owner(stage: &Stage, variant: &str) -> Result<()> {
     let client = stage.poll_service()?;
     client.wait_page(std::time::UNIX_EPOCH, SOON, |page| page == "node2")?;
 
-    let cut = stage.suite.lab.power_off(2)?;
-    stage.wait_badge(2, "being fenced").await?;
+    let cut = stage.fail_visibly(2, |lab| lab.power_off(2)).await?;
     window.pictures(&format!("18-being-fenced-{variant}")).await?;
     stage.wait_matrix("web runs on node1", |row| row.state == "started" && row.owner == "node1").await?;
     window.pictures(&format!("19-failed-over-{variant}")).await?;

@@ -24,8 +24,7 @@ async fn an_owner_cut_from_every_network_is_fenced_before_its_service_answers_el
         let client = stage.poll_service()?;
         let booted = stage.suite.lab.boot_id(owner)?;
 
-        let cut = stage.suite.lab.cut(owner, &Nic::ALL, Cut::Silent)?;
-        stage.wait_badge(owner, "being fenced").await?;
+        let cut = stage.fail_visibly(owner, |lab| lab.cut(owner, &Nic::ALL, Cut::Silent)).await?;
         stage.browser.pictures("30-network-cut").await?;
         let row =
             stage.wait_matrix("web runs elsewhere", |row| row.state == "started" && row.owner != host_name(owner));
