@@ -37,6 +37,9 @@ const SEND_ARP: [&str; 2] = ["/usr/libexec/heartbeat/send_arp", "/usr/lib/heartb
 /// As often as IPaddr2 does: 5 times, every 200 ms.
 const ANNOUNCE: [&str; 4] = ["-i", "200", "-r", "5"];
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The agent may have started the announcements, so only their PID file shows when they end.
+const ANNOUNCER_POLL: Duration = Duration::from_millis(20);
+const ANNOUNCER_WAIT: Duration = Duration::from_secs(2);
 
 /// The supported parameters. With others, the agent does more.
 const PARAMETERS: [&str; 3] = ["ip", "cidr_netmask", "nic"];
@@ -91,7 +94,10 @@ fn announcer(address: Ipv4Addr) -> PathBuf {
 
 /// Removes the address for a stop operation if the service is ready on the next node. `false`: the agent must stop it.
 pub(super) async fn hand_over(spec: &RunSpec) -> bool {
-    let Some(address) = address_of(spec).filter(|address| !announcer(*address).exists()) else { return false };
+    let Some(address) = address_of(spec) else { return false };
+    if !wait_for_announcer(address).await {
+        return false;
+    }
     let Ok(Some(place)) = place::find(address) else { return false };
     match Latecomers::open(address) {
         Ok(latecomers) => drop(std::thread::spawn(move || latecomers.pass_on())),
@@ -104,6 +110,17 @@ pub(super) async fn hand_over(spec: &RunSpec) -> bool {
     removed
         .inspect_err(|error| tracing::debug!("cannot move {address} without interruption; its agent moves it: {error}"))
         .is_ok()
+}
+
+/// Announcements of an address that has just arrived would direct clients back to this node. The service keeps running
+/// while they end. `false`: they did not end, and the agent must kill their program.
+async fn wait_for_announcer(address: Ipv4Addr) -> bool {
+    let ended = async {
+        while announcer(address).exists() {
+            tokio::time::sleep(ANNOUNCER_POLL).await;
+        }
+    };
+    tokio::time::timeout(ANNOUNCER_WAIT, ended).await.is_ok()
 }
 
 /// Closes each connection to the address when its client does not wait for a response.
