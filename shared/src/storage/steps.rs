@@ -109,7 +109,7 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
                 size_mb: *size_mb,
                 file_system: *file_system,
                 journals,
-                erase: erase.is_some(),
+                erase: erase.as_ref() == Some(disk),
             };
             vec![rescan(None), on(first, create), rescan(None)]
         }

@@ -113,6 +113,9 @@ fn data_is_erased_only_if_the_disk_is_named_and_unused() {
         }
         other => other,
     };
+    // The node may find data that its report did not show, so the step must not accept a wrong name either.
+    let may_erase = |name| matches!(stages(&erase(name), &nodes)[1][0].1, Step::CreateVolume { erase: true, .. });
+    assert_eq!(["sda", "0x6001"].map(may_erase), [false, true]);
     assert_eq!(texts(&erase("sda"), &nodes).len(), 1);
     assert_eq!(texts(&erase("0x6001"), &nodes).len(), 0);
     of(&mut nodes, 0).disks[0].users = vec!["/data".into()];
@@ -388,4 +391,17 @@ fn configuration_that_would_be_refused_is_reported_before_the_first_step() {
         check(&gfs2(None), &nodes(), &dotted)[0].text.to_string(),
         "GFS2 does not accept the cluster name c.org"
     );
+}
+
+#[test]
+fn invalid_settings_of_drbd_are_refused() {
+    let one_disk = [("node1".into(), "0x6001".into())].into();
+    for (new, expected) in [
+        (NewDrbd { resource: "my-db".into(), ..new_drbd() }, "“my-db” is not a valid name for a DRBD resource"),
+        (NewDrbd { disks: one_disk, ..new_drbd() }, "DRBD needs exactly two nodes of this cluster"),
+        (NewDrbd { file_system: FileSystem::Gfs2, ..new_drbd() }, "GFS2 on DRBD is not supported"),
+        (NewDrbd { service: ServiceName::parse("x"), ..new_drbd() }, "service:x does not exist"),
+    ] {
+        assert_eq!(texts(&Plan::CreateDrbd(new), &nodes_with_local_disks()), [expected]);
+    }
 }
