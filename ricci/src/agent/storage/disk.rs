@@ -32,7 +32,8 @@ pub(super) async fn clear(found: &Found, may_erase: bool) -> Result<(), ApiError
     for part in found.parts.iter().chain([&found.device]) {
         run("wipefs", &["--all", "--force", &part.display().to_string()]).await?;
     }
-    if !found.parts.is_empty() {
+    // The kernel refuses this for a multipath device, whose partitions belong to kpartx.
+    if !found.parts.is_empty() && disk.paths > 0 {
         run("blockdev", &["--rereadpt", &found.device.display().to_string()]).await?;
     }
     run("udevadm", &["settle"]).await.map(drop)
