@@ -6,6 +6,7 @@ use askama::Template;
 use shared::conf::model::Conf;
 use shared::sentence::Text;
 use shared::storage::{FileSystem, Finding, LockManagers, NodeFacts, nodes_without_mount, size_text};
+use shared::tree::start_order;
 
 use super::Shell;
 use super::drbd::{DrbdForm, DrbdLine, drbd_lines};
@@ -174,7 +175,7 @@ fn disk_lines(nodes: &[NodeFacts]) -> Vec<DiskLine> {
     disks.into_values().filter(|disk| disk.seen.len() > 1 || nodes.len() == 1).collect()
 }
 
-/// Volumes of the groups that several nodes see.
+/// Volumes that several nodes see, or that the configuration uses. The latter stay listed while a node is down.
 fn volume_lines(nodes: &[NodeFacts], conf: Option<&Conf>) -> Vec<VolumeLine> {
     let mut volumes: BTreeMap<&str, (usize, VolumeLine)> = BTreeMap::new();
     for node in nodes {
@@ -200,7 +201,33 @@ fn volume_lines(nodes: &[NodeFacts], conf: Option<&Conf>) -> Vec<VolumeLine> {
             }
         }
     }
-    // While only one node responds, its volumes must not vanish from the page.
-    let responding = nodes.iter().filter_map(NodeFacts::known).count();
-    volumes.into_values().filter(|(seen, _)| *seen > 1 || responding == 1).map(|(_, line)| line).collect()
+    let resources: Vec<_> = conf.into_iter().flat_map(|conf| &conf.services).flat_map(start_order).collect();
+    let is_used = |line: &VolumeLine| {
+        let device = format!("/dev/{}/{}", line.group, line.volume);
+        resources.iter().any(|one| one.attributes.get("device") == Some(&device))
+    };
+    let listed = volumes.into_values().filter(|(seen, line)| *seen > 1 || nodes.len() == 1 || is_used(line));
+    listed.map(|(_, line)| line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn last_node_shows_the_volumes_of_services_but_not_its_own() {
+        let group = |name| {
+            let volume = json!({ "name": "data", "uuid": name, "size_bytes": 1, "active": true });
+            json!({ "name": name, "uuid": name, "size_bytes": 1, "free_bytes": 0, "volumes": [volume] })
+        };
+        let storage = serde_json::from_value(json!({ "groups": [group("system"), group("web")] })).unwrap();
+        let nodes = [("a", Ok(storage)), ("b", Err("down".into()))]
+            .map(|(name, storage)| NodeFacts { name: name.into(), storage });
+        let text = "<cluster name='c' config_version='1'><rm><service name='web'>\
+                    <fs name='d' device='/dev/web/data' mountpoint='/srv'/></service></rm></cluster>";
+        let lines = volume_lines(&nodes, shared::conf::load(text).conf.as_ref());
+        assert_eq!(lines.iter().map(|line| line.group.as_str()).collect::<Vec<_>>(), ["web"]);
+    }
 }
