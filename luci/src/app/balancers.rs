@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use shared::balancer::{KernelTable, Live, NetworkFacts, TestedServer, live};
 use shared::conf::model::{Conf, Resource};
 use shared::ids::{NodeName, ServiceName};
+use shared::tree::start_order;
 
 use super::resources::nodes_of;
 use super::{App, AppError};
@@ -45,16 +46,9 @@ fn attribute<'c>(resource: &'c Resource, name: &str) -> &'c str {
     resource.attributes.get(name).map_or("", String::as_str)
 }
 
-/// The resources of one type in a service, in document order.
+/// The resources of one type in a service, in start order.
 fn resources<'c>(conf: &'c Conf, service: &ServiceName, kind: &str) -> Vec<&'c Resource> {
-    let mut pending: Vec<&Resource> =
-        conf.service(service).into_iter().flat_map(|service| &service.tree).rev().collect();
-    let mut found = Vec::new();
-    while let Some(resource) = pending.pop() {
-        pending.extend(resource.children.iter().rev());
-        found.extend((resource.kind == kind).then_some(resource));
-    }
-    found
+    conf.service(service).into_iter().flat_map(start_order).filter(|resource| resource.kind == kind).collect()
 }
 
 /// The addresses of a service, including those of agents such as IPaddr2.

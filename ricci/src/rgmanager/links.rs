@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, recv, sendto, socket_with};
+use shared::conf::addresses::is_in_subnet;
 
 use super::notice::netlink::{IFF_RUNNING, IFF_UP, address_of, messages, number_u16, number_u32};
 
@@ -89,18 +90,6 @@ pub(super) fn serve(addresses: &[IpAddr]) -> io::Result<bool> {
         }
     })?;
     Ok(works)
-}
-
-pub(super) fn is_in_subnet(address: IpAddr, own: IpAddr, prefix: u8) -> bool {
-    let same = |left: u128, right: u128, bits: u32| {
-        let host_bits = bits.saturating_sub(u32::from(prefix));
-        (left ^ right).checked_shr(host_bits).unwrap_or_default() == 0
-    };
-    match (address, own) {
-        (IpAddr::V4(address), IpAddr::V4(own)) => same(u32::from(address).into(), u32::from(own).into(), 32),
-        (IpAddr::V6(address), IpAddr::V6(own)) => same(address.into(), own.into(), 128),
-        _ => false,
-    }
 }
 
 fn dump(kind: u16, body: usize, take: impl FnMut(&[u8])) -> io::Result<()> {

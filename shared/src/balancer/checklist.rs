@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::live::addresses;
+use crate::conf::addresses::is_in_subnet;
 use crate::heartbeat::ldirectord::{METHODS, RealServer, VirtualService};
 use crate::ids::NodeName;
 
@@ -241,13 +242,8 @@ fn host(address: &str) -> Option<IpAddr> {
 
 /// A network without a prefix length is a single address.
 fn contains(network: &str, address: IpAddr) -> bool {
-    let common_bits = match (host(network), address) {
-        (Some(IpAddr::V4(base)), IpAddr::V4(address)) => (base.to_bits() ^ address.to_bits()).leading_zeros(),
-        (Some(IpAddr::V6(base)), IpAddr::V6(address)) => (base.to_bits() ^ address.to_bits()).leading_zeros(),
-        _ => return false,
-    };
-    let length = network.split_once('/').and_then(|(_, length)| length.parse::<u32>().ok());
-    length.map_or(host(network) == Some(address), |length| common_bits >= length)
+    let length = network.split_once('/').and_then(|(_, length)| length.parse().ok());
+    host(network).is_some_and(|base| is_in_subnet(address, base, length.unwrap_or(u8::MAX)))
 }
 
 #[cfg(test)]

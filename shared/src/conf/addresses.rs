@@ -11,6 +11,19 @@ use super::view;
 use crate::agents::footprint::{Thing, things};
 use crate::ids::ServiceName;
 
+/// Whether `address` is in the network `own`/`prefix`.
+pub fn is_in_subnet(address: IpAddr, own: IpAddr, prefix: u8) -> bool {
+    let same = |left: u128, right: u128, bits: u32| {
+        let host_bits = bits.saturating_sub(u32::from(prefix));
+        (left ^ right).checked_shr(host_bits).unwrap_or_default() == 0
+    };
+    match (address, own) {
+        (IpAddr::V4(address), IpAddr::V4(own)) => same(u32::from(address).into(), u32::from(own).into(), 32),
+        (IpAddr::V6(address), IpAddr::V6(own)) => same(address.into(), own.into(), 128),
+        _ => false,
+    }
+}
+
 /// A service's address in a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddressUse {

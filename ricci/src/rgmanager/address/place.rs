@@ -3,7 +3,9 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::super::links::{ADDRESS_BODY, DUMP, LINK_BODY, RTM_GETADDR, RTM_GETLINK, ask, is_in_subnet, name_of};
+use shared::conf::addresses::is_in_subnet;
+
+use super::super::links::{ADDRESS_BODY, DUMP, LINK_BODY, RTM_GETADDR, RTM_GETLINK, ask, name_of};
 use super::super::notice::netlink::{IFF_RUNNING, IFF_UP, address_of, number_u16, number_u32};
 
 const RTM_NEWADDR: u16 = 20;

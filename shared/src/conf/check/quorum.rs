@@ -2,8 +2,7 @@
 
 use super::cluster::is_hostname;
 use super::{Context, Rule};
-use crate::conf::corosync::{PING_INTERVAL_MS_MIN, is_key, value_fault};
-use crate::conf::corosync::{consensus_ms, detection_ms};
+use crate::conf::corosync::{PING_INTERVAL_MS_MIN, consensus_ms, detection_ms, is_key, value_fault};
 use crate::conf::document::ElementId;
 use crate::conf::elements::{Values, find};
 use crate::conf::qdevice::Qdevice;

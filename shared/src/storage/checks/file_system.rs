@@ -5,6 +5,7 @@ use crate::conf::model::{Conf, Resource};
 use crate::ids::{NodeName, ServiceName};
 use crate::sentence;
 use crate::storage::{FileSystem, NodeStorage};
+use crate::tree::start_order;
 
 /// The node must see the disk exactly once, and must not use it.
 pub(super) fn check_disk(node: &NodeName, storage: &NodeStorage, id: &str) -> Option<Finding> {
@@ -80,11 +81,8 @@ pub(super) fn check_fencing(conf: &Conf) -> Vec<Finding> {
 
 /// No resource of a service may have this value in this attribute.
 pub(super) fn check_unused(conf: &Conf, attribute: &str, what: &String) -> Option<Finding> {
-    let used_by = &conf.services.iter().find(|service| has(&service.tree, attribute, what))?.name;
+    let has = |resource: &Resource| resource.attributes.get(attribute) == Some(what);
+    let used_by = &conf.services.iter().find(|service| start_order(service).into_iter().any(has))?.name;
     let text = sentence!("{what} is already used by {used_by}", what, used_by);
     Some(error(None, text, sentence!("Choose another name or mount point.")))
-}
-
-fn has(tree: &[Resource], attribute: &str, value: &String) -> bool {
-    tree.iter().any(|one| one.attributes.get(attribute) == Some(value) || has(&one.children, attribute, value))
 }
