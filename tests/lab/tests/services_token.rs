@@ -14,7 +14,7 @@ const SOON: Duration = Duration::from_secs(120);
 /// From the power cut to the first answer of another node.
 const BACK: Duration = Duration::from_secs(5);
 /// For how long the others are watched; `LAB_SECONDS=600` for another time.
-const TOGETHER_SECONDS: u64 = 20;
+const TOGETHER_SECONDS: u64 = 40;
 
 fn together() -> Duration {
     let seconds = std::env::var("LAB_SECONDS").map_or(TOGETHER_SECONDS, |seconds| seconds.parse().unwrap());
