@@ -128,13 +128,13 @@ ln -s ../../sbin/hb_standby ../../sbin/hb_takeover %{buildroot}%{_datadir}/heart
 
 %files -f %{_topdir}/luci.files
 %license LICENSE
-%doc docs/operating docs/reference docs/walkthrough.md packaging/monitoring
+%doc docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images packaging/monitoring
 /usr/lib/systemd/system/luci.service
 /usr/lib/firewalld/services/luci.xml
 
 %files -n ricci -f %{_topdir}/ricci.files
 %license LICENSE
-%doc docs/operating docs/reference docs/walkthrough.md
+%doc docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images
 %{_libexecdir}/ricci
 /usr/lib/systemd/system/ricci.service
 /usr/lib/systemd/system/rgmanager.service
