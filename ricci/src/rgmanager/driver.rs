@@ -54,35 +54,36 @@ const GROUP: &str = "rgmanager";
 
 /// Reports of agents, fencing and disk that wait for the loop. A full channel delays only the sender.
 const REPORTS_MAX: usize = 1024;
-/// Questions that wait for the loop.
+/// Capacity of the queue of control requests.
 const QUESTIONS_MAX: usize = 64;
-/// Messages kept while corosync takes none. It takes some again within milliseconds, or it is gone.
+/// Messages buffered while corosync accepts none. It recovers within milliseconds unless it has died.
 const OUTBOX_MAX: usize = 10_000;
 /// Pause before a message that corosync did not accept is sent again.
 const OUTBOX_RETRY: Duration = Duration::from_millis(3);
 /// How long a changed status waits for further changes, so that many changes at once (a lost node with hundreds of
 /// services) are published once.
 const STATUS_GATHERING: Duration = Duration::from_millis(5);
-/// Between two attempts to join the group while corosync is not there yet.
+/// Delay between attempts to join the group while corosync starts.
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
-/// Attempts to join. A corosync that starts takes some seconds; one that stays away is a failed start.
+/// Maximum attempts to join. corosync starts within a few seconds; if it does not, this start fails.
 const JOIN_ATTEMPTS: u32 = 30;
-/// For a question to corosync beside the loop.
+/// Timeout of background queries to corosync.
 const COROSYNC_DEADLINE: Duration = Duration::from_secs(2);
-/// What is told of an agent's output: it goes to the log, and to all members with a failure.
+/// Size limit of an agent's output, which is logged and, after a failure, sent to all members.
 const OUTPUT_TOLD_BYTES: usize = 2_000;
-/// For the threads to end once there is nothing more to do.
+/// How long to wait for the threads at exit.
 const END_PATIENCE: Duration = Duration::from_secs(5);
 
 /// How the daemon ends.
 #[derive(Debug)]
 pub enum End {
     Done(ExitReason),
-    /// The machine shuts down although these services did not stop. The group is not left, so that the others fence this node.
+    /// The machine shuts down although these services did not stop. The node stays in the group, so that the others
+    /// fence it.
     Stuck(Vec<ServiceName>),
 }
 
-/// What the engine is told first.
+/// The data for the engine's first event.
 pub(super) struct Booted {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
@@ -109,7 +110,7 @@ pub(super) struct Reports {
     replace: Signal,
 }
 
-/// Results of what runs beside the loop.
+/// Results of background tasks.
 enum Beside {
     Joined(Result<(Handle, mpsc::Receiver<corosync::Event>), SpawnError>),
     Votes {
@@ -117,7 +118,7 @@ enum Beside {
         votes: u32,
         votes_expected: u32,
     },
-    /// An agent has told its timeouts; `None`: no more will.
+    /// The timeouts of one agent; `None` after the last agent.
     Times(Option<times::Answer>),
     /// The machine is shutting down and has waited long enough for these.
     Stuck(Vec<ServiceName>),
@@ -127,7 +128,7 @@ enum Beside {
         victim: NodeId,
         tried: Vec<MethodTried>,
     },
-    /// Votes as corosync counts them now, for a prediction that waits for them.
+    /// The current vote count of corosync, for a pending prediction.
     Counted {
         ring_seq: u64,
         counted: Option<(u32, u32)>,
@@ -136,7 +137,7 @@ enum Beside {
     },
 }
 
-/// The agents have been asked about an offered configuration.
+/// The result of validating a new configuration with the agents.
 struct Judged {
     text: String,
     origin: String,
@@ -172,7 +173,7 @@ enum Woken {
     Ignored,
 }
 
-/// The loop and what it holds.
+/// The state of the main loop.
 pub(super) struct Driver {
     engine: Engine,
     clock: Clock,
@@ -206,7 +207,7 @@ pub(super) struct Driver {
     joins_failed: u32,
     leaving: Option<Leaving>,
     exit: Option<End>,
-    /// For the engine, in order.
+    /// Events queued for the engine.
     events: VecDeque<Event>,
     fences: mpsc::Sender<FenceEnded>,
     beside: mpsc::Sender<Beside>,
@@ -216,7 +217,7 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    /// Makes everything ready; the control socket answers from here on.
+    /// Starts the adapters and the control socket.
     pub(super) fn start(options: Options, files: Files, listener: UnixListener) -> Result<(Self, Reports), StartError> {
         let clock = Clock::start();
         let engine = Engine::new(engine::law::check).speaking(options.protocol);
@@ -283,14 +284,14 @@ impl Driver {
         Ok((driver, reports))
     }
 
-    /// Runs to the engine's end.
+    /// Runs until the engine exits.
     pub(super) async fn drive(mut self, mut reports: Reports, booted: Booted) -> Result<End, StartError> {
         let Booted { node, incarnation, boot, conf, intents, started } = booted;
         self.group = Group::of(corosync::Member { node, pid: std::process::id() });
         self.use_conf(&conf);
-        // Whoever asks for one does not want services here without it.
+        // If a watchdog is configured, no service may run without it.
         self.arm_watchdog()?;
-        // Laid there by hand or by ricci, it is not among the versions yet, and the next one would be its end.
+        // A file written manually or by ricci is not archived yet, and the next version would overwrite it.
         if self.conf.is_some()
             && let Err(why) = self.disk.store(conf.clone())
         {
@@ -313,7 +314,7 @@ impl Driver {
             self.watchdog.disarm();
         }
         if matches!(reason, End::Stuck(_)) {
-            // The group was not left, so that nobody will confirm it.
+            // This node did not leave the group, so no confirmation will arrive.
             reports.corosync = None;
         }
         self.end(reports).await;
@@ -353,7 +354,7 @@ impl Driver {
             Woken::Run(finished) => {
                 let RunFinished { id, code, duration_ms, .. } = finished;
                 let output = telling(&finished.output, OUTPUT_TOLD_BYTES);
-                // What the probes say is no failure: most of what is configured does not run here.
+                // Probe results are not failures: most configured services do not run on this node.
                 if self.probed && code != Some(0) {
                     log_output(&finished, &output);
                 }
@@ -437,7 +438,7 @@ impl Driver {
             Action::AbortRun { id } => self.abort_run(id),
             Action::RunFence { id, victim, method } => self.run_fence(id, &victim, method),
             Action::Reboot { services, reason } => {
-                // Should the kernel refuse, the device does it.
+                // If the reboot fails, the watchdog resets the node.
                 self.starving = true;
                 reboot::reset(&self.options.sysrq, &services, &reason);
             }
@@ -448,7 +449,7 @@ impl Driver {
                 }
             }
             Action::SwitchConf { conf, reload_corosync } => self.switch_conf(conf, reload_corosync),
-            // The coordinator before may have been lost between writing corosync.conf and the reload.
+            // The previous coordinator may have failed between writing corosync.conf and the reload.
             Action::ReloadCorosync => self.reload_corosync(true, Vec::new()),
             Action::KeepStarted { service, trees } => {
                 if let Err(error) = self.started.keep(&service, trees) {
@@ -462,7 +463,7 @@ impl Driver {
                 Ok(content) => self.disk.save_intents(content),
                 Err(error) => tracing::error!("cannot save disabled and frozen services: {error}"),
             },
-            // Who is told the end of something and then looks must see it.
+            // A client that reads the status after its request has finished must see the result.
             Action::Answer { id, answer } => {
                 self.publish();
                 self.waiting.answer(&id, &answer);
@@ -486,7 +487,7 @@ impl Driver {
         }
     }
 
-    // the end
+    // shutdown
 
     fn leave(&mut self) {
         if self.leaving.is_none() {
@@ -549,7 +550,7 @@ impl Driver {
             tokio::time::sleep(after).await;
             let joined = tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await;
             let joined = joined.unwrap_or(Err(SpawnError::Ended));
-            // The loop has ended if nobody takes it, and the membership ends with the handle.
+            // If the loop has ended, the handle is dropped, which leaves the group.
             let _ = done.send(Beside::Joined(joined)).await;
         });
     }
@@ -579,7 +580,7 @@ impl Driver {
 
     fn take_corosync(&mut self, event: Option<corosync::Event>, reports: &mut Reports) {
         let Some(event) = event else {
-            // The stream ends after we have left, and after a loss that was told.
+            // The stream ends after this node has left, or after a reported loss of the connection.
             reports.corosync = None;
             self.corosync = None;
             return;
@@ -614,7 +615,7 @@ impl Driver {
         }
     }
 
-    /// Asked when members may have been lost: a half whose clients cannot reach it leaves the fencing to the other half.
+    /// Called when members may have been lost: a partition that clients cannot reach lets the other one fence first.
     fn ask_service_link(&mut self) {
         let Some(conf) = &self.conf else { return };
         match links::serve(&mapping::service_addresses(conf)) {
@@ -623,7 +624,7 @@ impl Driver {
         }
     }
 
-    /// The quorum service does not tell votes; they are for people, and come a moment later.
+    /// Quorum events contain no vote counts. These are only displayed, so they are fetched afterwards.
     fn ask_votes(&mut self, ring_seq: u64) {
         self.tasks.spawn(count_votes(ring_seq, self.beside.clone()));
     }
@@ -640,7 +641,7 @@ impl Driver {
 
     fn send_outbox(&mut self) {
         let Some(corosync) = &self.corosync else {
-            // Before the group is joined nothing may be said, and after it is left nobody listens.
+            // Messages can only be sent while this node is in the group.
             self.outbox.clear();
             return;
         };
@@ -655,7 +656,7 @@ impl Driver {
                     tracing::error!("message not sent: {bytes} bytes exceed the limit of the group");
                 }
                 Err(error @ (MulticastError::QueueFull | MulticastError::Gone)) => {
-                    // The stream of events says why, if it has not yet.
+                    // The event stream reports the cause.
                     tracing::error!("{error}");
                     self.outbox.clear();
                 }
@@ -673,7 +674,7 @@ impl Driver {
 
     // configuration
 
-    /// Takes a configuration into use for what the driver itself does with one.
+    /// Applies a configuration to the adapters.
     fn use_conf(&mut self, text: &ConfText) {
         self.in_force = Some(text.clone());
         let Some(conf) = shared::conf::load(&text.text).conf else { return };
@@ -689,7 +690,7 @@ impl Driver {
         let mut answers = self.times.ask(&conf, &self.options.places);
         self.tasks.spawn(async move {
             while let Some(answer) = answers.join_next().await {
-                // A question that broke is answered by the end of all.
+                // The final `None` also releases runs whose query failed.
                 if let Ok(answer) = answer {
                     let _ = done.send(Beside::Times(Some(answer))).await;
                 }
@@ -703,11 +704,11 @@ impl Driver {
     fn prepare_units(&mut self, conf: &Conf) {
         let units = systemd::managed(conf);
         let places = self.options.places.clone();
-        // One after another: a configuration that follows soon must not be overtaken.
+        // Runs in order, so that an older configuration cannot overwrite a newer one.
         let before = self.units_prepared.take();
         self.units_prepared = Some(tokio::spawn(async move {
             if let Some(before) = before {
-                // It has warned of its own faults.
+                // The task logs its own errors.
                 let _ = before.await;
             }
             systemd::drop_ins::follow(&places.unit_drop_ins, &places.systemctl, &units).await;
@@ -725,7 +726,8 @@ impl Driver {
     fn switch_conf(&mut self, conf: ConfText, reload_corosync: bool) {
         self.use_conf(&conf);
         if let Err(error) = self.arm_watchdog() {
-            // The configuration is in force already: services go on, and rgmanager does not start again without the device.
+            // The configuration is already active. Services keep running, but rgmanager needs the device for its next
+            // start.
             tracing::error!("{}", shared::chain(&error));
         }
         let Some(model) = self.conf.clone() else { return };
@@ -757,7 +759,7 @@ impl Driver {
         }
     }
 
-    /// `accepted`: those who changed the configuration are answered when corosync follows.
+    /// `accepted`: the clients to answer once corosync has reloaded.
     fn reload_corosync(&mut self, asks: bool, accepted: Vec<Accepted>) {
         let corosync_conf = self.options.paths.corosync_conf.clone();
         let has_device = self.conf.as_ref().is_some_and(|conf| conf.qdevice.is_some());
@@ -891,7 +893,7 @@ impl Driver {
         }
     }
 
-    /// Expected votes may have been changed since quorum was last told (`corosync-quorumtool -e`), so they are asked for anew.
+    /// Queries the votes again, because `corosync-quorumtool -e` may have changed them since the last quorum event.
     fn foresee(&mut self, assumption: Assumption, reply: oneshot::Sender<Prediction>) {
         let ring_seq = match &self.quorum {
             Some(corosync::Event::QuorumChanged { ring_seq, .. }) => *ring_seq,
@@ -942,7 +944,7 @@ impl Driver {
             tracing::warn!("the configuration of {origin}, line {}: {}", finding.place.line, finding.text);
         }
         if findings.iter().any(|finding| finding.severity == Severity::Error) {
-            // Who offered it may have gone.
+            // The client may have disconnected.
             drop(reply.send(PutConf::Refused { findings }));
             return;
         }
@@ -964,7 +966,7 @@ impl Driver {
         self.feed.publish(status);
     }
 
-    /// Writes what is to be written, answers who waits for the end, leaves the group.
+    /// Flushes pending writes, answers waiting clients and leaves the group.
     async fn end(mut self, mut reports: Reports) {
         self.publish();
         if let Some(events) = &mut reports.corosync
@@ -974,7 +976,7 @@ impl Driver {
         }
         drop(self.corosync.take());
         for leaver in self.leavers.drain(..) {
-            // Who asked may have gone.
+            // The client may have disconnected.
             let _ = leaver.send(());
         }
         self.stop.cancel();
@@ -1011,7 +1013,7 @@ async fn next(events: &mut Option<mpsc::Receiver<corosync::Event>>) -> Option<co
     }
 }
 
-/// Takes events that nobody needs any more, until there are no more.
+/// Discards events until the stream ends.
 async fn to_the_end(events: &mut mpsc::Receiver<corosync::Event>) {
     while events.recv().await.is_some() {}
 }
@@ -1023,7 +1025,7 @@ async fn at(instant: Option<Instant>) {
     }
 }
 
-/// What a failing agent printed; the engine tells the failure itself.
+/// Logs the output of a failed agent. The engine reports the failure itself.
 fn log_output(finished: &RunFinished, output: &str) {
     let RunFinished { service, resource, operation, duration_ms, .. } = finished;
     for line in output.lines().filter(|line| !line.trim().is_empty()) {
@@ -1041,7 +1043,7 @@ async fn count_votes(ring_seq: u64, done: mpsc::Sender<Beside>) {
     }
 }
 
-/// One line per device, and what a failing one said.
+/// Logs one line per device, and the output of a failed one.
 pub(super) fn log_devices(victim: &NodeName, devices: &[FenceDeviceRun]) {
     for (number, run) in devices.iter().enumerate() {
         let result = match run.code {

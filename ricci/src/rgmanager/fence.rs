@@ -24,10 +24,10 @@ use crate::secrets::{Resolved, Secrets};
 /// Where distributions put fence agents.
 const AGENT_DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/usr/local/sbin"];
 
-/// How long one device may take without waiting for anything. An agent that takes longer is asked for the timeouts it waits by.
+/// Base timeout for one device. When it expires, it is extended by the timeouts in the agent's metadata.
 const DEVICE_DEADLINE: Duration = Duration::from_secs(120);
 
-/// For an agent to print its metadata.
+/// Timeout for an agent to print its metadata.
 const METADATA_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The longest waiting time that is accepted from a device's arguments.
@@ -36,15 +36,15 @@ const ASKED_WAIT_MAX_S: u64 = 3600;
 /// Parameters for which an agent waits once, in seconds. `timeout` is that of fence_kdump and fence_virt.
 const WAITS_ONCE: [&str; 4] = ["delay", "login_timeout", "shell_timeout", "timeout"];
 
-/// What is kept of a device's output: it is sent to all members and shown on pages.
+/// Size limit of a device's output, which is sent to all members and shown on pages.
 const OUTPUT_TOLD_BYTES: usize = 4096;
 
 /// The operation of the fence agents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FenceAction {
-    /// Fence: as the device says, or the agent's own default (mostly reboot).
+    /// Use the configured action, or the agent's default (usually reboot).
     Fence,
-    /// Give access back: as the device says, or `on`.
+    /// Restore access with the configured action, or `on`.
     Unfence,
     /// Check the status only, whatever the device is configured to do.
     Status,
@@ -66,12 +66,12 @@ impl Default for FenceAgents {
 }
 
 impl FenceAgents {
-    /// Looks for agents elsewhere and gives each another deadline.
+    /// Uses other agent directories and another timeout.
     pub fn new(directories: Vec<PathBuf>, deadline: Duration) -> Self {
         Self { directories, deadline, secrets: Secrets::default() }
     }
 
-    /// Takes the secrets that cluster.conf refers to from here.
+    /// Sets the store of the secrets that cluster.conf refers to.
     pub fn with_secrets(self, secrets: Secrets) -> Self {
         Self { secrets, ..self }
     }
@@ -153,7 +153,7 @@ impl FenceAgents {
         told(code, output.into_iter().flatten().collect::<Vec<_>>().join("\n"), ended.duration)
     }
 
-    /// Ends when an agent has had all the time that it may need; how long that was.
+    /// Waits until the agent's time limit has expired, and returns that limit.
     async fn time_is_over(&self, agent: PathBuf, arguments: &[(String, String)]) -> Duration {
         let begun = Instant::now();
         tokio::time::sleep(self.deadline).await;
@@ -202,7 +202,7 @@ fn arguments(device: &FenceInstance, action: FenceAction) -> Vec<(String, String
     wanted.map(|value| ("action".to_owned(), value)).into_iter().chain(rest).collect()
 }
 
-/// What an agent uses for parameters that nobody has given; nothing if it does not say.
+/// The default values in an agent's metadata; empty if it has none.
 async fn defaults(agent: PathBuf, deadline: Duration) -> BTreeMap<String, String> {
     let program = Program {
         path: agent,
@@ -223,7 +223,7 @@ fn reads_quotes(agent: &Path) -> bool {
     std::fs::read(agent).is_ok_and(|text| text.starts_with(b"#!") && text.windows(7).any(|part| part == b"fencing"))
 }
 
-/// A value that arrives as it was typed.
+/// Quotes a value if the library would otherwise change it.
 fn quoted(value: &str) -> String {
     let is_quoted = value.len() > 1 && value.starts_with('"') && value.ends_with('"');
     if is_quoted || value.trim_end() != value { format!("\"{value}\"") } else { value.to_owned() }
@@ -242,7 +242,7 @@ fn render_stdin(arguments: &[(String, String)], reads_quotes: bool) -> Option<Ve
     Some(text.into_bytes())
 }
 
-/// The waiting that the agent's timeouts allow, as they are configured or else by default.
+/// The longest wait that the agent's configured or default timeouts allow.
 fn asked_wait(arguments: &[(String, String)], defaults: &BTreeMap<String, String>) -> Duration {
     let seconds = |name: &str| -> u64 {
         let configured = arguments.iter().find(|(known, _)| known == name).map(|(_, value)| value);
@@ -251,7 +251,7 @@ fn asked_wait(arguments: &[(String, String)], defaults: &BTreeMap<String, String
     };
     // A reboot is an "off" and an "on", which is tried again `retry_on` times.
     let changes = seconds("retry_on").clamp(1, 10) + 1;
-    // An agent looks `power_timeout` times and sleeps a second between two looks, which take time, too.
+    // An agent polls `power_timeout` times and sleeps a second in between. The polls take time too.
     let change = seconds("power_wait").saturating_add(seconds("power_timeout").saturating_mul(2));
     let once = WAITS_ONCE.iter().map(|name| seconds(name)).fold(0, u64::saturating_add);
     Duration::from_secs(once.saturating_add(change.saturating_mul(changes)).min(ASKED_WAIT_MAX_S))
@@ -298,7 +298,7 @@ mod tests {
             asked_wait(&device(arguments).arguments, &defaults).as_secs()
         };
         assert_eq!(wait(&[("delay", "30"), ("power_timeout", "60s")], &[]), 30 + 2 * 120);
-        // fence_azure_arm turns off and on again, and looks 150 times after each.
+        // fence_azure_arm powers off and on, and polls 150 times after each.
         assert!(wait(&[], &[("power_timeout", "150"), ("retry_on", "1")]) >= 300);
         // fence_kdump waits for the message of the crashed kernel.
         assert_eq!(wait(&[("timeout", "600")], &[("timeout", "60")]), 600);
