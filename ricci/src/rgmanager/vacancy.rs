@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use engine::Operation;
 use shared::agents::footprint::parse_address;
-use shared::conf::addresses::address_uses;
+use shared::conf::addresses::{AddressUse, address_uses};
 use shared::conf::{Finding, Loaded, load};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::agents::{OCF_ERR_GENERIC, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec, Runner, essentials};
 use super::links;
-use super::process::{self, How, Program};
+use super::process::{self, Ended, How, Program};
 use crate::corosync::query;
 
 /// `ping -w 1` ends after a second.
@@ -37,15 +37,34 @@ pub(super) async fn is_taken(ping: &Path, address: IpAddr, abort: CancellationTo
     if matches!(links::find(address), Ok(Some(_))) {
         return false;
     }
-    let arguments = ["-n", "-q", "-c", "1", "-w", "1"].map(OsString::from).into_iter();
+    let ended = run(ping, &["-n", "-q", "-c", "1", "-w", "1"], address, abort).await;
+    matches!(ended.how, How::Exited(0))
+}
+
+/// Pings the address. A machine whose firewall drops pings still answers the ARP request or neighbor solicitation that
+/// precedes the ping, so it appears in the kernel's neighbor table.
+async fn probe(ping: &Path, address: IpAddr, used: AddressUse) -> Option<Finding> {
+    let ip = async |words: &[&str]| run(Path::new("ip"), words, address, CancellationToken::new()).await;
+    // The kernel would use a cached entry without sending a request.
+    ip(&["neighbor", "flush", "to"]).await;
+    if is_taken(ping, address, CancellationToken::new()).await {
+        return Some(used.of_machine(address));
+    }
+    let entry = ip(&["neighbor", "show", "nud", "reachable", "to"]).await.output;
+    let mac = entry.split_whitespace().skip_while(|word| *word != "lladdr").nth(1)?;
+    Some(used.of_neighbor(address, mac))
+}
+
+/// Runs a program with the address as its last argument.
+async fn run(path: &Path, words: &[&str], address: IpAddr, abort: CancellationToken) -> Ended {
     let program = Program {
-        path: ping.to_owned(),
-        arguments: arguments.chain([address.to_string().into()]).collect(),
+        path: path.to_owned(),
+        arguments: words.iter().map(OsString::from).chain([address.to_string().into()]).collect(),
         environment: essentials(),
         stdin: None,
         timeout: Some(PING_TIMEOUT),
     };
-    matches!(process::run(program, abort).await.how, How::Exited(0))
+    process::run(program, abort).await
 }
 
 /// The address that a run is about.
@@ -94,7 +113,7 @@ pub async fn taken_addresses(ping: &Path, next: &str, present: Option<&str>) -> 
         looks.spawn(async move {
             match node {
                 Some(node) => Some(used.of_node(address, &node)),
-                None => is_taken(&ping, address, CancellationToken::new()).await.then(|| used.of_machine(address)),
+                None => probe(&ping, address, used).await,
             }
         });
     }

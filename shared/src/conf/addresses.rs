@@ -75,6 +75,16 @@ impl AddressUse {
             hint: "use an unused address, or remove it from the other machine".to_owned(),
         }
     }
+
+    /// A device claims the address but ignores pings. Only a warning, because cloud networks and routers with proxy ARP
+    /// claim unused addresses too.
+    pub fn of_neighbor(self, address: IpAddr, mac: &str) -> Finding {
+        Finding {
+            severity: Severity::Warning,
+            text: format!("the address {address} may be in use: the device {mac} responds for it"),
+            ..self.of_machine(address)
+        }
+    }
 }
 
 #[cfg(test)]

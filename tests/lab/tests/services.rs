@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Cut, Nic, Place};
+use shared::socket::{Ask, PutConf, Reply};
 use shared::text::ServiceState;
 
 const FORMING: Duration = Duration::from_secs(120);
@@ -94,4 +95,23 @@ fn failed_fencing_blocks_recovery_until_acknowledged() {
     let ack = format!("echo absolutely | fence_ack_manual node{owner}");
     cluster.lab.sh_ok(Place::Host(survivor), &ack).unwrap();
     cluster.wait_state(survivor, "web", ServiceState::Started, FAILOVER).unwrap();
+}
+
+#[test]
+fn address_of_another_machine_is_reported_even_if_it_ignores_pings() {
+    let cluster = Cluster::boot(ClusterOptions::web(2)).unwrap();
+    cluster.formed().unwrap();
+    let offer = |attributes: &str| {
+        let service = format!(r#"<service name="db" {attributes}><ip address="10.77.0.200/24"/></service></rm>"#);
+        let text = cluster.options.conf(2).replace("</rm>", &service);
+        cluster.ask(1, &Ask::PutConf { text, origin: "test".into(), despite_agents: false }).unwrap()
+    };
+    let Reply::PutConf { result: PutConf::Refused { findings } } = offer("") else { panic!("accepted") };
+    assert!(findings.iter().any(|it| it.text == "another machine already uses the address 10.77.0.200"));
+
+    cluster.lab.sh_ok(Place::Client, "sysctl net.ipv4.icmp_echo_ignore_all=1").unwrap();
+    let Reply::PutConf { result: PutConf::Accepted { findings, .. } } = offer(r#"autostart="0""#) else {
+        panic!("refused")
+    };
+    assert!(findings.iter().any(|it| it.text.starts_with("the address 10.77.0.200 may be in use")), "{findings:?}");
 }
