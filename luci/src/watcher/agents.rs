@@ -37,14 +37,15 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
 async fn look(watcher: &Watcher) -> bool {
     let Ok(nodes) = watcher.repo.nodes_of(watcher.cluster).await else { return false };
     let mut complete = true;
+    let mut classes = [AgentClass::Fence, AgentClass::Resource].map(|class| (class, BTreeSet::new()));
     for node in nodes.iter().filter(|node| node.paired_at.is_some()) {
         let Ok(ricci) = watcher.clients.paired(node) else { continue };
-        for class in [AgentClass::Fence, AgentClass::Resource] {
-            match learn(watcher, node.id, &ricci, class).await {
+        for (class, done) in &mut classes {
+            match learn(watcher, node.id, &ricci, *class, done).await {
                 Ok(all) => complete &= all,
                 Err(error) => {
                     complete = false;
-                    tracing::debug!(node = %node.name, error = shared::chain(&error), "its agents are not known");
+                    tracing::debug!(node = %node.name, error = shared::chain(&error), "cannot list the agents");
                     break;
                 }
             }
@@ -61,24 +62,24 @@ enum LearnError {
     Repo(#[from] crate::repo::RepoError),
 }
 
+/// If nodes have different versions of an agent, the first node counts. `done` holds the agents of earlier nodes.
 async fn learn(
     watcher: &Watcher,
     node: crate::ids::NodeRow,
     ricci: &Ricci,
     class: AgentClass,
+    done: &mut BTreeSet<String>,
 ) -> Result<bool, LearnError> {
     let agents = ricci.agents(class).await?;
     watcher.repo.store_agents(node, class, &agents).await?;
     let known = watcher.repo.schema_digests(watcher.cluster, class).await?;
-    let mut asked = BTreeSet::new();
     for agent in &agents {
         let Some(digest) = &agent.digest else { continue };
-        // Skips schemas that are up to date or were just fetched. If nodes differ, one version is stored.
-        if known.contains_key(&agent.name) && known.get(&agent.name) == Some(digest) || !asked.insert(&agent.name) {
-            continue;
+        if !done.contains(&agent.name) && known.get(&agent.name) != Some(digest) {
+            let schema = ricci.agent_schema(class, &agent.name).await?;
+            watcher.repo.store_schema(watcher.cluster, class, &agent.name, digest, &schema).await?;
         }
-        let schema = ricci.agent_schema(class, &agent.name).await?;
-        watcher.repo.store_schema(watcher.cluster, class, &agent.name, digest, &schema).await?;
+        done.insert(agent.name.clone());
     }
     Ok(agents.iter().all(|agent| agent.digest.is_some() || agent.problem.is_some()))
 }
