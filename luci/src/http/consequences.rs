@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use shared::ids::ServiceName;
-use shared::status::Command;
+use shared::status::{Command, FactKind};
 use shared::why::{Assumption, PredictedChange};
 
 use crate::app::{App, AppError};
@@ -21,18 +21,23 @@ pub(super) async fn consequences(
     node: &str,
     order: &str,
 ) -> Result<Vec<String>, AppError> {
-    let (command, events) = match order {
-        "standby" => (Command::Standby { node: node.into() }, Some(app.latest_events(cluster).await?)),
-        // The downtime depends on the fence device, so earlier moves give no estimate.
-        "fence" => (Command::Fence { node: node.into() }, None),
-        _ => return Ok(Vec::new()),
+    let predict =
+        async |assumption| Some(tokio::time::timeout(WAIT, app.predict(cluster, &assumption)).await.ok()?.ok()?.what);
+    let standby = Assumption::Request { command: Command::Standby { node: node.into() } };
+    let prediction = match order {
+        "standby" | "delete" => predict(standby).await,
+        "fence" => predict(Assumption::Request { command: Command::Fence { node: node.into() } }).await,
+        // Services move as for standby, but the node also takes its vote with it.
+        "leave" | "reboot" => {
+            let (lost, moved) = tokio::join!(predict(Assumption::NodeLost { node: node.into() }), predict(standby));
+            lost.filter(|lost| lost.steps.iter().any(|step| step.kind == FactKind::QuorumLost)).or(moved)
+        }
+        _ => None,
     };
-    let assumption = Assumption::Request { command };
-    let Ok(Ok(prediction)) = tokio::time::timeout(WAIT, app.predict(cluster, &assumption)).await else {
-        return Ok(Vec::new());
-    };
-    let downtime = |service| last_move_ms(events.as_deref()?, service);
-    Ok(prediction.what.changes.iter().filter_map(|change| describe(change, downtime(&change.service))).collect())
+    // The downtime of a fencing depends on the device, so earlier moves give no estimate.
+    let events = if order == "fence" { Default::default() } else { app.latest_events(cluster).await? };
+    let changes = prediction.iter().flat_map(|prediction| &prediction.changes);
+    Ok(changes.filter_map(|change| describe(change, last_move_ms(&events, &change.service))).collect())
 }
 
 fn describe(change: &PredictedChange, downtime_ms: Option<i64>) -> Option<String> {

@@ -227,6 +227,9 @@ async fn confirmation_names_the_move_and_its_downtime() {
             world.facts.last_mut().expect("a fact").at.0 = now + after;
         }
     });
-    browser.wait_for(page, "web will be down for about 3.0 s while it moves to node2.").await;
+    for order in ["standby", "leave", "reboot", "delete"] {
+        let page = format!("/clusters/alpha/nodes/node1/{order}");
+        browser.wait_for(&page, "web will be down for about 3.0 s while it moves to node2.").await;
+    }
     browser.wait_for("/clusters/alpha/nodes/node1/fence", "web will move to node2.").await;
 }
