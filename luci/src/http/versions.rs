@@ -147,7 +147,7 @@ pub(super) async fn bring_back(
     let cluster = app.cluster(&cluster).await?;
     let text = stored(&app, &cluster, version).await?.text;
     let message = format!("version {version} restored");
-    let done = app.change_text(&who, &cluster, fields.base()?.version, &message, text).await?;
+    let done = app.change_text(&who, &cluster, fields.base()?, &message, text).await?;
     saved(&app, &who, &cluster, &format!("Version {version} restored"), &done).await
 }
 
@@ -195,7 +195,7 @@ fn edited_text(fields: &Fields, edited: &str, before: Option<&StoredConf>) -> Re
 
 pub(super) async fn text(State(app): State<App>, Path(cluster): Path<String>, Posted { who, fields }: Posted) -> Page {
     let cluster = app.cluster(&cluster).await?;
-    let base = fields.base()?.version;
+    let base = fields.base()?;
     let before = app.working_conf(&who, &cluster).await?;
     // Browsers submit line breaks as CR LF.
     let edited = fields.raw("text").replace("\r\n", "\n");
@@ -224,7 +224,7 @@ pub(super) async fn text(State(app): State<App>, Path(cluster): Path<String>, Po
                 text: edited,
                 message,
                 findings,
-                base: base.to_string(),
+                base: base.version.to_string(),
                 digest: fields.text("digest").to_owned(),
                 errors,
             };

@@ -233,3 +233,15 @@ async fn confirmation_names_the_move_and_its_downtime() {
     }
     browser.wait_for("/clusters/alpha/nodes/node1/fence", "web will move to node2.").await;
 }
+
+#[tokio::test]
+async fn harmless_edit_of_the_text_can_be_added_to_a_draft() {
+    let (luci, fake) = (TestApp::new().await, Fake::new());
+    let (mut browser, _) = crate::scene::cluster(&luci, &fake).await;
+    let active = || fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");
+    let (before, page) = (active(), "/clusters/alpha/configure/text");
+    let text = before.replace("</cluster>", "<!-- rack 7 --></cluster>");
+    browser.submit(page, page, &[("text", &text), ("save", "draft")]).await;
+    assert_eq!(active(), before);
+    assert!(browser.get(page).await.body.contains("rack 7"));
+}

@@ -309,16 +309,16 @@ impl App {
         &self,
         who: &Who,
         cluster: &Cluster,
-        base: ConfVersion,
+        base: Base,
         message: &str,
         text: String,
     ) -> Result<Changed, AppError> {
-        let drafting = self.repo.draft(cluster.id, who.id).await?.is_some();
+        let drafting = base.to_draft || self.repo.draft(cluster.id, who.id).await?.is_some();
         if !drafting && !self.disturbs(cluster, &text).await? {
-            return self.put_text(who, cluster, base, message, text).await;
+            return self.put_text(who, cluster, base.version, message, text).await;
         }
         let message = if message.trim().is_empty() { "edited as text" } else { message.trim() };
-        self.begin_with(who, cluster, base, message, |_| Ok(StepContent::Text(text))).await
+        self.begin_with(who, cluster, base.version, message, |_| Ok(StepContent::Text(text))).await
     }
 
     /// Whether a running service would stop, restart partly or be placed by other rules with this configuration.
