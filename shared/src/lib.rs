@@ -9,6 +9,7 @@ pub mod api;
 pub mod balancer;
 pub mod checks;
 pub mod conf;
+pub mod delays;
 mod error_chain;
 pub mod heartbeat;
 pub mod ids;

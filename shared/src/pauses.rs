@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::conf::corosync::detection_ms;
 use crate::conf::model::Conf;
+use crate::delays::Delays;
 use crate::ids::NodeName;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
@@ -17,10 +18,10 @@ const DAYS_KEPT: usize = 30;
 /// pause it.
 const MINUTES_ENOUGH: u32 = 24 * 60;
 const MINUTES_ENOUGH_VIRTUAL: u32 = 14 * MINUTES_ENOUGH;
-/// The advised timeout is so many times the longest pause, and at least this long.
+/// The advised timeout is this multiple of the longest pause, with a lower limit.
 const TIMES_THE_PAUSE: u64 = 10;
 const TOKEN_MS_MIN: u64 = 500;
-/// A timeout under so many times the longest pause is too short.
+/// A timeout below this multiple of the longest pause is too short.
 const TIMES_TOO_SHORT: u64 = 3;
 
 /// The record of one node.
@@ -31,13 +32,16 @@ pub struct Pauses {
     /// The oldest first.
     #[serde(default)]
     pub days: Vec<Day>,
+    /// Histograms, each with its day.
+    #[serde(default)]
+    pub delays: Vec<(u32, Delays)>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Day {
     /// Since 1970, in UTC.
     pub day: u32,
-    /// For so long the node was a member.
+    /// How long the node was a member.
     pub minutes: u32,
     pub longest_ms: u32,
 }
@@ -54,7 +58,7 @@ impl Pauses {
         &mut self.days[last]
     }
 
-    /// Another minute as a member.
+    /// Counts one minute of membership.
     pub fn add_minute(&mut self, day: u32) {
         let day = self.day(day);
         day.minutes = day.minutes.saturating_add(1);
@@ -66,6 +70,23 @@ impl Pauses {
         let is_longest = pause_ms > day.longest_ms;
         day.longest_ms = day.longest_ms.max(pause_ms);
         is_longest
+    }
+
+    /// Adds samples to the histograms of a day.
+    pub fn add_delays(&mut self, day: u32, samples: Delays) {
+        self.day(day);
+        self.delays.retain(|(known, _)| self.days.iter().any(|kept| kept.day == *known));
+        match self.delays.last_mut() {
+            Some((last, delays)) if *last == day => *delays = delays.plus(samples),
+            _ => self.delays.push((day, samples)),
+        }
+    }
+
+    /// Merges the histograms of all days into one, to keep the node's report small.
+    #[must_use]
+    pub fn summarized(self) -> Self {
+        let total = self.delays.into_iter().reduce(|(_, sum), (day, delays)| (day, sum.plus(delays)));
+        Self { delays: total.into_iter().collect(), ..self }
     }
 
     fn longest_ms(&self) -> u32 {
@@ -81,7 +102,7 @@ impl Pauses {
     }
 }
 
-/// What the records of all nodes say about the token timeout.
+/// Advice on the token timeout, from the records of all nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advice {
     /// The longest pause, and the node that saw it; `None`: there are no records.
@@ -93,7 +114,7 @@ pub struct Advice {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Too few records; some of virtual machines.
+    /// The records are still too short.
     Wait {
         virtual_machines: bool,
     },
@@ -141,6 +162,8 @@ pub struct Detection {
     /// Pauses come close to the token timeout: healthy nodes may be fenced.
     pub too_short: bool,
     pub explanation: Vec<Text>,
+    /// The sum of all records; `null` if there are no samples yet.
+    pub delays: Option<Delays>,
 }
 
 impl Detection {
@@ -157,7 +180,9 @@ impl Detection {
                 node
             ),
         });
+        let histograms = nodes.iter().filter_map(|(_, pauses)| *pauses).flat_map(|pauses| &pauses.delays);
         Self {
+            delays: histograms.map(|(_, delays)| *delays).reduce(Delays::plus),
             token_ms: conf.totem.token_ms,
             detection_ms,
             longest_pause_ms: longest.map(|(pause_ms, _)| pause_ms),
@@ -226,6 +251,14 @@ mod tests {
     }
 
     #[test]
+    fn histograms_cover_the_last_30_days() {
+        let (mut pauses, mut sample) = (Pauses::default(), Delays::default());
+        sample.link.add(20);
+        (0..80).for_each(|half_day| pauses.add_delays(half_day / 2, sample));
+        assert_eq!(pauses.summarized().delays[0].1.link.0, [0, 60, 0, 0, 0, 0]);
+    }
+
+    #[test]
     fn virtual_machines_are_observed_for_two_weeks() {
         let machine = |days| Pauses { virtual_machine: true, ..record(days, 10) };
         assert_eq!(verdict(3000, &[&machine(13)]), Verdict::Wait { virtual_machines: true });
@@ -233,14 +266,14 @@ mod tests {
     }
 
     #[test]
-    fn pauses_near_the_timeout_are_told_at_once() {
+    fn pauses_near_the_timeout_are_reported_at_once() {
         let mut pauses = Pauses::default();
         pauses.add(1, 400);
         assert_eq!(verdict(1000, &[&pauses]), Verdict::TooShort { token_ms: 4000 });
     }
 
     #[test]
-    fn a_month_is_kept_and_a_clock_that_was_set_back_begins_anew() {
+    fn a_month_is_kept_and_a_clock_that_was_set_back_discards_later_days() {
         let mut pauses = Pauses::default();
         (0..40).for_each(|day| assert!(pauses.add(day, day + 1)));
         assert_eq!(pauses.days.len(), DAYS_KEPT);

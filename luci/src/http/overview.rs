@@ -7,6 +7,7 @@ use super::pages::{Page, cluster_shell, draw, known_conf, snapshot};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::EventFilter;
+use crate::views::detection::detection;
 use crate::views::events::EventsPanel;
 use crate::views::head::HeadPanel;
 use crate::views::incidents::IncidentsPanel;
@@ -63,6 +64,7 @@ pub(super) async fn overview(State(app): State<App>, who: Who, Path(cluster): Pa
         incidents: incidents_panel(&app, &cluster).await?,
         requests: requests_panel(&app, &cluster).await?,
         events: events_panel(&app, &cluster, &EventFilter::default()).await?,
+        token_advice: conf.map(|conf| detection(&conf, &snapshot)).filter(|it| it.advised_token_ms.is_some()),
         set_up: (!guide.is_complete()).then(|| (guide.done(), guide.steps.len())),
         tasks: tasks
             .iter()

@@ -1,6 +1,7 @@
 //! The overview page of a cluster.
 
 use askama::Template;
+use shared::pauses::Detection;
 
 use super::Shell;
 use super::events::EventsPanel;
@@ -24,6 +25,8 @@ pub struct OverviewPage {
     pub events: EventsPanel,
     /// Completed setup steps and their total number; `None` if setup is complete.
     pub set_up: Option<(usize, usize)>,
+    /// `None` unless another token timeout is advised.
+    pub token_advice: Option<Detection>,
     /// Open tasks of this cluster.
     pub tasks: Vec<super::tasks::TaskLine>,
 }

@@ -4,6 +4,7 @@ use crate::fake::{Fake, PASSWORD};
 use crate::support::TestApp;
 use axum::http::StatusCode;
 use luci::repo::users::Role;
+use shared::delays::{Delays, Histogram};
 use shared::pauses::Pauses;
 
 #[tokio::test]
@@ -15,6 +16,7 @@ async fn records_of_pauses_lead_to_an_advised_token_timeout_that_one_button_appl
         (0..24 * 60).for_each(|_| pauses.add_minute(day));
     }
     pauses.add(13, 61);
+    pauses.add_delays(13, Delays { token: Histogram([4000, 0, 1, 0, 0, 0]), ..Delays::default() });
     fake.change(|world| world.nodes.values_mut().for_each(|node| node.pauses = Some(pauses.clone())));
     let luci = TestApp::new().await;
     let mut browser = luci.login("anna", Role::Administrator).await;
@@ -23,6 +25,8 @@ async fn records_of_pauses_lead_to_an_advised_token_timeout_that_one_button_appl
     browser.wait_for(page, "data-test=\"use-token\"").await;
     let shown = browser.get(page).await;
     assert!(shown.body.contains("in 14 days: 61 ms"), "{}", shown.text());
+    assert!(shown.body.contains(">8000</td>"), "{}", shown.text());
+    browser.wait_for("/clusters/alpha", "A token timeout of 0.7 s is safe").await;
     let body = browser.get("/api/v1/clusters/alpha/detection").await.body;
     assert!(body.contains(r#""longest_pause_ms":61,"advised_token_ms":700"#), "{body}");
     let applied = browser.submit(page, page, &[("section", "totem"), ("a-token", "700")]).await;
@@ -30,4 +34,5 @@ async fn records_of_pauses_lead_to_an_advised_token_timeout_that_one_button_appl
     let conf = fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");
     assert!(conf.contains("token=\"700\""), "{conf}");
     browser.wait_for(page, "The current token timeout is suitable.").await;
+    assert!(!browser.get("/clusters/alpha").await.body.contains("token-advice"));
 }

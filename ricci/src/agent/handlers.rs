@@ -109,7 +109,7 @@ pub(super) async fn node(State(app): Shared) -> Answered<NodeReport> {
         watches: watches(&app).await,
         distribution: crate::distribution::here(),
         other_cluster,
-        pauses: pauses::read(&app.options.cluster_state_dir.join(PAUSES)),
+        pauses: pauses::read(&app.options.cluster_state_dir.join(PAUSES)).map(shared::pauses::Pauses::summarized),
     }))
 }
 

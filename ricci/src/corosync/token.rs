@@ -29,6 +29,19 @@ impl TokenWatch {
         let hold_ms = number(&self.conf, "runtime.config.totem.hold")?;
         Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), gatherings })
     }
+
+    /// The average latency of the slowest connected link.
+    pub fn link_latency_ms(&self) -> Result<u64, CallError> {
+        let mut longest_us = 0;
+        for key in self.statistics.keys("stats.knet.node")? {
+            if let Some(link) = key.strip_suffix(".latency_ave")
+                && number(&self.statistics, &format!("{link}.connected"))? != 0
+            {
+                longest_us = longest_us.max(number(&self.statistics, &key)?);
+            }
+        }
+        Ok(longest_us / 1000)
+    }
 }
 
 fn number(cmap: &Cmap, key: &str) -> Result<u64, CallError> {

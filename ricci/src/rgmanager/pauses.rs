@@ -3,12 +3,14 @@
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
+use shared::delays::Delays;
 use shared::pauses::Pauses;
 
+use super::clock::millis;
 use super::files::write_atomic;
-use crate::corosync::{TokenSeen, TokenWatch};
+use crate::corosync::{CallError, TokenSeen, TokenWatch};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;
@@ -37,13 +39,27 @@ fn run(path: PathBuf) {
     loop {
         if let Ok(watch) = TokenWatch::open() {
             recorder.before = None;
-            while let Ok(seen) = watch.look() {
-                recorder.take(seen, today());
-                std::thread::sleep(LOOK_EVERY);
-            }
+            while sample(&watch, &mut recorder).is_ok() {}
         }
         std::thread::sleep(RETRY);
     }
+}
+
+/// Takes one sample of each delay and waits until the next is due.
+fn sample(watch: &TokenWatch, recorder: &mut Recorder) -> Result<(), CallError> {
+    let asked = Instant::now();
+    let seen = watch.look()?;
+    recorder.delays.corosync.add(millis(asked.elapsed()));
+    if recorder.looks == 0
+        && let Ok(latency_ms) = watch.link_latency_ms()
+    {
+        recorder.delays.link.add(latency_ms);
+    }
+    recorder.take(seen, today());
+    let due = Instant::now() + LOOK_EVERY;
+    std::thread::sleep(LOOK_EVERY);
+    recorder.delays.rgmanager.add(millis(due.elapsed()));
+    Ok(())
 }
 
 fn today() -> u32 {
@@ -60,6 +76,8 @@ fn is_virtual_machine() -> bool {
 struct Recorder {
     path: PathBuf,
     pauses: Pauses,
+    /// The samples of the current minute.
+    delays: Delays,
     before: Option<TokenSeen>,
     looks: u32,
     minutes: u32,
@@ -76,6 +94,7 @@ impl Recorder {
             before => {
                 // A wait that ended in a new ring is not a pause: a node failed or joined.
                 if let Some(before) = before.filter(|before| before.gatherings == seen.gatherings) {
+                    self.delays.token.add(before.late_ms);
                     self.has_news |= self.pauses.add(day, u32::try_from(before.late_ms).unwrap_or(u32::MAX));
                 }
                 self.before = Some(seen);
@@ -88,6 +107,7 @@ impl Recorder {
         self.looks = 0;
         self.minutes += 1;
         self.pauses.add_minute(day);
+        self.pauses.add_delays(day, std::mem::take(&mut self.delays));
         if self.has_news || self.minutes >= WRITE_MINUTES {
             (self.minutes, self.has_news) = (0, false);
             let written = serde_json::to_vec(&self.pauses).map(|text| write_atomic(&self.path, &text, FILE_MODE));
@@ -116,5 +136,6 @@ mod tests {
         }
         let stored = read(&recorder.path).unwrap();
         assert_eq!((stored.days[0].minutes, stored.days[0].longest_ms), (1, 140));
+        assert_eq!(stored.delays[0].1.token.0[1..], [0, 0, 1, 0, 0]);
     }
 }

@@ -2,6 +2,7 @@
 //! The token passes all nodes, so the record includes their pauses.
 
 use shared::conf::load;
+use shared::delays::BUCKETS;
 use shared::pauses::Detection;
 use shared::socket::{Ask, Reply};
 
@@ -31,7 +32,16 @@ fn render(detection: &Detection, json: bool) -> Result<String, String> {
     if json {
         return serde_json::to_string_pretty(detection).map_err(|error| format!("cannot create JSON output: {error}"));
     }
-    Ok(detection.explanation.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
+    let mut lines: Vec<String> = detection.explanation.iter().map(ToString::to_string).collect();
+    if let Some(delays) = detection.delays {
+        lines.extend([String::new(), row("Samples", BUCKETS)]);
+        lines.extend(delays.rows().map(|(source, histogram)| row(&source.to_string(), histogram.0)));
+    }
+    Ok(lines.join("\n"))
+}
+
+fn row(name: &str, cells: [impl std::fmt::Display; BUCKETS.len()]) -> String {
+    format!("{name:<29}{}", cells.map(|cell| format!("{cell:>10}")).concat())
 }
 
 fn read() -> Result<Detection, String> {
