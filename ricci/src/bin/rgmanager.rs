@@ -12,7 +12,6 @@ use ricci::rgmanager::cgroup::Cgroups;
 use ricci::rgmanager::fence::FenceAgents;
 use ricci::rgmanager::files::Paths;
 use ricci::rgmanager::log;
-use ricci::rgmanager::pauses;
 use ricci::rgmanager::start::{self, End, Options, StartError};
 use ricci::secrets::Secrets;
 
@@ -62,7 +61,6 @@ fn main() -> ExitCode {
     };
     tracing::info!("rgmanager {} starts", env!("CARGO_PKG_VERSION"));
     let options = options(arguments);
-    pauses::record(options.paths.pauses.clone());
     let ended = runtime.block_on(start::run(options));
     runtime.shutdown_timeout(SHUTDOWN_PATIENCE);
     match ended {

@@ -34,6 +34,7 @@ use super::leaving::Leaving;
 use super::links;
 use super::notice::{self, Notice, Noticed, Watched};
 use super::output::telling;
+use super::pauses;
 use super::plan;
 use super::publish::Feed;
 use super::qdevice;
@@ -46,6 +47,7 @@ use super::targets::{Seen, Targets};
 use super::times::{self, Times};
 use super::vacancy;
 use super::waiting::{Accepted, Waiting};
+use super::warm_up::WarmUp;
 use super::watchdog::{Watchdog, WatchdogError};
 use crate::corosync::{self, Corosync, Handle, MulticastError, SpawnError, query};
 
@@ -123,6 +125,8 @@ enum Beside {
     /// The machine is shutting down and has waited long enough for these.
     Stuck(Vec<ServiceName>),
     Judged(Judged),
+    /// The token is overdue: a member may have failed.
+    TokenLate,
     /// `fence_node` has ended.
     FencedByHand {
         victim: NodeId,
@@ -188,6 +192,7 @@ pub(super) struct Driver {
     waiting: Waiting,
     watched: Watched,
     targets: Targets,
+    warm_up: WarmUp,
     units_prepared: Option<JoinHandle<()>>,
     times: Times,
     /// Runs that wait for the timeouts of their agent.
@@ -259,6 +264,7 @@ impl Driver {
             waiting: Waiting::default(),
             watched,
             targets,
+            warm_up: WarmUp::default(),
             units_prepared: None,
             times: Times::default(),
             untimed: Vec::new(),
@@ -289,6 +295,8 @@ impl Driver {
         let Booted { node, incarnation, boot, conf, intents, started } = booted;
         self.group = Group::of(corosync::Member { node, pid: std::process::id() });
         self.use_conf(&conf);
+        let late = self.beside.clone();
+        pauses::record(self.options.paths.pauses.clone(), move || drop(late.try_send(Beside::TokenLate)));
         // If a watchdog is configured, no service may run without it.
         self.arm_watchdog()?;
         // A file written manually or by ricci is not archived yet, and the next version would overwrite it.
@@ -382,6 +390,7 @@ impl Driver {
                 }
             }
             Woken::Beside(Beside::FencedByHand { victim, tried }) => self.happen(Event::FencedByHand { victim, tried }),
+            Woken::Beside(Beside::TokenLate) => self.prepare_fencing(),
             Woken::Beside(Beside::Stuck(services)) => self.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Judged(judged)) => self.take_judged(judged),
             Woken::Beside(Beside::Counted { ring_seq, counted, assumption, reply }) => {
@@ -592,6 +601,7 @@ impl Driver {
                 self.happen(Event::MembershipChanged { members, left, joined });
             }
             corosync::Event::RingChanged { ring, members } => {
+                self.warm_up.cancel();
                 self.ask_service_link();
                 self.happen(Event::RingChanged { ring_seq: ring.seq, members });
             }
@@ -784,7 +794,16 @@ impl Driver {
 
     // fencing
 
+    fn prepare_fencing(&mut self) {
+        // A fencing in progress may be using the same device.
+        let state = self.engine.replicated().filter(|state| state.lost.is_empty() && state.by_hand.is_empty());
+        if let Some((conf, state)) = self.conf.clone().zip(state) {
+            self.warm_up.start(conf, state.state_holders().collect(), self.options.fence_agents.clone());
+        }
+    }
+
     fn run_fence(&mut self, id: FenceId, victim: &NodeName, method: FenceMethod) {
+        self.warm_up.cancel();
         tracing::info!("fencing node {victim}, method {}, attempt {}", method.name, id.attempt);
         let (agents, ended, victim) = (self.options.fence_agents.clone(), self.fences.clone(), victim.clone());
         self.tasks.spawn(async move {

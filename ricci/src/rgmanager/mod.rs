@@ -39,6 +39,7 @@ mod targets;
 mod times;
 pub mod vacancy;
 mod waiting;
+mod warm_up;
 pub(crate) mod watchdog;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.

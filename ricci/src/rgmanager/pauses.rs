@@ -14,15 +14,16 @@ use crate::corosync::{CallError, TokenSeen, TokenWatch};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;
+const OVERDUE_MS: u64 = 50;
 /// Delay between attempts to reach corosync.
 const RETRY: Duration = Duration::from_secs(5);
 /// A new longest pause is written within the next minute, everything else this often.
 const WRITE_MINUTES: u32 = 10;
 const FILE_MODE: u32 = 0o644;
 
-/// Begins to record to `path`, until the process ends.
-pub fn record(path: PathBuf) {
-    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path));
+/// Records to `path` until the process ends. Calls `on_late` at every sample while the token is overdue.
+pub(super) fn record(path: PathBuf, on_late: impl Fn() + Send + 'static) {
+    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path, &on_late));
     if let Err(error) = thread {
         tracing::warn!("cannot measure pauses: {error}");
     }
@@ -33,23 +34,26 @@ pub fn read(path: &std::path::Path) -> Option<Pauses> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-fn run(path: PathBuf) {
+fn run(path: PathBuf, on_late: &dyn Fn()) {
     let mut recorder = Recorder { pauses: read(&path).unwrap_or_default(), path, ..Recorder::default() };
     recorder.pauses.virtual_machine = is_virtual_machine();
     loop {
         if let Ok(watch) = TokenWatch::open() {
             recorder.before = None;
-            while sample(&watch, &mut recorder).is_ok() {}
+            while sample(&watch, &mut recorder, on_late).is_ok() {}
         }
         std::thread::sleep(RETRY);
     }
 }
 
 /// Takes one sample of each delay and waits until the next is due.
-fn sample(watch: &TokenWatch, recorder: &mut Recorder) -> Result<(), CallError> {
+fn sample(watch: &TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn()) -> Result<(), CallError> {
     let asked = Instant::now();
     let seen = watch.look()?;
     recorder.delays.corosync.add(millis(asked.elapsed()));
+    if seen.late_ms >= OVERDUE_MS {
+        on_late();
+    }
     if recorder.looks == 0
         && let Ok(latency_ms) = watch.link_latency_ms()
     {

@@ -93,3 +93,16 @@ fn two_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() 
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
     watch.finish().unwrap();
 }
+
+#[test]
+fn fence_device_is_queried_before_the_node_is_declared_lost() {
+    let cluster = Cluster::boot(ClusterOptions { token_ms: 5000, ..ClusterOptions::web(3) }).unwrap();
+    cluster.formed().unwrap();
+    cluster.lab.power_off(1).unwrap();
+    let log = lab::wait_for("fencing", SOON, || Some(cluster.log(2)).filter(|log| log.contains("fence node1 success")));
+    let log = log.unwrap();
+    let (before, _) = log.split_once("node1 stopped responding").unwrap();
+    let queries: Vec<_> = before.lines().filter(|line| line.contains("all links to node1 are down")).collect();
+    assert!(matches!(queries[..], [line] if line.ends_with(": off")), "{log}");
+    assert!(!cluster.log(3).contains("all links to node1"));
+}
