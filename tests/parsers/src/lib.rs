@@ -5,6 +5,7 @@
 
 mod conf;
 mod heartbeat;
+mod kernel;
 mod ldirectord;
 mod lines;
 mod secrets;
@@ -28,7 +29,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 10] = [
+pub const PARSERS: [Parser; 11] = [
     Parser { name: "cluster-conf", check: conf::check, samples: conf::samples, large: conf::large },
     Parser { name: "corosync-conf", check: conf::check_digest, samples: conf::corosync_samples, large: conf::large },
     Parser { name: "heartbeat", check: heartbeat::check, samples: heartbeat::samples, large: heartbeat::large },
@@ -53,6 +54,7 @@ pub const PARSERS: [Parser; 10] = [
         large: lines::large_socket,
     },
     Parser { name: "secret-marks", check: secrets::check, samples: conf::samples, large: secrets::large },
+    Parser { name: "kernel-tables", check: kernel::check, samples: kernel::samples, large: kernel::large },
     Parser { name: "values", check: values::check, samples: values::samples, large: values::large },
 ];
 

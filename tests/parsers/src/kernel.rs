@@ -1,0 +1,24 @@
+//! Tables of the kernel: the state of DRBD and of the load balancer.
+
+const DRBD_DUMP: &str = r#"<config><resource name="r0"><host name="node1"><volume vnr="0"><device minor="1"/></volume>
+<address family="ipv4" port="7789">10.0.0.1</address></host></resource></config>"#;
+
+const PROC_DRBD: &str = " 1: cs:SyncSource ro:Primary/Secondary ds:UpToDate/Inconsistent C r-----\n    ns:0 oos:2052\n";
+
+const PROC_IP_VS: &str = "TCP  C0000250:0050 wlc\n  -> C000020B:0050 Masq 5 12 3\nFWM  00000010 rr\n";
+
+pub(crate) fn samples() -> Vec<String> {
+    [DRBD_DUMP, PROC_DRBD, PROC_IP_VS].map(str::to_owned).to_vec()
+}
+
+pub(crate) fn check(text: &str) {
+    shared::balancer::read_table(text);
+    shared::storage::drbd::read(text, PROC_DRBD, "node1");
+    let resources = shared::storage::drbd::read(DRBD_DUMP, text, "node1").unwrap_or_default();
+    assert_eq!(resources.len(), 1, "a configured resource is listed in any state");
+    assert!(!resources[0].primary || text.contains("ro:Primary"));
+}
+
+pub(crate) fn large(parts: usize) -> String {
+    [PROC_DRBD, PROC_IP_VS].concat().repeat(parts)
+}
