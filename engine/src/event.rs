@@ -57,11 +57,10 @@ pub enum Event {
     ConfOffered { offer: OfferId, text: String, origin: String },
     /// The driver has saved a new configuration (fsync), or failed to.
     ConfStored { version: ConfVersion, digest: ConfDigest, stored: Result<(), String> },
-    /// The kernel reported a change of a running resource: its check is due now. `evidence`: the resource has
-    /// certainly failed (for example, its address was removed); this counts as a failed check with this text.
+    /// The kernel reported a change to a running resource: its check is due now. `evidence`: the resource has certainly
+    /// failed (for example, its address was removed); this counts as a failed check with this text.
     Noticed { service: ServiceName, resource: ResourceName, evidence: Option<String> },
-    /// The network of this node's services works or has failed (its link is down). Until the first such event, it
-    /// works.
+    /// This node's service network is up, or its link is down. Assumed up until the first such event.
     ServiceLinkChanged { works: bool },
     /// This node reached or lost a connectivity target, or has new response times. `silent`: no target responded to
     /// the last check, although none may count as lost yet.
@@ -71,7 +70,7 @@ pub enum Event {
     /// Restart requested: the daemon waits for its running agents, leaves the services running and ends with
     /// `Action::Exit`. The next daemon detects what runs and continues.
     RestartRequested,
-    /// The time of `next_timeout` has come.
+    /// The `next_timeout` deadline has passed.
     TimePassed,
     /// The connection to corosync was lost, so the node has no information about the cluster. It stops all services,
     /// then returns `Action::Exit`.
@@ -169,7 +168,7 @@ pub enum Action {
     Multicast(Box<Message>),
     /// Run an agent; answered by `RunFinished`. The timeout is that of the resource's operation.
     RunAgent { id: RunId, run: Box<Run> },
-    /// Kill the process group of a run; `RunFinished` still comes.
+    /// Kill the process group of a run; `RunFinished` is still delivered.
     AbortRun { id: RunId },
     /// Run all devices of a fence method in order; answered by `FenceFinished`.
     RunFence { id: FenceId, victim: NodeName, method: FenceMethod },

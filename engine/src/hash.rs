@@ -1,4 +1,4 @@
-//! A hash that is the same on every machine and in every release. Memberships and histories are named with it.
+//! A hash that is the same on every machine and in every release. Used to identify memberships and histories.
 
 /// FNV-1a, 64 bit.
 pub(crate) struct Fnv(u64);

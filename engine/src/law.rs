@@ -14,7 +14,7 @@ use crate::state::record::Record;
 use crate::state::replicated::Replicated;
 use crate::types::AfterStop;
 
-/// What the law decides about.
+/// A proposal to check against the law.
 #[derive(Debug, Clone, Copy)]
 pub enum Proposal<'a> {
     /// A decision, and its sender.

@@ -26,11 +26,11 @@ use crate::types::{AfterStop, Branch, Claim, ConfText, Incarnation, Intents, Met
 /// node.
 pub const PROTOCOL: u8 = 7;
 
-/// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores
-/// messages of a kind that it does not know, and fields that it does not know.
+/// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores unknown
+/// message kinds and unknown fields.
 pub const WIRE: u8 = 1;
 
-/// Longer states are sent in pieces. Far below `MESSAGE_MAX_BYTES`, because escaping makes a piece longer.
+/// Larger states are sent in pieces. Far below `MESSAGE_MAX_BYTES`, because escaping makes a piece longer.
 pub const SNAPSHOT_PIECE_BYTES: usize = 400_000;
 
 /// Larger payloads are refused at decode: corosync delivers at most 1 MiB in one piece.
@@ -78,7 +78,7 @@ pub enum Message {
     ConfOffer { at: Time, conf: ConfText, origin: String },
     /// The sender has saved the configuration, or reports why it could not.
     ConfStored { version: ConfVersion, digest: ConfDigest, failed: Option<String> },
-    /// The sender wants to leave: move its services away.
+    /// The sender is leaving: move its services away.
     Leaving { incarnation: Incarnation },
     /// The sender exits. Its next daemon, perhaps of a newer release, takes over its services. Protocol 2.
     Restarting { at: Time, incarnation: Incarnation },
@@ -105,7 +105,7 @@ pub struct Hello {
     pub intents: Option<Intents>,
 }
 
-/// The facts of a state that decide which of two histories continues (law 6, architecture.md#the-law).
+/// The properties of a state that decide which of two histories continues (law 6, architecture.md#the-law).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateTag {
     pub branch: Branch,
@@ -199,7 +199,7 @@ pub enum ReportOutcome {
         count: u32,
         max: u32,
     },
-    /// An independent subtree, named by the resource at its top, has failed; the service keeps running.
+    /// An independent subtree, identified by its root resource, has failed; the service keeps running.
     PartFailed {
         part: ResourceName,
         failure: Failure,
@@ -220,7 +220,7 @@ pub enum ReportOutcome {
     },
 }
 
-/// What is done about a failed part.
+/// The recovery action for a failed part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartRemedy {

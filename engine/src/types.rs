@@ -1,5 +1,5 @@
-//! Small types that every layer uses: names of histories and memberships, configurations as text, administrators'
-//! intents, what is known of fence methods.
+//! Small types that every layer uses: history and membership IDs, configurations as text, administrators' intents,
+//! fence method results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,13 +12,13 @@ use shared::status::FenceVerdict;
 #[serde(transparent)]
 pub struct Incarnation(pub u64);
 
-/// Names one history of the replicated state: a chain of hashes over all membership changes. Members that stayed
+/// Identifies one history of the replicated state: a chain of hashes over all membership changes. Members that stayed
 /// together have the same branch; the two sides of a partition have different ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Branch(pub u64);
 
-/// Names one membership of the group: a hash over ring and processes.
+/// Identifies one membership of the group: a hash over ring and processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ViewTag(pub u64);
@@ -34,9 +34,9 @@ pub struct ConfText {
 /// The administrators' intents, kept on disk by every member (architecture.md#quorum).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Hash, Serialize, Deserialize)]
 pub struct Intents {
-    /// Grows with every founding of the cluster; the highest wins.
+    /// Incremented each time the cluster is formed; the highest wins.
     pub history: u64,
-    /// Grows with every change inside one history.
+    /// Incremented on every change within one history.
     pub change: u64,
     pub locked: bool,
     /// Nodes in standby.
@@ -54,11 +54,12 @@ pub struct Intents {
 pub struct Intent {
     pub disabled: bool,
     pub frozen: bool,
-    /// Enabled by hand although `autostart="0"`: has run before, so it is not disabled again at the next founding.
+    /// Enabled manually despite `autostart="0"`. The service has run before, so it is not disabled again when the
+    /// cluster next forms.
     pub enabled: bool,
 }
 
-/// By node and name of the method.
+/// Keyed by node and method name.
 pub type Proofs = BTreeMap<NodeId, BTreeMap<String, Proof>>;
 
 /// The result of the last use of a fence method.
@@ -88,9 +89,9 @@ pub enum AfterStop {
     /// Stays stopped until the next membership or configuration change.
     Stopped,
     Disabled,
-    /// Started elsewhere or here again, as its recovery policy says.
+    /// Started elsewhere or here again, according to its recovery policy.
     Recover,
-    /// Started on another node, the named one first.
+    /// Started on another node, preferably the named one.
     Relocate {
         to: Option<NodeId>,
     },
@@ -100,7 +101,7 @@ pub enum AfterStop {
     },
     /// Stays stopped until the service that it depends on has started.
     Wait,
-    /// Forgotten; it is no longer in the configuration.
+    /// Dropped; it is no longer in the configuration.
     Removed,
 }
 

@@ -396,7 +396,7 @@ fn fence_victim_forms_no_cluster_while_the_state_holder_is_stalled() {
     assert_eq!(bus.founded_by, [], "node2 holds the state, whatever its hello said");
 }
 
-/// What a node sends in answer to an event.
+/// The messages that a node sends in response to an event.
 fn sent(engine: &mut Engine, now: Time, event: Event) -> Vec<Message> {
     let actions = engine.handle(now, event);
     actions
@@ -441,7 +441,7 @@ fn two_in_a_group(now: Time) -> (Engine, Engine, Message, Message) {
     (one, two, first, second)
 }
 
-/// A founding by these nodes, from their hellos.
+/// The founding message for these nodes, built from their hellos.
 fn found(now: Time, hellos: &[&Message]) -> Message {
     let mut view = engine::ViewTag(0);
     let mut members = BTreeMap::new();

@@ -26,7 +26,7 @@ impl Engine {
         }
     }
 
-    /// Reports results. The result of a successful agent waits until the members have detected that the node is gone.
+    /// Reports results. A success is held back until the members have detected that the node is gone.
     pub(crate) fn tell_fenced_by_hand(&mut self, now: Time, out: &mut Out) {
         let is_due = |victim: &NodeId, fencing: &ByHand| {
             let Some((tried, latest)) = &fencing.ended else { return false };
@@ -48,7 +48,7 @@ impl Engine {
         }
     }
 
-    /// When a result is reported although the node is still a member.
+    /// The deadline for reporting a result even if the node is still a member.
     pub(crate) fn by_hand_latest(&self) -> Option<Time> {
         self.by_hand.values().filter_map(|fencing| fencing.ended.as_ref()).map(|(_, latest)| *latest).min()
     }

@@ -1,4 +1,4 @@
-//! What an event has changed. Most events concern one service, and only that one is examined.
+//! Tracks what an event changed. Most events affect one service, so only that service is examined.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::engine::conditions::Conditions;
 use crate::policy::agenda::Agenda;
 
 impl Engine {
-    /// The services that have changed since the last event; `None`: a change that concerns all services.
+    /// The services that have changed since the last event; `None`: the change affects all services.
     pub(crate) fn take_changes(&mut self) -> Option<BTreeSet<ServiceName>> {
         let (quorum, sights) = (self.quorum_here(), self.outlook.members.revision());
         let Some(joined) = &mut self.joined else {

@@ -1,4 +1,4 @@
-//! Conditions that concern every service, as of the last event.
+//! Conditions that affect every service, as of the last event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,7 @@ use crate::state::leftovers::Leftovers;
 use crate::state::replicated::{Member, Replicated};
 use crate::types::{Claim, Incarnation};
 
-/// Conditions that concern every service. While they do not change, an event concerns only the services that it has
-/// changed.
+/// Conditions that affect every service. As long as they stay the same, an event affects only the services it changed.
 #[derive(Debug, Clone)]
 pub(super) struct Conditions {
     quorum: QuorumHere,
@@ -47,8 +46,8 @@ impl Conditions {
     }
 }
 
-/// The relevant facts of a member: whether it takes services, which decisions it supports, and what it runs without
-/// being the owner.
+/// The relevant properties of a member: whether it accepts services, which decisions it supports, and which services it
+/// runs without owning them.
 type Standing<'a> = (NodeId, Incarnation, u8, [bool; 5], &'a BTreeMap<ServiceName, Claim>);
 
 fn standing<'a>((id, member): (&NodeId, &'a Member)) -> Standing<'a> {

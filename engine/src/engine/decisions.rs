@@ -24,8 +24,8 @@ impl Engine {
         if joined.state.coordinator() != Some(self.me) || !self.is_quorate() {
             return None;
         }
-        // Two histories in one quorate group would both make decisions. A member that stays silent for long has no
-        // state.
+        // Two histories in one quorate group would both make decisions. A member that does not respond for a long time
+        // has no state.
         if self.joining.histories_open && now < self.view_at.plus_ms(SILENT_FOUNDER_MS) {
             return None;
         }
@@ -66,7 +66,7 @@ impl Engine {
         }
     }
 
-    /// Decisions in progress belong to a membership that has ended.
+    /// Drops in-flight decisions, which belong to the previous membership.
     pub(crate) fn forget_flights(&mut self) {
         self.flights = Flights::default();
         self.agenda = Agenda::everything();
@@ -155,7 +155,7 @@ fn outdated(state: &Replicated, conf: &Conf, decide: &Decide) -> Option<String> 
     }
 }
 
-/// Whether the service can run beside the services of the node at the time of delivery.
+/// Whether the service can run alongside the node's services at delivery time.
 fn may_share(state: &Replicated, conf: &Conf, service: &ServiceName, on: NodeId) -> bool {
     let all_share = conf.exclusive_services().is_empty() && conf.rivals.is_empty();
     all_share || conf.service(service).is_none_or(|service| Load::of(state, conf).admits(on, service))

@@ -20,10 +20,10 @@ use crate::message::{Hello, Message, StateTag};
 use crate::state::replicated::Replicated;
 use crate::types::{ConfText, ViewTag};
 
-/// Limit of messages that are kept for replay while the node waits for a snapshot. Beyond it, the hello is repeated.
+/// Maximum messages buffered for replay while the node waits for a snapshot. On overflow, the hello is resent.
 const BUFFER_MAX: usize = 10_000;
 
-/// Limit of pieces of a snapshot: far more than any state needs.
+/// Maximum pieces per snapshot, far more than any state needs.
 const PIECES_MAX: u32 = 10_000;
 
 impl Engine {
@@ -154,7 +154,7 @@ impl Engine {
             // The next snapshot includes everything up to this point; no earlier message may be replayed on top of
             // it.
             self.joining.buffer.clear();
-            // Their hellos are outdated: from now on they have a state, and no second cluster is formed beside it.
+            // Their hellos are outdated: from now on they have a state, and no second cluster is formed.
             self.joining.state_holders.extend(members.keys());
             return;
         }
@@ -270,7 +270,7 @@ impl Engine {
 
     /// Discards the state: stops all services on this node and joins as a new node.
     pub(crate) fn demote(&mut self, now: Time, text: Sentence, out: &mut Out) {
-        // The other nodes may have sent their hello before they had the state, and send no other one while the
+        // The other nodes may have sent their hello before they had the state, and do not send another while the
         // membership stays the same.
         let joined = self.joined.take();
         (self.quorate.ring_before, self.quorate.last_ring) = (0, 0);

@@ -1,4 +1,4 @@
-//! How this node leaves the group: its services move away first, or stay for the daemon that replaces this one.
+//! How this node leaves the group: its services move away first, or keep running for the next daemon.
 
 use shared::ids::{NodeId, Time};
 

@@ -50,8 +50,7 @@ pub const HELLO_AGAIN_MS: u64 = 2_000;
 /// The cluster is formed without a group member that has been silent for this long.
 pub const SILENT_FOUNDER_MS: u64 = 5_000;
 
-/// A decision that was unlawful at delivery is not sent again before this time has passed, so that an error in the
-/// policy does not flood the group.
+/// A decision that was unlawful at delivery is held back for this long, so that a policy bug cannot flood the group.
 pub const HELD_BACK_MS: u64 = 1_000;
 
 /// The shared state and its parsed configuration.
@@ -92,7 +91,7 @@ pub struct Engine {
     conditions: Option<Conditions>,
     agenda: Agenda,
     flights: Flights,
-    /// When the policy must run again although no event occurs.
+    /// When the policy must run again even if no event occurs.
     plan_at: Option<Time>,
     /// Fencing attempts of this node, and whether they are still running. Kept until the state contains their result.
     fences: BTreeMap<FenceId, bool>,
@@ -101,7 +100,7 @@ pub struct Engine {
     storing: Option<ConfText>,
     /// The protocol of this member. Lower than `PROTOCOL` only in tests.
     protocol: u8,
-    /// Longer states are sent in pieces.
+    /// Larger states are sent in pieces.
     piece_bytes: usize,
     pub(crate) departure: Departure,
     unanswered: BTreeMap<RequestId, Request>,
@@ -165,13 +164,13 @@ impl Engine {
         }
     }
 
-    /// The same, limited to this protocol, like an older release in the cluster.
+    /// Limits the engine to this protocol, like an older release in the cluster.
     pub fn speaking(mut self, protocol: u8) -> Self {
         self.protocol = protocol.clamp(1, PROTOCOL);
         self
     }
 
-    /// The same, splitting snapshots into pieces of this length; for the simulator, whose states are small.
+    /// Sets the snapshot piece size. For the simulator, whose states are small.
     pub fn cutting(mut self, piece_bytes: usize) -> Self {
         self.piece_bytes = piece_bytes.max(1);
         self
@@ -190,7 +189,7 @@ impl Engine {
         out.actions
     }
 
-    /// When to send `Event::TimePassed` if no other event occurs before.
+    /// When to send `Event::TimePassed` if no other event occurs first.
     pub fn next_timeout(&self, now: Time) -> Option<Time> {
         let waits = self.joining.histories_open || (self.joined.is_none() && !self.joining.found_sent);
         let silent =
@@ -216,7 +215,7 @@ impl Engine {
         self.joined.as_ref().map(|joined| &joined.state)
     }
 
-    /// Whether corosync on this node is quorate in the membership that the engine has.
+    /// Whether corosync on this node is quorate in the engine's current membership.
     pub fn is_quorate(&self) -> bool {
         self.quorum_here() == QuorumHere::Yes
     }

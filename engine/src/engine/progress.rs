@@ -1,4 +1,4 @@
-//! The progress of this node in joining and leaving the group.
+//! This node's progress in joining and leaving the group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub(crate) enum Stage {
     Ended,
 }
 
-/// What a node keeps until it has the shared state and can run services.
+/// Data that a node keeps until it has the shared state and can run services.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Joining {
     /// Hellos delivered in the current membership.
@@ -44,17 +44,17 @@ pub(crate) struct Joining {
     pub(crate) histories_open: bool,
 }
 
-/// The progress of this node in leaving the group.
+/// This node's progress in leaving the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Departure {
     /// The node is not leaving.
     #[default]
     None,
-    /// Stop requested. `announced`: the members know and move its services away.
+    /// Stop requested. `announced`: the members have been notified and move its services away.
     Leaving { announced: bool },
     /// The node runs no services and has sent its goodbye.
     Goodbye,
-    /// The daemon will be replaced. `announced`: the members know.
+    /// The daemon will be replaced. `announced`: the members have been notified.
     Restarting { announced: bool },
 }
 

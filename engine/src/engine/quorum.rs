@@ -82,7 +82,7 @@ impl Engine {
                 self.quorate.lost_at.get_or_insert(now);
             }
             (false, QuorumHere::Yes) => self.quorate.lost_at = None,
-            // The time limit continues while votes are counted.
+            // The timer keeps running while votes are counted.
             (false, _) => {}
         }
         if self.reboot_at().is_none_or(|at| at > now) {

@@ -1,4 +1,4 @@
-//! Requests from operators, and new configurations, that this node receives.
+//! Handles the operator requests and new configurations that this node receives.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What corosync last reported about its ring and quorum, and what this node remembers.
+//! The latest ring and quorum reports from corosync, and this node's quorum history.
 
 use shared::ids::{NodeId, Time};
 
@@ -20,14 +20,14 @@ pub(crate) struct Ring {
     pub(crate) stale: bool,
 }
 
-/// What this node remembers about its quorum.
+/// This node's quorum history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct QuorumRecord {
     /// It was quorate before the last membership change.
     pub(crate) was_quorate: bool,
     /// The last ring in which it was quorate with its state, as of the last membership change; 0 if it never was.
     pub(crate) ring_before: u64,
-    /// The same, at present.
+    /// Like `ring_before`, but up to date.
     pub(crate) last_ring: u64,
     /// What was last published.
     pub(crate) reported: Option<bool>,

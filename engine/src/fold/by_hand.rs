@@ -1,5 +1,5 @@
 //! `fence_node` in the shared state: while an operator has a member fence a node, the cluster does not fence the node
-//! as well. The result counts like that of the cluster's own fencing.
+//! as well. The result is treated the same as the cluster's own fencing.
 
 use shared::conf::model::Conf;
 use shared::ids::{BootId, NodeId, Time};
@@ -43,7 +43,7 @@ impl Replicated {
         }
     }
 
-    /// The node is off if it has been lost since the boot that was ended.
+    /// The node is off if it has not returned since the fenced boot.
     fn accept_fencing_by_hand(
         &mut self,
         at: Time,

@@ -81,7 +81,7 @@ impl Replicated {
         self.unpark();
     }
 
-    /// Resources that the new configuration removes from services with an owner.
+    /// Records the resources that the new configuration removes from services with an owner.
     fn note_leftovers(&mut self, before: &Conf, conf: &Conf) {
         if self.protocol() < 3 {
             return;

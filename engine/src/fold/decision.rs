@@ -16,7 +16,7 @@ use crate::state::replicated::{Replicated, node_name};
 const REQUESTS_REMEMBERED: usize = 256;
 
 impl Replicated {
-    /// A lawful decision.
+    /// Applies a lawful decision.
     pub(crate) fn fold_decide(&mut self, conf: &Conf, decide: &Decide, folded: &mut Folded) {
         self.decided += 1;
         let at = decide.at;
@@ -24,7 +24,7 @@ impl Replicated {
         match &decide.decision {
             Decision::Start { service, on, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.start(step, *on, reason));
-                // The decision was made without members that joined since.
+                // The decision did not consider members that joined after it was made.
                 let unseen = self.members.iter().filter(|(_, member)| member.joined > decide.joins);
                 for node in unseen.map(|(&id, _)| id).collect::<Vec<_>>() {
                     self.note_newcomer(conf, node);
@@ -80,7 +80,7 @@ impl Replicated {
         }
     }
 
-    /// One step of one service.
+    /// Applies one change to one service.
     pub(crate) fn step(
         &mut self,
         at: Time,
@@ -95,7 +95,7 @@ impl Replicated {
         }
     }
 
-    /// The result of a task of the owner. Reports of other nodes, or of an earlier epoch, change nothing.
+    /// Applies the owner's task result. Reports from other nodes or from an earlier epoch are ignored.
     pub(crate) fn fold_report(&mut self, conf: &Conf, from: NodeId, report: &Report, folded: &mut Folded) {
         let is_current = self.members.get(&from).is_some_and(|member| member.incarnation == report.incarnation);
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
@@ -115,7 +115,7 @@ impl Replicated {
             return record.preparation_reported(step, from, &report.outcome);
         }
         if record.state == ServiceState::Failed || record.is_stuck() {
-            // Law 4: reports cannot revive a failed service. Only a leaving node stops it again, and then it is free.
+            // Law 4: reports cannot revive a failed service. Only a leaving node stops it again, which releases it.
             if stops_again && report.outcome == ReportOutcome::Stopped {
                 record.stopped_by_leaver(step, from, is_known);
             }
@@ -162,7 +162,7 @@ impl Replicated {
         }
     }
 
-    /// The consequences of a change for the rest of the state. Called after every change.
+    /// Propagates a change to the rest of the state. Called after every change.
     pub(crate) fn note_steps(&mut self, conf: &Conf, folded: &mut Folded) {
         self.intents_changed += std::mem::take(&mut folded.intents_changed);
         for (id, outcome) in std::mem::take(&mut folded.ended) {
@@ -186,7 +186,7 @@ impl Replicated {
         folded.finished.push((id.clone(), outcome));
     }
 
-    /// The oldest are removed first, those in progress never. Refused requests count, too.
+    /// Evicts the oldest requests first, but never one in progress. Refused requests count too.
     fn forget_requests(&mut self) {
         let surplus = self.requests.len().saturating_sub(REQUESTS_REMEMBERED);
         if surplus == 0 {

@@ -83,7 +83,7 @@ impl Replicated {
         }
     }
 
-    /// A lost node is off: the services that it owned are free.
+    /// A lost node is off: releases the services that it owned.
     pub(crate) fn account(
         &mut self,
         at: Time,

@@ -168,8 +168,8 @@ impl Replicated {
         }
     }
 
-    /// A node can run services from now on. Services whose failover domain prefers it may move there. This is judged
-    /// now and not later, because a third node that leaves is no reason to move (rhel6.md#use-of-scores).
+    /// A node can run services from now on. Services whose failover domain prefers it may move there. This is evaluated
+    /// only now, because a third node leaving is no reason to move (rhel6.md#use-of-scores).
     pub(crate) fn note_newcomer(&mut self, conf: &Conf, node: NodeId) {
         let takers = takers(self);
         let is_better = |name: &ServiceName, record: &Record| {
@@ -197,7 +197,8 @@ impl Replicated {
         if conf.node_by_id(from).is_none() || self.is_being_taken_out(from) {
             return false;
         }
-        // A member of an older release would not understand how a current migration ends. It repeats its hello soon.
+        // A member of an older release would not understand the result of a migration in progress. It repeats its hello
+        // soon.
         let migrates = |record: &Record| record.arriving.is_some() || record.state == ServiceState::Migrating;
         if hello.protocol < 2 && self.services.values().any(migrates) {
             return false;
@@ -208,7 +209,7 @@ impl Replicated {
                 let how = lost.claimed().unwrap_or(FencedHow::Rebooted);
                 self.account(at, conf, from, how, true, folded);
             } else if lost.victim && lost.boot.is_some() {
-                // Law 6: a node that is to be fenced stays so even if it reappears with its state.
+                // Law 6: a node stays marked for fencing even if it reappears with its state.
                 self.disprove(at, conf, from, folded);
                 return false;
             } else {
@@ -237,7 +238,7 @@ impl Replicated {
         member.forget_granted(from, &self.services);
         self.members.insert(from, member);
         if self.protocol() < 3 {
-            // The node's release does not support this, and all members must decide alike.
+            // The node's release does not support this, and all members must reach the same decision.
             self.leftovers.clear();
         }
         if self.protocol() < 5 {

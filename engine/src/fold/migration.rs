@@ -26,7 +26,8 @@ const OCF_ERR_CONFIGURED: i32 = 6;
 const STAYED: i32 = 150;
 
 impl Record {
-    /// From now on, the other node of a migration must stop what may run there. `false`: nothing can run there.
+    /// Makes the other node of a migration responsible for stopping anything that may run there. `false`: nothing can
+    /// be running there.
     pub(crate) fn hand_over(&mut self, is_known: impl Fn(NodeId) -> bool) -> bool {
         let Some(to) = self.arriving.take().filter(|to| is_known(*to)) else { return false };
         self.last_owner = self.holder.replace(to);
@@ -86,7 +87,7 @@ impl Record {
             self.enter(ServiceState::Started, step.at, reason);
             self.end_order(step.folded, code, Some(step.name_of(from)), failure.text());
         } else if !was_source || failure.code == Some(OCF_NOT_RUNNING) {
-            // It runs on neither node: the remains are stopped, then the service is recovered.
+            // The VM runs on neither node: clean up with a stop, then recover the service.
             self.tried.clear();
             self.check_failed = true;
             self.fail(step, from, failure);
@@ -124,7 +125,7 @@ impl Record {
 }
 
 impl Replicated {
-    /// An operator's request that can no longer be carried out.
+    /// Declines an operator's request that can no longer be carried out.
     pub(crate) fn fold_decline(&mut self, at: Time, conf: &Conf, service: &ServiceName, folded: &mut Folded) {
         // Another request may have replaced it before the decision was delivered.
         let declined = self.services.get(service).and_then(|record| Some((record, record.asked_to_migrate()?)));

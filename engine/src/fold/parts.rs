@@ -1,4 +1,4 @@
-//! Failures and restarts of single resources of a started service (rhel6.md#fault-isolation): the service stays
+//! Failures and restarts of individual resources of a started service (rhel6.md#fault-isolation): the service stays
 //! started and keeps its epoch. Only the list of stopped resources changes.
 
 use std::collections::BTreeSet;

@@ -22,7 +22,7 @@ impl Record {
         step.fact(FactSeverity::Info, FactKind::ServiceMigrating, text, Some(reason));
     }
 
-    /// Takes in the report of the next node. Reports of other nodes are outdated: they no longer hold the service.
+    /// Applies the next node's report. Reports from other nodes are stale: those nodes no longer hold the service.
     pub(crate) fn preparation_reported(&mut self, step: &mut Step<'_>, from: NodeId, outcome: &ReportOutcome) {
         let Some(preparation) = self.preparation.as_mut().filter(|it| it.on == from) else { return };
         match outcome {
@@ -54,13 +54,13 @@ impl Step<'_> {
 }
 
 impl Replicated {
-    /// For a node that left, was lost or rejoins.
+    /// Drops the preparations on a node that left, was lost or is rejoining.
     pub(crate) fn forget_preparations(&mut self, node: NodeId) {
         self.end_preparations(|it| it.on == node);
         self.forget_readiness(Some(node));
     }
 
-    /// For a joining member of an older release, which does not support preparations.
+    /// Drops all preparations when a member joins whose release does not support them.
     pub(crate) fn forget_all_preparations(&mut self) {
         self.end_preparations(|_| true);
     }

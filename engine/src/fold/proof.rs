@@ -1,5 +1,5 @@
-//! The proof of fence methods: an agent's exit code is only a claim. A node that returns with a new boot ID proves
-//! the method (architecture.md#fencing).
+//! Verifies fence methods: an agent's exit code is only a claim. A node that returns with a new boot ID proves the
+//! method (architecture.md#fencing).
 
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, Time};
@@ -66,7 +66,7 @@ impl Replicated {
         }
     }
 
-    /// A node that is to be fenced has returned with its old boot ID. If an agent had reported success, this was
+    /// A node that is to be fenced has returned with its old boot ID. If an agent had reported success, that report was
     /// wrong, and the next attempt is due.
     pub(crate) fn disprove(&mut self, at: Time, conf: &Conf, node: NodeId, folded: &mut Folded) {
         let claimed = self.lost.get_mut(&node).and_then(|lost| Some((lost.claimed()?, lost)));

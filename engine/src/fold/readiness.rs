@@ -1,5 +1,5 @@
-//! A node reports how far it is with resources that are always ready (`shared::conf::overlap`). The service itself is
-//! not affected.
+//! A node reports the status of its always-ready resources (`shared::conf::overlap`). The service itself is not
+//! affected.
 
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, ServiceName, Time};
@@ -11,7 +11,7 @@ use crate::state::record::{Readiness, Record};
 use crate::state::replicated::Replicated;
 
 impl Replicated {
-    /// Takes in the report of a node that keeps resources of the service ready. Others report too late.
+    /// Applies the report of a node that keeps the service's resources ready. Reports from other nodes are stale.
     pub(crate) fn fold_readiness(
         &mut self,
         at: Time,
@@ -25,8 +25,8 @@ impl Replicated {
         }
     }
 
-    /// For a node that left, was lost or rejoins; `None`: for all, because a joining member of an older release does
-    /// not know of them.
+    /// Clears the readiness of a node that left, was lost or is rejoining. `None` clears all nodes, because a joining
+    /// member of an older release does not support readiness.
     pub(crate) fn forget_readiness(&mut self, node: Option<NodeId>) {
         let concerns = |id: &NodeId| node.is_none_or(|node| node == *id);
         for name in self.services.select(|_, record| record.ready.keys().any(concerns)) {

@@ -25,7 +25,7 @@ enum Handling {
     Order,
     /// The request sets a flag and is complete.
     Mark,
-    /// The same, for this node.
+    /// Like `Mark`, but sets the flag on this node.
     MarkNode(NodeId),
 }
 
@@ -280,12 +280,12 @@ pub(crate) fn requested(request: &Request) -> Reason {
 }
 
 impl Record {
-    /// Outdates all decisions and reports about the previous state.
+    /// Invalidates all decisions and reports about the previous state.
     fn bump(&mut self) {
         self.epoch.0 += 1;
     }
 
-    /// From now on, the service carries out this request.
+    /// Makes this the service's current request.
     fn take_order(&mut self, at: Time, from: NodeId, request: &Request) {
         self.order = Some(Order {
             request: request.clone(),
@@ -298,13 +298,13 @@ impl Record {
         self.tried.clear();
         self.prefer = None;
         self.avoid = None;
-        // A request that sets the node or the state of the service ends its return from standby; a convalescence does
-        // not.
+        // A request that sets the node or the state of the service cancels its return after standby; a convalesce
+        // request does not.
         if !matches!(request.command, Command::Convalesce { .. }) {
             self.home = None;
         }
-        // A decision in progress was made without this request. While the service has an owner, its epoch stays, so
-        // that the owner's reports count.
+        // An in-flight decision predates this request. The epoch is kept while the service has an owner, so that the
+        // owner's reports stay valid.
         if self.holder.is_none() {
             self.bump();
         }
@@ -312,8 +312,8 @@ impl Record {
 
     fn freeze(&mut self, step: &mut Step<'_>, frozen: bool, reason: Reason) {
         self.frozen = frozen;
-        // Decisions from before the freeze must not be carried out. If the owner is busy, the epoch stays and its
-        // reports count. Otherwise the owner reports again what has stopped meanwhile.
+        // Decisions from before the freeze must not be carried out. If the owner is busy, the epoch is kept and its
+        // reports stay valid. Otherwise the owner reports again what has stopped meanwhile.
         if frozen || self.holder.is_none() || self.state == ServiceState::Started {
             self.bump();
         }

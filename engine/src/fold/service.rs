@@ -34,7 +34,7 @@ impl Record {
         self.home = self.home.filter(|home| *home != node);
     }
 
-    /// Why a completed stop was not complete; `None`: everything has stopped. Returned once.
+    /// Why a finished stop left resources running; `None`: everything has stopped. Returned once.
     pub(crate) fn take_unstopped(&mut self) -> Option<Sentence> {
         std::mem::take(&mut self.unstopped).then(|| self.failure.as_ref().map(Failure::sentence)).flatten()
     }
@@ -138,17 +138,17 @@ impl Record {
         step.fact(FactSeverity::Info, FactKind::ServiceStopping, text, Some(reason));
     }
 
-    /// The service moves because of standby, or returns.
+    /// Records the home node when the service moves for standby, or clears it on return.
     pub(crate) fn remember_home(&mut self, reason: &Reason) {
         match reason {
-            // The first node counts: the service may be moved again from where it went.
+            // Keep the original node: the service may be moved again from its new node.
             Reason::Standby { .. } => self.home = self.home.or(self.holder),
             Reason::HomeAgain { .. } => self.home = None,
             _ => {}
         }
     }
 
-    /// The service moves for its connectivity targets; the number of such moves is limited.
+    /// Records a connectivity-driven move; the number of such moves is limited.
     pub(crate) fn remember_target_move(&mut self, step: &Step<'_>, to: NodeId, reason: &Reason) {
         if matches!(reason, Reason::BetterNode { targets: Some(_), .. }) {
             let (at, window_ms) = (step.at, step.conf.connectivity.window_ms);
@@ -382,13 +382,13 @@ impl Record {
         }
     }
 
-    /// What did not stop on one of two nodes stays with that node.
+    /// If the stop failed on one of the two nodes, the service stays assigned to that node.
     fn keep_unstopped(&mut self, step: &Step<'_>) {
         let node = self.failure.as_ref().and_then(|failure| step.conf.node(&failure.node));
         self.holder = node.map(|node| node.id).filter(|_| step.protocol >= 7);
     }
 
-    /// An operator requested a start, and the service is stopped before because an earlier stop failed.
+    /// An operator requested a start, and the service is stopped first because an earlier stop failed.
     fn is_being_enabled(&self) -> bool {
         self.after == AfterStop::Disabled
             && matches!(&self.order, Some(order) if matches!(order.request.command, Command::Enable { .. }))

@@ -1,4 +1,4 @@
-//! Standby in the shared state. A service that moves away because of it remembers where it came from.
+//! Standby in the shared state. A service that is moved away for standby records its original node.
 //!
 //! Standby is an administrator's intent: it persists across restarts of the daemon and of the whole cluster.
 

@@ -60,7 +60,7 @@ impl Step<'_> {
     }
 }
 
-/// A request is complete, on this node if it concerns one.
+/// The outcome of a successful request, with the node involved, if any.
 pub(crate) fn done(owner: Option<NodeName>) -> Outcome {
     Outcome { code: ResultCode::Success, owner, text: String::new() }
 }

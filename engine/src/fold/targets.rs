@@ -19,7 +19,7 @@ impl Replicated {
         changed: &[&TargetStatus],
         folded: &mut Folded,
     ) {
-        // A member of an older release does not know of it, and all members must have the same state.
+        // A member of an older release does not support this, and all members must have the same state.
         if self.protocol() < 4 {
             return;
         }

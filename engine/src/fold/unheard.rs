@@ -1,8 +1,7 @@
 //! Requests that a rejoining node accepted while it was separated from this side of the cluster.
 //!
-//! The newest quorate history wins (architecture.md#quorum), so these requests have no effect. The operators were
-//! told that they were accepted, so an event reports each of them. Called for every hello of a joining node; does not
-//! change the state.
+//! The newest quorate history wins (architecture.md#quorum), so these requests have no effect. The operators saw them
+//! accepted, so an event reports each of them. Called for every hello of a joining node; does not change the state.
 
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, Time};

@@ -1,21 +1,21 @@
-//! How often resources that are always ready have failed on this node, and when they are started again.
+//! Failure counts and retry times of the always-ready resources on this node.
 
 use shared::ids::Time;
 use shared::status::Failure;
 
 use crate::state::record::Readiness;
 
-/// The pause after the first failure. Each further failure doubles it.
+/// The delay after the first failure. Doubles with each further failure.
 const PAUSE_MS: u64 = 5_000;
 
-/// The longest pause. When the resources have run for this long, earlier failures no longer count.
+/// The maximum delay. When the resources have run for this long, earlier failures no longer count.
 const PAUSE_MAX_MS: u64 = 600_000;
 
 /// The results of earlier attempts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Attempts {
     failures: u32,
-    /// Until all resources run again.
+    /// Kept until all resources are running again.
     pub(crate) failure: Option<Failure>,
     /// When the next attempt starts.
     pub(crate) next: Option<Time>,
@@ -24,7 +24,7 @@ pub(crate) struct Attempts {
 }
 
 impl Attempts {
-    /// An attempt has failed. The argument is the time since which all resources had been running, if ever.
+    /// Records a failed attempt. The argument is the time at which all resources were up, if they ever were.
     pub(crate) fn note(&mut self, since: Option<Time>, failure: Option<Failure>, now: Time) {
         if since.is_some_and(|since| now.since_ms(since) >= PAUSE_MAX_MS) {
             self.failures = 0;

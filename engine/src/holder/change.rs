@@ -108,7 +108,7 @@ pub(crate) struct Running {
     pub(crate) epoch: Epoch,
     pub(crate) checks: Vec<Check>,
     pub(crate) change: Option<Box<Change>>,
-    /// Failed subtrees that wait for their change.
+    /// Failed subtrees that are queued for recovery.
     pub(crate) queue: VecDeque<Mending>,
 }
 
@@ -129,7 +129,7 @@ impl Running {
         }
     }
 
-    /// Checks exactly the resources that should run and are not being changed. Existing checks keep their time;
+    /// Checks exactly the resources that should run and are not being changed. Existing checks keep their schedule;
     /// running checks of other resources are aborted.
     pub(crate) fn plan_checks(&mut self, service: &Service, parts: &Parts, now: Time, agents: &mut Agents<'_>) {
         let resting = parts.resting(service);

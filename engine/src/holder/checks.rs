@@ -68,7 +68,7 @@ impl Check {
         }
     }
 
-    /// Starts the full interval of every depth.
+    /// Restarts the interval at every depth.
     pub(crate) fn postpone(&mut self, now: Time) {
         for level in &mut self.levels {
             level.due = (level.interval_ms > 0).then(|| now.plus_ms(level.interval_ms));
@@ -86,7 +86,7 @@ impl Check {
         self.again = true;
     }
 
-    /// Missed checks are made up immediately.
+    /// Runs missed checks immediately.
     pub(crate) fn make_up(&mut self, now: Time) {
         if self.run.is_none() && std::mem::take(&mut self.again) {
             self.soon(now);

@@ -58,7 +58,7 @@ impl StopFor {
     }
 }
 
-/// The state of a service on this node, and its surroundings.
+/// The state of a service on this node, and its context.
 #[derive(Clone, Copy)]
 pub(crate) struct Ask<'a> {
     pub(crate) duty: Duty,
@@ -114,7 +114,7 @@ impl<'a> Grants<'a> {
         self.record(service).filter(|record| record.holder == Some(self.me))
     }
 
-    /// Whether this node owns the service, prepares for it, or starts resources that are always ready.
+    /// Whether this node owns the service, prepares for it, or starts always-ready resources.
     pub(crate) fn concerns_me(&self, service: &ServiceName) -> bool {
         let is_spare = |(state, conf): (&Replicated, &Conf)| state.spare(conf, service, self.me) == Some(Spare::Start);
         self.record(service).is_some_and(|record| record.holder == Some(self.me) || record.is_prepared_on(self.me))
@@ -122,7 +122,7 @@ impl<'a> Grants<'a> {
     }
 }
 
-/// A report of the holder to the group.
+/// A report from the holder to the group.
 #[derive(Debug)]
 pub(crate) enum Said {
     Report {
@@ -140,7 +140,7 @@ pub(crate) enum Said {
         service: ServiceName,
         leftovers: Vec<Leftover>,
     },
-    /// The progress of this node with resources that are always ready.
+    /// The status of the always-ready resources on this node.
     Readiness {
         service: ServiceName,
         readiness: Readiness,

@@ -23,10 +23,10 @@ use crate::message::{PartRemedy, ReportOutcome};
 use crate::state::leftovers::Leftover;
 use crate::state::record::Record;
 
-/// When a failed stop is repeated, if this node cannot continue without it.
+/// Retry interval for a failed stop that blocks this node.
 const STOP_AGAIN_MS: u64 = 10_000;
 
-/// How much of an agent's output is part of a failure: enough for the last lines, small enough for a message.
+/// How much of an agent's output is kept with a failure: enough for the last lines, small enough for a message.
 const OUTPUT_KEPT_BYTES: usize = 2_000;
 
 /// A service that runs, or may run, on this node.
@@ -52,7 +52,7 @@ pub(crate) enum Work {
         epoch: Epoch,
         walk: Walk,
     },
-    /// Resources that are always ready are running or starting.
+    /// Always-ready resources are running or starting.
     Ready(Ready),
     /// The service migrates from or to this node. A completed and reported migration waits for the state.
     Moving {
@@ -89,7 +89,7 @@ impl Held {
         Self { local, work: Work::Stopped { purpose: StopFor::Foreign } }
     }
 
-    /// Adjusts the service to its task.
+    /// Reconciles the service with its assigned task.
     pub(crate) fn follow(&mut self, now: Time, ask: Ask<'_>, agents: &mut Agents<'_>, said: &mut Vec<Said>) {
         let was_stopping = matches!(self.work, Work::Stopping { .. });
         self.local.is_untried = ask.record.is_some_and(Record::is_untried);
@@ -135,7 +135,7 @@ impl Held {
                 self.start_prepared(now, epoch, ask, agents);
             }
             (Duty::Start(epoch), _) => self.start(now, epoch, ask, agents),
-            // The state has the service as started because the completed start was reported.
+            // The service is marked as started because the completed start was reported.
             (Duty::Run(epoch), Work::Starting { walk, .. } | Work::Moving { walk, .. }) => {
                 let mut running = local.run(now, epoch, std::mem::take(&mut walk.skipped), agents);
                 running.check_soon(&walk.started_before, now);
@@ -156,12 +156,12 @@ impl Held {
             // A failed check has no effect while the service is frozen; it is reported when the service is unfrozen.
             (Duty::Run(_), Work::StartFailed { .. } | Work::StopFailed { .. }) if ask.is_frozen() => {}
             (Duty::Run(epoch), Work::StartFailed { .. }) => {
-                // The state has the service as running, but some resources are not running.
+                // The service is marked as running, but some resources are not running.
                 *work = Work::StopFailed { epoch, again: None };
                 said.push(local.report(epoch, ReportOutcome::CheckFailed { failure: local.not_whole(now) }));
             }
             (Duty::Run(epoch), Work::StopFailed { epoch: failed, .. }) if *failed != epoch => {
-                // The report in the earlier epoch was too late; the state still has the service as running.
+                // The report in the earlier epoch was too late; the service is still marked as running.
                 *failed = epoch;
                 said.push(local.report(epoch, ReportOutcome::CheckFailed { failure: local.not_whole(now) }));
             }
@@ -198,8 +198,8 @@ impl Held {
                 self.keep_ready(now, spare, ask, agents);
             }
             (Duty::Foreign | Duty::Ready(_), Work::Stopping { .. } | Work::Stopped { .. }) => {}
-            // An operator has disabled the service although it did not stop, and was told so: nothing waits for the
-            // stop any more.
+            // An operator disabled the service and was warned that it did not stop. Nothing waits for the stop any
+            // more.
             (Duty::Foreign | Duty::Ready(_), Work::StopFailed { again: None, .. }) if ask.is_given_up() => {
                 *work = Work::Stopped { purpose: StopFor::Foreign };
             }
@@ -269,7 +269,7 @@ impl Held {
                     );
                 }
                 match walk.failure.take() {
-                    // Parts that failed to start are handled when the state has the service as started.
+                    // Parts that failed to start are handled once the service is marked as started.
                     None => (epoch, ReportOutcome::Started),
                     Some(failure) => {
                         *work = Work::StartFailed { epoch };
@@ -427,7 +427,7 @@ impl Held {
                 return;
             }
             let doubt = walk.doubt.take();
-            // The stop of an agent that is not installed succeeds: nothing can run (rhel6.md#agent-calls).
+            // A stop succeeds if the agent is not installed, since nothing can be running (rhel6.md#agent-calls).
             let succeeded = match doubt {
                 Some(_) => matches!(code, Some(7 | 5)),
                 None => code == Some(0) || (walk.operation == Operation::Stop && code == Some(5)),

@@ -18,7 +18,7 @@ use crate::holder::walk::{Agents, Walk, statuses};
 use crate::message::{PartRemedy, ReportOutcome};
 
 impl Local {
-    /// The service has started and the state knows it: parts that failed to start are handled, the others are
+    /// The service has started and the state reflects that: parts that failed to start are handled, the others are
     /// checked.
     pub(crate) fn run(
         &mut self,
@@ -37,8 +37,7 @@ impl Local {
 }
 
 impl Running {
-    /// The state has the service as started on this node: update the checks, report stopped parts, start the next
-    /// change.
+    /// The service is marked as started on this node: update the checks, report stopped parts, start the next change.
     pub(crate) fn follow(
         &mut self,
         local: &mut Local,
@@ -71,7 +70,8 @@ impl Running {
         self.plan_checks(&local.service, &local.parts, now, agents);
     }
 
-    /// The epoch of the state. The first one after a take-over starts the checks. Returns whether it is the first.
+    /// Adopts the epoch from the state. The first epoch after a takeover starts the checks. Returns whether it is the
+    /// first.
     fn take_epoch(&mut self, local: &mut Local, now: Time, epoch: Epoch, agents: &mut Agents<'_>) -> bool {
         let adopted = self.epoch != epoch && self.checks.is_empty() && self.change.is_none();
         self.epoch = epoch;
@@ -242,7 +242,7 @@ fn is_non_critical(service: &Service, top: &ResourceName) -> bool {
     find(service, top).is_some_and(|part| part.isolation.independent_subtree == 2)
 }
 
-/// The resources of the new tree: those that kept running as they are, the others stopped.
+/// Resource states for the new tree: resources that kept running keep their state, and the rest are stopped.
 fn carried_over(before: &[ResourceStatus], service: &Service, now: Time) -> Vec<ResourceStatus> {
     let mut resources = statuses(service, ResourceState::Stopped, now);
     for resource in &mut resources {

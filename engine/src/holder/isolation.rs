@@ -1,6 +1,6 @@
-//! The effect of a failed resource on its service (rhel6.md#fault-isolation): it is tolerated, one independent
-//! subtree is restarted, a non-critical one is stopped, or the whole service fails. The counts are kept on this node
-//! and start again with each start of the service.
+//! The effect of a failed resource on its service (rhel6.md#fault-isolation): it is tolerated, one independent subtree
+//! is restarted, a non-critical one is stopped, or the whole service fails. The counts are kept on this node and reset
+//! whenever the service starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use shared::ids::{ResourceName, Time};
 use crate::holder::subtree::{find, path, subtree, subtree_of};
 use crate::message::PartRemedy;
 
-/// What is done about a failed subtree, by the resource at its top.
+/// The recovery action for a failed subtree, identified by its root resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Mending {
     /// It is restarted in place.
@@ -20,7 +20,7 @@ pub(crate) enum Mending {
 }
 
 impl Mending {
-    /// The top of the subtree.
+    /// The root of the subtree.
     pub(crate) fn top(&self) -> &ResourceName {
         let (Self::Restart(top) | Self::Rest(top)) = self;
         top
@@ -49,7 +49,7 @@ pub(crate) enum Verdict {
 /// The parts of a running service: which are stopped, and their failures.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Parts {
-    /// Tops of the non-critical subtrees that are stopped.
+    /// Roots of the stopped non-critical subtrees.
     pub(crate) stopped: BTreeSet<ResourceName>,
     failures: BTreeMap<ResourceName, Vec<Time>>,
     restarts: BTreeMap<ResourceName, Vec<Time>>,
@@ -90,7 +90,7 @@ impl Parts {
                 if bounded {
                     seen.push(now);
                 }
-                // The subtrees inside start again with new counts.
+                // Nested subtrees restart with their counts reset.
                 let inside = subtree(part);
                 self.restarts.retain(|name, _| *name == part.name || !inside.contains(name));
                 return Some(Mending::Restart(part.name.clone()));
@@ -124,7 +124,7 @@ impl Parts {
         self.failures.remove(part);
     }
 
-    /// Every resource that is stopped because its part is.
+    /// All resources in the stopped parts.
     pub(crate) fn resting(&self, service: &Service) -> BTreeSet<ResourceName> {
         self.stopped.iter().flat_map(|part| subtree_of(service, part)).collect()
     }

@@ -1,4 +1,4 @@
-//! What this node knows about a service, in any state.
+//! Node-local data about a service, in any state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::holder::walk::{Agents, Walk};
 use crate::message::ReportOutcome;
 use crate::state::leftovers::Leftover;
 
-/// What this node knows about a service, in any state.
+/// Node-local data about a service, in any state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Local {
     /// The service as it was started or found, under the name of its record.
@@ -30,7 +30,7 @@ pub(crate) struct Local {
     pub(crate) is_untried: bool,
     /// Last reported as cleared.
     pub(crate) cleared_said: Vec<Leftover>,
-    /// For resources that are always ready while the service runs on another node.
+    /// For always-ready resources while the service runs on another node.
     pub(crate) attempts: Attempts,
 }
 
@@ -75,7 +75,7 @@ impl Local {
         false
     }
 
-    /// One of its resources has changed.
+    /// Records a change to one of the service's resources.
     pub(crate) fn mark(&mut self, name: &ResourceName, state: ResourceState, at: Time) {
         for resource in self.resources.iter_mut().filter(|resource| resource.name == *name) {
             resource.state = state;
@@ -89,12 +89,12 @@ impl Local {
         started.map(|resource| resource.name.clone()).collect()
     }
 
-    /// The result of a task.
+    /// Reports the result of a task.
     pub(crate) fn report(&self, epoch: Epoch, outcome: ReportOutcome) -> Said {
         Said::Report { service: self.service.name.clone(), epoch, outcome }
     }
 
-    /// The progress of its resources.
+    /// Reports the progress of the service's resources.
     pub(crate) fn progress(&self, epoch: Epoch) -> Said {
         Said::Progress { service: self.service.name.clone(), epoch, resources: self.resources.clone() }
     }

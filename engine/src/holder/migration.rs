@@ -1,4 +1,4 @@
-//! How this node moves a virtual machine away (`migrate_to`) or takes it on (`migrate_from`).
+//! How this node moves a virtual machine away (`migrate_to`) or receives one (`migrate_from`).
 
 use shared::ids::{Epoch, Time};
 

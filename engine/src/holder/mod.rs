@@ -1,8 +1,7 @@
 //! The services on this node, as assigned by the shared state: starts and stops their resources in order, checks
 //! them, and reports the results.
 //!
-//! The holder follows the state and makes no decisions. Its own knowledge (progress, running agents) stays on this
-//! node.
+//! The holder follows the state and makes no decisions. Its own data (progress, running agents) stays on this node.
 
 mod attempts;
 mod change;
@@ -49,7 +48,7 @@ pub(crate) struct Holder {
     pub(crate) held: BTreeMap<ServiceName, Held>,
     pub(crate) runs: Runs,
     probing: Probing,
-    /// The results of the first checks have been processed.
+    /// The results of the initial probes have been processed.
     claimed: bool,
     /// The content of `Action::KeepStarted`.
     kept: BTreeMap<ServiceName, Vec<Arc<Service>>>,
@@ -75,7 +74,7 @@ impl Holder {
         }
     }
 
-    /// All first checks have finished.
+    /// Whether all initial probes have finished.
     pub(crate) fn is_probed(&self) -> bool {
         self.probing.is_complete()
     }
@@ -109,7 +108,7 @@ impl Holder {
     pub(crate) fn claims(&self) -> BTreeMap<ServiceName, Claim> {
         self.held
             .iter()
-            // Resources that are always ready may run beside the service.
+            // Always-ready resources may run alongside the service.
             .filter(|(_, held)| !matches!(held.work, Work::Stopped { .. } | Work::Ready(_)))
             .map(|(name, held)| {
                 let whole = matches!(&held.work, Work::Running(running) if running.change.is_none());
@@ -118,7 +117,7 @@ impl Holder {
             .collect()
     }
 
-    /// No resource that failed to stop or is still stopping.
+    /// Whether no resource is still stopping or has failed to stop.
     pub(crate) fn is_idle(&self) -> bool {
         self.held.values().all(|held| matches!(held.work, Work::Stopped { .. }))
     }
@@ -155,7 +154,7 @@ impl Holder {
         self.held.values().all(|held| matches!(held.work, Work::Stopped { .. } | Work::StopFailed { .. }))
     }
 
-    /// Adjusts this node to the state, as far as anything has changed. Called after every event.
+    /// Reconciles this node with any changes in the state. Called after every event.
     pub(crate) fn reconcile(&mut self, now: Time, grants: Grants<'_>, actions: &mut Vec<Action>, said: &mut Vec<Said>) {
         let first = actions.len();
         if let Some((state, _)) = grants.state {
@@ -192,7 +191,7 @@ impl Holder {
                 let is_here = |name: &&ServiceName| self.held.contains_key(*name) || grants.concerns_me(name);
                 names.extend(changed.iter().filter(is_here).cloned());
                 names.extend(self.timetable.due(now).cloned());
-                // Resources that are always ready stop for an exclusive service.
+                // Always-ready resources stop for an exclusive service.
                 if let Some((_, conf)) = grants.state
                     && conf.exclusive_services().iter().any(|service| changed.contains(service))
                 {
@@ -297,7 +296,7 @@ impl Holder {
         held.local.resources = statuses(&service, ResourceState::Stopped, now);
         held.work = match state {
             ServiceState::Starting => Work::Starting { epoch, walk: Walk::start(&service) },
-            // A virtual machine that has migrated here comes before anything else.
+            // A virtual machine that has migrated here is handled first.
             ServiceState::Migrating => Work::Stopped { purpose: StopFor::Foreign },
             // The state expects a service here that this node does not know: stop it before anything else.
             ServiceState::Failed => Work::StopFailed { epoch, again: None },
@@ -328,7 +327,7 @@ impl Holder {
         held.handle_run_finished(now, node, id, code, output, said);
     }
 
-    /// The kernel reported a change of a resource. `failure`: the resource has certainly failed.
+    /// The kernel reported a change to a resource. `failure`: the resource has certainly failed.
     pub(crate) fn handle_noticed(
         &mut self,
         now: Time,
@@ -348,7 +347,7 @@ impl Holder {
         }
         let Some(failure) = failure.filter(|_| checked) else { return };
         match work {
-            // While a part is being changed, its resources disappear on purpose.
+            // Resources are expected to disappear while their part is being changed.
             Work::Running(running) if running.change.is_none() => {
                 running.take_check_failure(local, now, failure, said);
             }
@@ -389,15 +388,15 @@ impl Holder {
         self.timetable.first()
     }
 
-    /// The next event concerns every service on this node.
+    /// Makes the next event re-examine every service on this node.
     pub(crate) fn forget_timetable(&mut self) {
         self.timetable = Timetable::default();
     }
 }
 
 impl Holder {
-    /// Stops every virtual machine that this node does not know: with the state, the node discards the information
-    /// about arrived machines, and the others rely on its report that it runs nothing.
+    /// Stops every virtual machine that this node does not track. Discarding the state loses the record of incoming
+    /// migrations, and the other nodes rely on this node's report that it runs nothing.
     pub(crate) fn stop_guests(&mut self, conf: &Conf, actions: &mut Vec<Action>) {
         for service in conf.services.iter().filter(|service| can_migrate(service)) {
             if self.held.contains_key(&service.name) {

@@ -44,9 +44,9 @@ pub(crate) enum Found {
 pub(crate) struct FoundService {
     pub(crate) tree: Arc<Service>,
     pub(crate) claim: Claim,
-    /// Non-critical parts of a complete service that do not run, by the resource at their top.
+    /// Non-critical parts of a complete service that do not run, identified by their root resource.
     pub(crate) stopped_parts: BTreeSet<ResourceName>,
-    /// Only the resources that are always ready run, and all of them.
+    /// All always-ready resources are running, and no others.
     pub(crate) is_ready: bool,
 }
 
@@ -85,7 +85,7 @@ impl Probing {
         questions
     }
 
-    /// A result. Returns whether the run was one of these checks.
+    /// Records a result. Returns whether the run was one of these checks.
     pub(crate) fn handle_run_finished(&mut self, id: RunId, code: Option<i32>) -> bool {
         let Some((service, index)) = self.runs.remove(&id) else { return false };
         let found = match code {
@@ -141,8 +141,8 @@ impl Asked {
         Some(FoundService { tree: Arc::new(both), claim: Claim::Part, stopped_parts: BTreeSet::new(), is_ready: false })
     }
 
-    /// Whether a resource runs that only one node may run. The others may have been started here before a move, while
-    /// the service runs on another node.
+    /// Whether any single-node resource is running. The others may have been started here before a move, while the
+    /// service runs on another node.
     fn runs_as_owner(&self) -> bool {
         let trees = self.started.iter().chain(&self.configured).map(overlapping);
         let names = |tree: Service| {
@@ -167,7 +167,7 @@ impl Asked {
     }
 }
 
-/// Whether one name stands for two resources. This is possible only while one tree is replaced by another.
+/// Whether one name refers to two resources. This is possible only while one tree is replaced by another.
 fn has_twins(tree: &Service) -> bool {
     let mut names = BTreeSet::new();
     !shared::tree::start_order(tree).into_iter().all(|resource| names.insert(&resource.name))

@@ -22,7 +22,7 @@ impl Held {
         let Some(part) = ask.service(&self.local.service.name).map(always_ready) else { return };
         let is_known = part.tree == self.local.service.tree;
         if let Work::Preparing { walk, .. } = &self.work {
-            // The planned move was canceled. Only the other nodes know that everything has started.
+            // The planned move was canceled. The completed start is recorded only on the other nodes.
             let cancelled = walk.cancelled && walk.current.is_some();
             self.work = Work::Ready(Ready::new(Walk { cancelled, ..walk.clone() }));
         }
@@ -47,7 +47,7 @@ impl Held {
         }
     }
 
-    /// Reports its progress, unless the others know it.
+    /// Reports progress unless the other members already have it.
     pub(crate) fn report_readiness(&mut self, ask: Ask<'_>, said: &mut Vec<Said>) {
         let Local { attempts, service, .. } = &mut self.local;
         let readiness = match (&self.work, &attempts.failure) {

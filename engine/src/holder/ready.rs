@@ -32,7 +32,8 @@ impl Ready {
         local.attempts.failure = None;
     }
 
-    /// The result of a check or start. Here, non-critical resources count like the others: they should be ready, too.
+    /// The result of a check or start. Here, non-critical resources are treated like any other: they should be ready,
+    /// too.
     pub(crate) fn first_failure(&self) -> Option<&Failure> {
         let skipped = self.walk.skipped.first().map(|(_, failure)| failure);
         let of_start = self.walk.failure.as_ref().or(skipped).filter(|_| self.walk.current.is_none());

@@ -1,17 +1,17 @@
-//! Parts of a service's tree, by the resource at their top.
+//! Parts of a service's tree, identified by their root resource.
 
 use std::collections::BTreeSet;
 
 use shared::conf::model::{Resource, Service};
 use shared::ids::ResourceName;
 
-/// The nearest non-critical subtree around a resource, by its top.
+/// The root of the nearest non-critical subtree that contains a resource.
 pub(crate) fn non_critical_part(service: &Service, resource: &ResourceName) -> Option<ResourceName> {
     let path = path(&service.tree, resource)?;
     path.into_iter().rev().find(|part| part.isolation.independent_subtree == 2).map(|part| part.name.clone())
 }
 
-/// Names of everything in the subtree with this top; empty if there is none.
+/// Names of everything in the subtree with this root; empty if there is none.
 pub(crate) fn subtree_of(service: &Service, top: &ResourceName) -> BTreeSet<ResourceName> {
     find(service, top).map(subtree).unwrap_or_default()
 }
@@ -22,7 +22,7 @@ pub(crate) fn subtree(top: &Resource) -> BTreeSet<ResourceName> {
     names
 }
 
-/// From the top of the tree down to the resource.
+/// The path from the root of the tree to the resource.
 pub(crate) fn path<'a>(resources: &'a [Resource], name: &ResourceName) -> Option<Vec<&'a Resource>> {
     resources.iter().find_map(|resource| {
         if resource.name == *name {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shared::ids::{ServiceName, Time};
 
-/// One time per service, the earliest first.
+/// One deadline per service, earliest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Timetable {
     times: BTreeMap<ServiceName, Time>,

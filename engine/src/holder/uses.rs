@@ -1,5 +1,5 @@
-//! Resources that several services on this node share: a cluster file system, an export, a server. The last user
-//! stops them, like the agents of RHEL 6, which received the number of users (rhel6.md#agent-calls).
+//! Resources that several services on this node share: a cluster file system, an export, a server. The last user stops
+//! them, like the RHEL 6 agents, which received the number of users (rhel6.md#agent-calls).
 //!
 //! Updated by starts and stops; the holder adds resources that already run.
 
@@ -41,7 +41,7 @@ impl Uses {
         }
     }
 
-    /// The same for a whole service.
+    /// Like `take`, for a whole service.
     pub(crate) fn take_all(&mut self, service: &Service) {
         for resource in start_order(service) {
             self.take(&service.name, resource);
@@ -71,7 +71,7 @@ impl Uses {
     }
 
     /// Whether the new configuration gives a running service something that another service still has. The service
-    /// keeps its old tree meanwhile, unless another one waits for what it must release itself.
+    /// keeps its old tree meanwhile, unless another service is waiting for a resource in that tree.
     pub(crate) fn must_wait(&self, conf: &Conf, next: &Service) -> bool {
         leftovers::rival(&self.leftovers, conf, &next.name).is_some()
             && !leftovers::is_wanted(&self.leftovers, conf, &next.name)
@@ -89,7 +89,7 @@ impl Uses {
         others.find(|(_, other)| !things.is_empty() && other.things == things).map(|((name, _), _)| name.clone())
     }
 
-    /// A check of it has failed.
+    /// Records a failed check of the resource.
     pub(crate) fn fail(&mut self, service: &ServiceName, resource: &ResourceName) {
         if let Some(known) = self.by.get_mut(&(service.clone(), resource.clone())) {
             known.is_failed = true;

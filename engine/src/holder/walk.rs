@@ -113,7 +113,7 @@ impl Walk {
     }
 }
 
-/// The running agents, except for the first checks.
+/// The running agents, except for the initial probes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Runs {
     services: BTreeMap<RunId, ServiceName>,
@@ -135,7 +135,7 @@ impl Runs {
     }
 }
 
-/// The agent runs, started by actions.
+/// Starts agent runs by emitting actions.
 pub(crate) struct Agents<'a> {
     pub(crate) runs: &'a mut Runs,
     pub(crate) actions: &'a mut Vec<Action>,

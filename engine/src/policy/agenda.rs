@@ -11,7 +11,7 @@ use crate::state::replicated::Replicated;
 /// The services to examine next.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Agenda {
-    /// A change concerns all services: members, losses, the configuration.
+    /// A change affects all services: members, losses, the configuration.
     everything: bool,
     changed: BTreeSet<ServiceName>,
     /// Their next step depends on where others run, so they are examined after every change.

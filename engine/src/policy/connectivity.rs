@@ -50,7 +50,7 @@ impl ServiceView<'_> {
         load.more_targets(service, node, other)
     }
 
-    /// The limit of moves: when the service may move to the node for its targets again.
+    /// Rate limit: when the service may next move to this node for connectivity.
     fn may_move_at(&self, node: NodeId, now: Time) -> Time {
         let rules = &self.conf.connectivity;
         let forgotten = |at: Time| at.plus_ms(rules.window_ms);

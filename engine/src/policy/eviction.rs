@@ -23,7 +23,7 @@ pub(crate) enum Eviction {
     UnderWay,
 }
 
-/// Which services it may replace.
+/// Looks for a service to evict.
 pub(crate) fn evict(
     state: &Replicated,
     conf: &Conf,

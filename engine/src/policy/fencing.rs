@@ -14,7 +14,7 @@ use crate::state::replicated::{Replicated, node_name};
 /// services (architecture.md#fencing).
 pub const GRACE_MS: u64 = 10_000;
 
-/// The same after an announced restart: a package may be installed meanwhile, and nothing has failed.
+/// The grace period after an announced restart: a package may be installed meanwhile, and nothing has failed.
 pub const RESTART_GRACE_MS: u64 = 30_000;
 
 /// How long the half with fewer services waits before it fences the other half (architecture.md#fencing): longer than
@@ -22,8 +22,8 @@ pub const RESTART_GRACE_MS: u64 = 30_000;
 /// device.
 pub const HEAD_START_MS: u64 = 2_000;
 
-/// How long a half without its service network waits before it fences the other half, beside the delay of its own
-/// fence devices. By then the other half, which can serve its clients, has finished.
+/// How long a half without its service network waits before it fences the other half, in addition to the delay of its
+/// own fence devices. By then the other half, which can serve its clients, has finished.
 pub const NO_LINK_WAIT_MS: u64 = 15_000;
 
 pub(crate) fn plan_fencing(state: &Replicated, conf: &Conf, local: &Local<'_>, plan: &mut Plan) {
@@ -72,13 +72,14 @@ pub(crate) fn due(
     let due = due_by_itself(state, conf, local, id, lost, methods)?;
     match local.losses.get(&id).and_then(|seen| seen.quorum_back).filter(|_| !lost.victim) {
         // Nodes whose return has restored quorum have not reported yet that they are back (rhel6.md#fence-methods).
-        // They get this time once: members that lose each other every few seconds must not delay the fencing forever.
+        // This delay applies only once: members that lose each other every few seconds must not delay the fencing
+        // forever.
         Some(since) => conf.fence_daemon.post_join_delay_s.map(|delay_s| due.max(since.plus_ms(delay_s * 1000))),
         None => Some(due),
     }
 }
 
-/// The same, however long there has been quorum.
+/// Like `due`, but ignores how long the cluster has been quorate.
 fn due_by_itself(
     state: &Replicated,
     conf: &Conf,

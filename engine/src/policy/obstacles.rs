@@ -41,7 +41,7 @@ pub(crate) fn no_place(state: &Replicated, conf: &Conf, service: &Service, recor
     Some(if crowded_out { crowded_out_by(service, &takers, &load) } else { Reason::NoNodeAllowed })
 }
 
-/// Why the services on other nodes leave none for this one.
+/// Why other services block this one from every node.
 pub(crate) fn crowded_out_by(service: &Service, takers: &[NodeId], load: &Load<'_>) -> Reason {
     let rival = takers.iter().find_map(|node| load.rival(*node, &service.name));
     Reason::ExclusiveConflict { rival: rival.cloned() }

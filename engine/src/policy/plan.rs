@@ -1,4 +1,4 @@
-//! The decisions of the policy, and what it uses beside the shared state.
+//! The policy's decisions, and its inputs other than the shared state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +46,7 @@ impl Flights {
         self.sent.contains(flight) || self.held_back.contains_key(flight)
     }
 
-    /// Whether one of them is about a service.
+    /// Whether any of these decisions is about a service.
     pub(crate) fn concern_services(&self) -> bool {
         self.sent.iter().chain(self.held_back.keys()).any(|flight| matches!(flight, Flight::Service(..)))
     }
@@ -55,7 +55,7 @@ impl Flights {
         self.sent.insert(flight);
     }
 
-    /// It has been delivered.
+    /// Marks a decision as delivered.
     pub(crate) fn land(&mut self, flight: &Flight) {
         self.sent.remove(flight);
     }
@@ -78,21 +78,21 @@ impl Flights {
 /// When this member detected a loss. This differs between members, so only the timing of decisions depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct LossSeen {
-    /// When the node was lost first: a short return does not restart a delay.
+    /// When the node was first lost. A brief return does not restart the delay.
     pub(crate) at: Time,
     pub(crate) reason: LeftReason,
-    /// When quorum was restored first after that.
+    /// When quorum was first restored after the loss.
     pub(crate) quorum_back: Option<Time>,
 }
 
-/// What the policy uses beside the shared state.
+/// The policy's inputs other than the shared state.
 pub(crate) struct Local<'a> {
     pub(crate) now: Time,
     pub(crate) losses: &'a BTreeMap<NodeId, LossSeen>,
     pub(crate) flights: &'a Flights,
     /// The nodes in the corosync ring.
     pub(crate) ring: &'a [NodeId],
-    /// The network of this node's services works here.
+    /// This node's service network is up.
     pub(crate) service_link_works: bool,
     pub(crate) sights: &'a Sights,
 }

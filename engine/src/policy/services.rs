@@ -23,7 +23,7 @@ use crate::state::replicated::{Replicated, node_name};
 use crate::state::rivals;
 use crate::types::AfterStop;
 
-/// How long after the cluster was formed no service starts while a founding member is not clean yet.
+/// How long service starts wait for all founding members to become clean after the cluster forms.
 const FOUNDING_PATIENCE_MS: u64 = 3_000;
 
 pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, agenda: &mut Agenda, plan: &mut Plan) {
@@ -113,7 +113,7 @@ impl<'a> ServiceView<'a> {
         Self { state, conf, name, record, service: conf.service(name), takers, due: Cell::new(None) }
     }
 
-    /// A decision is due at this time if no event occurs before.
+    /// A decision is due at this time if no event occurs first.
     pub(super) fn look_again(&self, at: Option<Time>) {
         self.due.set(self.due.get().into_iter().chain(at).min());
     }
@@ -212,7 +212,7 @@ impl ServiceView<'_> {
         self.migrate(service, to, &reason).or_else(|| self.stop(AfterStop::Relocate { to: Some(to) }, reason))
     }
 
-    /// To the best node that can run it, if it can migrate.
+    /// Migrates the service to the best eligible node, if it can migrate.
     fn migrate_away(&self, service: &Service, load: &Load<'_>, reason: &Reason) -> Option<(Decision, Reason)> {
         let ranked = rank(self.conf, service, self.record, self.takers, load);
         let (to, _) = ranked.into_iter().find(|(node, _)| Some(*node) != self.record.holder)?;
@@ -227,7 +227,7 @@ impl ServiceView<'_> {
         Some((Decision::Migrate { service: self.name.clone(), epoch: self.record.epoch, to }, reason.clone()))
     }
 
-    /// An operator's `migrate` request, or its end if it can no longer be carried out.
+    /// Carries out an operator's `migrate` request, or declines it if that is no longer possible.
     fn migrate_order(&self, service: &Service, reason: Reason) -> Option<(Decision, Reason)> {
         let to = self.record.asked_to_migrate()?;
         // A member of an older release has joined since and supports neither result: the request waits.
@@ -263,7 +263,7 @@ impl ServiceView<'_> {
     /// Nodes that joined after the service was placed and that its failover domain prefers to the current one
     /// (rhel6.md#use-of-scores).
     fn better_newcomer(&self, service: &Service, holder: NodeId, load: &Load<'_>, now: Time) -> Option<NodeId> {
-        // An owner whose daemon has just restarted is not a worse node because it has not reported yet.
+        // Do not rank the owner lower just because its restarted daemon has not reported yet.
         let ready = self.takers.contains(&holder) && !self.record.newcomers.is_empty();
         if !ready || obstacle(self.state, self.conf, self.name, self.record).is_some() {
             return None;

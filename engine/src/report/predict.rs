@@ -27,14 +27,14 @@ use crate::state::record::{PreparationStep, Record};
 use crate::state::replicated::{Replicated, node_name};
 use crate::types::{ConfText, ViewTag};
 
-/// After this many rounds, the policy repeats itself: show what happened so far, and stop.
+/// After this many rounds, assume that the policy is looping: stop and show the steps so far.
 const ROUNDS_MAX: usize = 200;
 
-/// How far in the future changes are considered that depend only on time, such as fencing delays.
+/// How far to look ahead for purely time-driven changes, such as fencing delays.
 const HORIZON_MS: u64 = 120_000;
 
 impl Engine {
-    /// The result of `assumption` now.
+    /// Predicts what would happen if `assumption` came true now.
     pub fn predict(&self, now: Time, assumption: &Assumption) -> Prediction {
         let Some(joined) = &self.joined else {
             let text = sentence!("this node has not joined the cluster yet; use another node").into();
@@ -218,7 +218,7 @@ impl<'a> Imagined<'a> {
         true
     }
 
-    /// All tasks in the state are complete.
+    /// Completes all pending tasks in the state.
     fn report(&mut self) -> bool {
         let at = self.now;
         let due: Vec<(NodeId, Report)> = self

@@ -1,4 +1,4 @@
-//! What this node knows about a `fence_node` that runs on it.
+//! Tracks a `fence_node` command that runs on this node.
 
 use shared::ids::{BootId, Time};
 
@@ -8,6 +8,6 @@ use crate::types::MethodTried;
 #[derive(Debug, Clone)]
 pub(crate) struct ByHand {
     pub(crate) boot: Option<BootId>,
-    /// The methods that were tried, and the latest time for the report.
+    /// The methods that were tried, and the deadline for the report.
     pub(crate) ended: Option<(Vec<MethodTried>, Time)>,
 }

@@ -1,5 +1,5 @@
 //! Addresses, disks and volumes that a new configuration has removed from a running service. Its node uses them until
-//! they are stopped, and longer if the service is frozen. No other service gets them before.
+//! they are stopped, and longer if the service is frozen. No other service gets them until then.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use shared::tree::start_order;
 /// Resources of an earlier configuration that a node may still use.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Leftover {
-    /// As the earlier configuration named it.
+    /// The name in the earlier configuration.
     pub resource: ResourceName,
     pub thing: Thing,
     /// The first configuration without it.
     pub since: ConfVersion,
 }
 
-/// By the service that had them.
+/// Keyed by the service that had the resources.
 pub(crate) type Leftovers = BTreeMap<ServiceName, Vec<Leftover>>;
 
 /// Resources that a service no longer has.

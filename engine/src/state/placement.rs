@@ -18,7 +18,7 @@ use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
 use crate::state::sights::Sights;
 
-/// The services on each node: those in the state, and those that are about to start.
+/// The services on each node, including those that are about to start.
 pub(crate) struct Load<'a> {
     state: &'a Replicated,
     conf: &'a Conf,
@@ -37,7 +37,7 @@ impl<'a> Load<'a> {
         Self { state, conf, compares_files, sights: None, added: BTreeMap::new(), asked: Cell::new(false) }
     }
 
-    /// The same, with the connectivity targets that members reach. Members of older releases do not report them.
+    /// Adds the connectivity targets that members reach. Members of older releases do not report them.
     pub(crate) fn seeing(mut self, sights: &'a Sights) -> Self {
         let counts = !self.conf.connectivity.targets.is_empty() && self.state.protocol() >= 4;
         self.sights = Some(sights).filter(|_| counts);
@@ -83,7 +83,7 @@ impl<'a> Load<'a> {
         self.state.services.on(node).contains(service) || added()
     }
 
-    /// The services on a node that cannot run beside this one.
+    /// The services on a node that cannot run alongside this one.
     pub(crate) fn excluded_by(&self, node: NodeId, service: &Service) -> Vec<ServiceName> {
         let rival = self.rival(node, &service.name).map(|rival| &rival.service);
         let exclusive = self.conf.exclusive_services();
@@ -96,7 +96,7 @@ impl<'a> Load<'a> {
         admission::rival(self.conf, service, |rival| self.compares_files && self.has(node, rival))
     }
 
-    /// The service on a node, if there is exactly one beside this one.
+    /// The only other service on a node, if there is exactly one.
     pub(crate) fn only_other(&self, node: NodeId, service: &ServiceName) -> Option<&ServiceName> {
         let there = self.state.services.on(node).iter().chain(self.added.get(&node).into_iter().flatten());
         let mut others = there.filter(|name| *name != service);
@@ -104,7 +104,7 @@ impl<'a> Load<'a> {
         others.next().filter(|_| others.next().is_none())
     }
 
-    /// Why the service cannot run beside the services of the node; `None`: it can.
+    /// Why the service cannot run alongside the node's services; `None`: it can.
     pub(crate) fn conflict(&self, node: NodeId, service: &Service) -> Option<Conflict<'a>> {
         let runs = |other: &ServiceName| self.has(node, other);
         let runs_others = || self.held(node, &service.name) > 0;
@@ -112,7 +112,7 @@ impl<'a> Load<'a> {
         rival.or_else(|| admission::exclusive_conflict(self.conf, service, runs, runs_others))
     }
 
-    /// Whether the service can run beside the services of the node.
+    /// Whether the service can run alongside the node's services.
     pub(crate) fn admits(&self, node: NodeId, service: &Service) -> bool {
         self.conflict(node, service).is_none()
     }
@@ -129,8 +129,8 @@ pub(crate) fn takers(state: &Replicated) -> Vec<NodeId> {
         .collect()
 }
 
-/// Whether the failover domain allows a node on which the service has not failed to start, but the services on all
-/// such nodes keep it away.
+/// Whether the failover domain allows a node on which the service has not failed to start, but other services block it
+/// on all such nodes.
 pub(crate) fn is_crowded_out(
     conf: &Conf,
     service: &Service,
@@ -177,7 +177,7 @@ fn candidates(conf: &Conf, service: &Service, record: &Record, online: &[NodeId]
     if let Some(sights) = load.sights {
         let targets = conf.targets_of(service);
         found.iter_mut().for_each(|(reaches, .., node)| *reaches = Reverse(sights.reaches(*node, &targets)));
-        // A node that has not reported yet counts like the worst one that has.
+        // A node that has not reported yet ranks the same as the worst one that has.
         let least = found.iter().filter_map(|(reaches, ..)| reaches.0).min();
         found.iter_mut().for_each(|(reaches, ..)| *reaches = Reverse(reaches.0.or(least)));
     }
@@ -215,7 +215,7 @@ pub(crate) fn first_without_targets(
     candidates.min_by_key(|&(_, level, ready, running, node)| (level, ready, running, node)).map(|(.., node)| node)
 }
 
-/// Rated as if the service did not run: that it runs on another node now is no reason to leave it there.
+/// Rated as if the service were stopped, so that its current node gets no advantage.
 pub(crate) fn is_no_worse(conf: &Conf, service: &Service, home: NodeId, holder: NodeId, takers: &[NodeId]) -> bool {
     let neutral = Situation { online: takers, owner: None, running: false };
     level(conf, service, home, neutral) >= level(conf, service, holder, neutral)

@@ -1,5 +1,4 @@
-//! Resources that are always ready (`shared::conf::overlap`): on which nodes they run beside the owner of their
-//! service.
+//! Always-ready resources (`shared::conf::overlap`): the nodes that run them in addition to the service's owner.
 
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, ServiceName};
@@ -25,7 +24,7 @@ impl Replicated {
         }
         let record = self.services.get(name).filter(|record| record.holder != Some(node) && record.is_in_use())?;
         let member = self.members.get(&node).filter(|member| !member.leaving && !member.goodbye)?;
-        // Members of older releases do not know which nodes are ready, and all must decide alike.
+        // Members of older releases do not track which nodes are ready, and all members must reach the same decision.
         if self.protocol() < 6 {
             return None;
         }
@@ -39,7 +38,7 @@ impl Replicated {
     }
 }
 
-/// Whether the service has resources that are always ready, and its failover domain contains the node.
+/// Whether the service has always-ready resources, and its failover domain contains the node.
 pub(crate) fn can_be_spare(conf: &Conf, service: &ServiceName, node: NodeId) -> bool {
     if !conf.always_ready_services().contains(service) {
         return false;

@@ -19,8 +19,8 @@ pub struct Record {
     pub holder: Option<NodeId>,
     pub last_owner: Option<NodeId>,
     pub frozen: bool,
-    /// Non-critical parts that the owner has stopped, by the resource at their top. If there are any, the service is
-    /// partial.
+    /// Non-critical parts that the owner has stopped, identified by their root resource. If there are any, the service
+    /// is partial.
     pub stopped_parts: BTreeSet<ResourceName>,
     pub epoch: Epoch,
     /// Consecutive restarts by the recovery policy (rhel6.md#states).
@@ -51,7 +51,7 @@ pub struct Record {
     /// Another node starts the overlapping resources, because the service will move there. Protocol 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preparation: Option<Preparation>,
-    /// The other nodes that run the resources that are always ready, or failed to. Protocol 6.
+    /// The other nodes that run the always-ready resources, or failed to. Protocol 6.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ready: BTreeMap<NodeId, Readiness>,
     /// Prefer this node at the next start.
@@ -69,7 +69,8 @@ pub struct Record {
     pub newcomers: BTreeSet<NodeId>,
     pub order: Option<Order>,
     pub resources: Vec<ResourceStatus>,
-    /// Moves to nodes that reached more connectivity targets, oldest first, as far as they count. Protocol 4.
+    /// Moves to nodes that reached more connectivity targets, oldest first. Holds only the moves that still count
+    /// against the limit. Protocol 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub target_moves: Vec<TargetMove>,
 }
@@ -91,7 +92,7 @@ pub enum PreparationStep {
     Failed,
 }
 
-/// The progress of a node with the resources that it keeps ready.
+/// The status of the resources that a node keeps ready.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Readiness {
@@ -124,7 +125,7 @@ pub struct Order {
 }
 
 impl Order {
-    /// It is a disable or a stop.
+    /// Whether the request is a disable or a stop.
     pub fn wants_down(&self) -> bool {
         matches!(self.request.command, Command::Disable { .. } | Command::Stop { .. })
     }
@@ -193,7 +194,7 @@ impl Record {
         self.state == ServiceState::Disabled && self.holder.is_some()
     }
 
-    /// Whether the resources that are always ready run on the node.
+    /// Whether the always-ready resources run on the node.
     pub(crate) fn is_ready_on(&self, node: NodeId) -> bool {
         self.holder == Some(node) || self.ready.get(&node) == Some(&Readiness::Ready)
     }
@@ -215,7 +216,7 @@ impl Record {
 }
 
 impl Record {
-    /// The node to which an operator wants it to migrate, until the migration was decided.
+    /// The migration target that an operator requested, until the migration is decided.
     pub(crate) fn asked_to_migrate(&self) -> Option<&NodeName> {
         match self.order.as_ref().filter(|order| !order.begun).map(|order| &order.request.command) {
             Some(Command::Migrate { to, .. }) => Some(to),

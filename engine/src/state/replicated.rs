@@ -101,8 +101,8 @@ pub(crate) fn node_name(conf: &Conf, id: NodeId) -> NodeName {
 }
 
 impl Replicated {
-    /// The lowest protocol of all members. Functions that need a higher one are disabled, because that member does
-    /// not support them.
+    /// The lowest protocol of all members. Features that need a higher one are disabled, because that member does not
+    /// support them.
     pub fn protocol(&self) -> u8 {
         self.members.values().map(|member| member.protocol).min().unwrap_or(1)
     }
@@ -179,8 +179,8 @@ impl Replicated {
         Some((format!("cannot remove {name}: the node is still a cluster member"), hint))
     }
 
-    /// The configuration against which members judge a new one: errors that it already had do not count. `Err`: why
-    /// the new one is refused.
+    /// The configuration that members validate a new one against; existing errors are ignored. `Err`: why the new one
+    /// is refused.
     pub(crate) fn accept(&self, now: &Conf, text: &str) -> Result<Conf, String> {
         let (next, _) = shared::conf::load(text).accept_after(&self.conf.text).map_err(|findings| {
             let errors = findings.into_iter().filter(|finding| finding.severity == Severity::Error);

@@ -18,7 +18,7 @@ use crate::state::record::Record;
 pub struct Services {
     records: BTreeMap<ServiceName, Record>,
     places: Places,
-    /// Since `take_changed`.
+    /// Services changed since the last `take_changed`.
     changed: BTreeSet<ServiceName>,
 }
 
@@ -26,7 +26,7 @@ pub struct Services {
 type Places = BTreeMap<NodeId, BTreeSet<ServiceName>>;
 
 impl Services {
-    /// The record of a service, for a change.
+    /// Mutable access to the record of a service.
     pub fn get_mut(&mut self, name: &ServiceName) -> Option<Changing<'_>> {
         let (name, record) = self.records.range_mut::<ServiceName, _>(name..=name).next()?;
         self.changed.insert(name.clone());
@@ -50,7 +50,7 @@ impl Services {
         }
     }
 
-    /// The names of some services, for a change of each.
+    /// The names of the matching services, so that the caller can modify each one.
     pub(crate) fn select(&self, wanted: impl Fn(&ServiceName, &Record) -> bool) -> Vec<ServiceName> {
         self.records.iter().filter(|(name, record)| wanted(name, record)).map(|(name, _)| name.clone()).collect()
     }
@@ -61,7 +61,7 @@ impl Services {
         self.places.get(&node).unwrap_or(&NONE)
     }
 
-    /// The same, with the nodes derived again from the records.
+    /// A copy with the node index rebuilt from the records.
     pub(crate) fn afresh(self) -> Self {
         self.records.into()
     }
@@ -152,7 +152,7 @@ impl Serialize for Services {
     }
 }
 
-/// The index follows from the records.
+/// The index is derived from the records.
 impl PartialEq for Services {
     fn eq(&self, other: &Self) -> bool {
         self.records == other.records

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use shared::ids::{NodeId, Time};
 use shared::status::TargetStatus;
 
-/// The number of changes that are kept. Older ones are removed; no service moves for a time that is not covered.
+/// The number of changes that are kept. Older ones are removed; no move is based on a period that is no longer covered.
 const CHANGES_MAX: usize = 32;
 
 /// The targets of all members.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sights {
     nodes: BTreeMap<NodeId, Sight>,
-    /// Grows when a node reaches or loses a target.
+    /// Incremented when a node reaches or loses a target.
     revision: u64,
 }
 
@@ -76,8 +76,8 @@ impl Sights {
         self.nodes.get(&node)?.changes.last()?.count(targets)
     }
 
-    /// Since when the comparison of two nodes has had this result without interruption; `None`: it does not have it
-    /// now, or one of the nodes has not reported.
+    /// The time since which the comparison of two nodes has held continuously. `None`: it does not hold now, or one of
+    /// the nodes has not reported.
     pub(crate) fn since(
         &self,
         targets: &[&str],
