@@ -1,4 +1,4 @@
-//! Names the corosync client libraries to the linker. Their headers are not needed: the declarations are our own.
+//! Links the corosync client libraries. Their headers are not needed, because we have our own declarations.
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");

@@ -1,5 +1,5 @@
-//! Creates the corosync.conf of this node: the text from `shared`, with values that only the node itself knows. Used
-//! by ricci before a start and by rgmanager for a new version, so that both write the same file. Resolves names,
+//! Creates the corosync.conf of this node: the text from `shared`, with values that are available only on the node.
+//! Used by ricci before a start and by rgmanager for a new version, so that both write the same file. Resolves names,
 //! which can block.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs as _, UdpSocket};

@@ -93,7 +93,7 @@ fn missing_scripts(next: &Loaded, present: Option<&Loaded>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// A new watchdog that this node cannot stop once it runs.
+/// A newly configured watchdog that this node cannot disarm.
 fn watchdog_without_end(next: &Loaded, present: Option<&Loaded>) -> Option<Finding> {
     let device = |loaded: &Loaded| loaded.conf.as_ref()?.rm.watchdog.clone();
     let path = device(next).filter(|path| present.and_then(device).as_ref() != Some(path))?;

@@ -1,5 +1,5 @@
-//! Reads the state of dlm and lvmlockd on this node, for `clustat` and ricci. Uses only files of the kernel and PID
-//! files, because queries to the daemons can block during a failure.
+//! Reads the state of dlm and lvmlockd on this node, for `clustat` and ricci. Uses only kernel files and PID files,
+//! because queries to the daemons can block during a failure.
 
 use std::fs;
 use std::path::Path;

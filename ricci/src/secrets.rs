@@ -89,7 +89,7 @@ impl Secrets {
         match self.read(name) {
             Ok(present) if present == value => return Ok(false),
             Ok(_) => return Err(SecretError::Other { name: name.to_owned() }),
-            // A file that holds no secret may be replaced by one.
+            // A file without a valid secret may be overwritten.
             Err(SecretError::Missing { .. } | SecretError::NoValue { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -181,7 +181,7 @@ pub fn findings(secrets: &Secrets, document: &Document) -> Vec<Finding> {
     secrets.missing(document).into_iter().map(finding).collect()
 }
 
-/// Arguments as an agent gets them.
+/// The arguments as passed to an agent.
 #[derive(Clone, Default)]
 pub struct Resolved {
     pub arguments: Vec<(String, String)>,

@@ -1,4 +1,4 @@
-//! The subcommands of the program `ricci`: `serve`, and the small ones that an administrator types on the node.
+//! The `ricci` subcommands: `serve`, and the utilities that an administrator runs on the node.
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};

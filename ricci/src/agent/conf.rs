@@ -20,7 +20,7 @@ use super::socket::{SocketError, unexpected};
 use super::{corosync_key, legacy, operations, takeover};
 use crate::corosync_conf;
 
-/// cluster.conf holds the passwords of fence devices.
+/// cluster.conf holds fence device passwords.
 const CONF_MODE: u32 = 0o600;
 /// corosync's own commands read it as any user.
 const COROSYNC_CONF_MODE: u32 = 0o644;
@@ -52,7 +52,7 @@ impl Head {
     }
 }
 
-/// The cluster.conf on disk, as it is.
+/// The cluster.conf on disk, unmodified.
 pub(super) async fn read(app: &App) -> Result<Option<(Head, String)>, ApiError> {
     let path = app.options.conf.clone();
     let bytes = files::off_loop(move || files::read(&path)).await?;

@@ -48,7 +48,7 @@ pub(super) async fn make(app: &App, who: &str) -> Result<CorosyncKey, ApiError> 
     Ok(CorosyncKey { key_base64 })
 }
 
-/// Stores the key that another node of the cluster made.
+/// Stores the key that another node of the cluster generated.
 pub(super) async fn put(app: &App, who: &str, key: &CorosyncKey) -> Result<(), ApiError> {
     let bytes =
         STANDARD.decode(key.key_base64.trim()).ok().filter(|bytes| BYTES.contains(&bytes.len())).ok_or_else(|| {

@@ -55,7 +55,7 @@ pub(super) fn start(what: &Start<'_>) -> Result<(), FileError> {
     // The running program itself, even if its file has been replaced by an upgrade.
     let mut command = tokio::process::Command::new("/proc/self/exe");
     command.arg("detach").arg("--pid-file").arg(pid_file).arg("--").arg(program).args(arguments);
-    // The child outlives its handle on purpose; tokio reaps it if it ends while ricci lives.
+    // The child outlives its handle on purpose; tokio reaps it if it exits while ricci is running.
     let child = command
         .envs(environment.iter().copied())
         .current_dir("/")

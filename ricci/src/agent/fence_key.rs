@@ -15,7 +15,7 @@ use super::tls;
 
 /// The maximum that fence_virtd reads.
 const BYTES_MAX: usize = 4096;
-/// Shorter ones can be guessed.
+/// Shorter keys can be guessed.
 const BYTES_MIN: usize = 32;
 
 /// Where fence_xvm looks for it (/etc/cluster/fence_xvm.key), beside cluster.conf.
@@ -57,7 +57,7 @@ pub(super) async fn make(app: &App, who: &str, make: &MakeFenceKey) -> Result<Fe
     Ok(FenceKey { key_base64 })
 }
 
-/// Stores the key that another node made; fence_xvm reads it at each call, so nothing has to be stopped.
+/// Stores the key that another node generated; fence_xvm reads it at each call, so nothing has to be stopped.
 pub(super) async fn put(app: &App, who: &str, key: &FenceKey) -> Result<(), ApiError> {
     let bytes = STANDARD.decode(key.key_base64.trim()).ok();
     let bytes = bytes.filter(|bytes| (BYTES_MIN..=BYTES_MAX).contains(&bytes.len())).ok_or_else(|| {

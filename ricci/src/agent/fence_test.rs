@@ -1,5 +1,5 @@
 //! Tests a fence device from this node. The agent gets its arguments on standard input, as in real fencing, but only
-//! with an action that switches nothing. Returns its output with secrets masked.
+//! with an action that changes nothing. Returns its output with secrets masked.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::problem::ApiError;
 use super::process::Run;
 use crate::secrets::Resolved;
 
-/// The slowest agents log in to a web page of a switch.
+/// The slowest agents log in to the web interface of a switch.
 const WAIT: Duration = Duration::from_secs(60);
 const ARGUMENTS_MAX: usize = 64;
 const VALUE_MAX: usize = 4096;

@@ -76,7 +76,7 @@ pub(super) fn remove_all(path: &Path) -> Result<(), FileError> {
     if path.exists() { remove(path).map(|_| ()) } else { Ok(()) }
 }
 
-/// Makes a folder and its parents; an existing one keeps its mode.
+/// Creates a folder and its parents; an existing one keeps its mode.
 pub(super) fn create_folder(path: &Path, mode: u32) -> Result<(), FileError> {
     fs::DirBuilder::new().recursive(true).mode(mode).create(path).map_err(FileError::at("create the folder", path))
 }

@@ -54,7 +54,7 @@ const OUTCOME_WAIT: Duration = Duration::from_secs(20);
 const STREAM_WAIT: Duration = Duration::from_secs(4);
 /// A resumed stream sends only the missed changes, and there may be none.
 const RESUME_WAIT: Duration = Duration::from_secs(1);
-/// rgmanager sends something every few seconds; silence this long means that it hangs.
+/// rgmanager sends data every few seconds; a gap this long means that it is hung.
 const STREAM_SILENCE: Duration = Duration::from_secs(12);
 
 type Answered<T> = Result<Json<T>, ApiError>;
@@ -87,7 +87,7 @@ pub(super) async fn node(State(app): Shared) -> Answered<NodeReport> {
     let (corosync, rgmanager) = tokio::join!(app.host.state(Daemon::Corosync), app.host.state(Daemon::Rgmanager));
     let mut corosync = corosync.map_err(|error| ApiError::internal(&error))?;
     let mut rgmanager = rgmanager.map_err(|error| ApiError::internal(&error))?;
-    // rgmanager runs only on the corosync of its own cluster; a report is given also when corosync does not respond.
+    // rgmanager runs only on the corosync of its own cluster; the report is returned even if corosync does not respond.
     let other_cluster = if rgmanager.running { None } else { takeover::other_cluster(&app).await.ok().flatten() };
     let rgmanager_program = app.options.rgmanager();
     (corosync.version, rgmanager.version) = tokio::join!(

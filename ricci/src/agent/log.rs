@@ -137,21 +137,21 @@ pub fn read_log(text: &str) {
     ["corosync", "rgmanager"].into_iter().for_each(|program| drop(parse_file(program, &lines)));
 }
 
-/// Lines without a time of their own belong to the line before.
+/// Lines without a timestamp belong to the previous line.
 fn parse_file(program: &str, lines: &[String]) -> Vec<LogLine> {
     let year = OffsetDateTime::now_utc().year();
     let mut at_ms = 0;
     let stamped = lines.iter().map(|line| {
         let (stamp, text) = split_stamp(line, year).unwrap_or((at_ms, line));
         at_ms = stamp;
-        // rgmanager names itself in each line, for the system log.
+        // rgmanager prefixes each line with its name, for the system log.
         let text = text.trim().trim_start_matches(program).trim_start_matches(": ").trim();
         LogLine { at_ms, program: program.to_owned(), text: text.to_owned() }
     });
     stamped.collect()
 }
 
-/// rgmanager stamps as RFC 3339 does; corosync as `Nov 21 02:00:00.123`, in UTC because it is started so.
+/// rgmanager uses RFC 3339 timestamps. corosync uses `Nov 21 02:00:00.123`, in UTC because ricci starts it that way.
 fn split_stamp(line: &str, year: i32) -> Option<(u64, &str)> {
     let millis = |at: OffsetDateTime| u64::try_from(at.unix_timestamp_nanos() / 1_000_000).ok();
     if let Some((stamp, text)) = line.trim_start().split_once(' ')

@@ -1,5 +1,5 @@
-//! ricci: the HTTP interface of one node over TLS. Pairing, cluster.conf and the corosync key on disk, start and stop of
-//! the cluster, agent metadata, fence tests and logs. Queries about the running cluster are forwarded to rgmanager.
+//! ricci: the HTTP interface of one node over TLS. Pairing, cluster.conf and the corosync key on disk, start and stop
+//! of the cluster, agent metadata, fence tests and logs. Queries about the running cluster are forwarded to rgmanager.
 //!
 //! `main` of the program `ricci` calls `serve` and the small commands. Nothing here decides about services, and
 //! nothing here uses the engine. Every request has a timeout, so a hanging rgmanager, agent, PAM module or client

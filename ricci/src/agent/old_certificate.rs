@@ -1,5 +1,5 @@
-//! Client certificates of X.509 version 1: the tools of RHEL 6 make them (`openssl req -x509` with a configuration that names
-//! no extensions), and the TLS library reads none before version 3.
+//! X.509 version 1 client certificates. The RHEL 6 tools generate them (`openssl req -x509` with no extensions
+//! configured), but the TLS library supports only version 3.
 //!
 //! Used by `tls` when the library rejects the version. Verifies only that the client has the key. As for all clients,
 //! the certificate's fingerprint determines the identity.
@@ -11,7 +11,7 @@ const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const SEQUENCE: u8 = 0x30;
 
-/// Whether the signature is made with the key of this certificate of version 1.
+/// Whether the signature was made with the key of this version 1 certificate.
 pub(super) fn is_signed(
     algorithms: &WebPkiSupportedAlgorithms,
     certificate: &[u8],

@@ -36,7 +36,7 @@ struct Record {
     boot_id: BootId,
 }
 
-/// The operation under way, or the last one.
+/// The current or most recent operation.
 #[derive(Debug)]
 pub(super) struct Operations {
     path: PathBuf,
@@ -121,7 +121,7 @@ impl Operations {
         if new_boot && !busy && app.host.starts_at_boot() {
             self.begin(app, HostOperationKind::Start, false, "start at boot").await?;
         }
-        // After the start was accepted, not before: a crash in between must not lose it.
+        // Write this only after the start is accepted, so that a crash in between cannot lose the start.
         files::write_atomic(&self.boot_id_path, app.boot_id.0.as_bytes(), 0o600)?;
         Ok(())
     }
@@ -140,7 +140,7 @@ impl Operations {
             Ok(()) => tracing::info!("{} of this node finished", name(record.operation.kind)),
             Err(why) => tracing::error!(error = why, "{} of this node failed", name(record.operation.kind)),
         }
-        // A reboot has ended when the node has booted again.
+        // A reboot is complete once the node has booted again.
         if record.operation.kind == HostOperationKind::Reboot && outcome.is_ok() {
             return;
         }
@@ -210,7 +210,7 @@ async fn carry_out(app: &App, record: &Record) -> Result<(), String> {
     }
 }
 
-/// systemd only says that a start failed; the daemon's own last lines say why.
+/// systemd reports only that a start failed; the daemon's last log lines give the reason.
 async fn start(app: &App, daemon: Daemon) -> Result<(), String> {
     let Err(error) = app.host.start(daemon).await else { return Ok(()) };
     let why = shared::chain(&error);

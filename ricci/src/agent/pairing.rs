@@ -13,7 +13,7 @@ use super::pam::{self, Verdict};
 use super::problem::ApiError;
 use crate::fingerprint::Fingerprint;
 
-/// Longest name a manager may give itself.
+/// Maximum length of a manager's label.
 const LABEL_MAX: usize = 100;
 
 /// Pins `fingerprint` if the request has valid credentials.
@@ -70,7 +70,7 @@ async fn prove(app: &App, request: PairRequest) -> Result<Result<(), String>, Ap
     }
 }
 
-/// Labels reach logs and terminals.
+/// Labels end up in logs and terminals.
 fn parse_label(label: &str) -> Result<String, ApiError> {
     let label = label.trim();
     let fits = !label.is_empty() && label.chars().count() <= LABEL_MAX && !label.chars().any(char::is_control);

@@ -68,12 +68,12 @@ impl Pins {
         self.snapshot().get(fingerprint).cloned()
     }
 
-    /// All, for `ricci status`.
+    /// All pins, for `ricci status`.
     pub(super) fn all(&self) -> Vec<Pin> {
         self.snapshot().values().cloned().collect()
     }
 
-    /// Pins a certificate; pinning it again renews the label. Takes effect after it is saved.
+    /// Pins a certificate; pinning it again updates the label. Takes effect after it is saved.
     pub(super) async fn add(&self, fingerprint: Fingerprint, label: String) -> Result<(), PinError> {
         let _one_at_a_time = self.changing.lock().await;
         let mut next = (*self.snapshot()).clone();

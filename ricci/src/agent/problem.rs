@@ -86,7 +86,7 @@ impl ApiError {
     }
 }
 
-/// The status that goes with a code.
+/// The HTTP status for an error code.
 fn status(code: ProblemCode) -> StatusCode {
     match code {
         ProblemCode::BadRequest => StatusCode::BAD_REQUEST,

@@ -56,14 +56,14 @@ pub(super) struct Spec {
     pub(super) method: Verb,
     pub(super) path: &'static str,
     pub(super) access: Access,
-    /// Longest body.
+    /// Maximum body size.
     pub(super) body_max: usize,
     /// After this timeout, the response is 504.
     pub(super) deadline_s: u64,
     pub(super) summary: &'static str,
     /// Name of the schema of the body, if it takes one.
     pub(super) takes: Option<&'static str>,
-    /// Success status, name of the schema of the answer.
+    /// Success status and name of the response schema.
     pub(super) gives: (u16, Option<&'static str>),
 }
 

@@ -89,7 +89,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// The next item, which must come within `wait`. Waiting again after `TooSlow` loses nothing.
+    /// The next item, which must arrive within `wait`. Waiting again after `TooSlow` loses nothing.
     pub(super) async fn next(&mut self, wait: Duration) -> Result<StreamItem, SocketError> {
         within(wait, self.item()).await
     }

@@ -97,7 +97,7 @@ fn describe(totem: &[(String, Value)], nodes: &[(String, Value)], members: &[(St
     };
     let names = texts(nodes, ".name");
     let addresses = texts(nodes, ".ring0_addr");
-    // Clusters that ricci sets up are always encrypted, also those of one node.
+    // Clusters that ricci sets up are always encrypted, even single-node ones.
     let encrypted = !matches!(of_totem("totem.crypto_cipher"), "" | "none");
     let packaged = !encrypted && matches!(&addresses[..], [(_, only)] if is_loopback(only));
     let mut list: Vec<String> = addresses
@@ -151,7 +151,7 @@ mod tests {
             "db1 already belongs to the corosync cluster \"prod\" (members: db1, 10.0.0.2). Remove it from that cluster \
              first, or choose another node"
         );
-        // One node with a real address may be the first of a cluster that grows.
+        // One node with a real address may be the first node of a growing cluster.
         let one = describe(&[], &nodes[..2], &[]);
         assert!(!one.packaged);
     }

@@ -52,7 +52,7 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    /// Reads the pair from the state folder, or makes and stores it there at the first start.
+    /// Reads the pair from the state folder, or generates and stores it there at the first start.
     pub(super) fn open(state_dir: &Path, hostname: &str) -> Result<Self, TlsError> {
         files::create_folder(state_dir, 0o700)?;
         let (certificate_path, key_path) = (state_dir.join(CERTIFICATE), state_dir.join("key.pem"));
@@ -118,7 +118,7 @@ impl Identity {
     }
 }
 
-/// Fills a buffer with random bytes fit for keys; false if the system has none.
+/// Fills a buffer with cryptographically secure random bytes; false if the system has none.
 pub(super) fn fill_random(buffer: &mut [u8]) -> bool {
     provider().secure_random.fill(buffer).is_ok()
 }

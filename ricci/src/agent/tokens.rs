@@ -11,7 +11,7 @@ use crate::fingerprint::sha256_hex;
 /// Long enough to carry the token from a terminal to a browser elsewhere.
 pub(super) const LIFE_MS: u64 = 15 * 60 * 1000;
 
-/// Digits without the ones that people mix up (I L O U).
+/// The token alphabet, without easily confused letters (I L O U).
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
 /// 16 digits of 5 bits: 80 bits, far beyond what rate-limited guessing reaches in 15 minutes.

@@ -37,7 +37,7 @@ struct Options {
     output: Option<PathBuf>,
 }
 
-/// A clock that never goes back and is still comparable between hosts that share one wall clock.
+/// A monotonic clock that is still comparable between hosts that share one wall clock.
 struct Clock {
     started: Instant,
     base: Duration,
@@ -90,7 +90,7 @@ async fn watch(options: &Options, mut trace: Trace) -> Result<ExitCode> {
     trace.line(json!({"event": "started", "local": member(handle.local()), "group": options.group}))?;
     let period = Duration::from_secs(1).checked_div(options.rate).unwrap_or(Duration::from_secs(3600));
     let mut tick = interval(period);
-    // A burst after a pause would make the trace say more about this program than about corosync.
+    // A burst after a pause would make the trace reflect this program rather than corosync.
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut sent = 0;
     let mut leaving = false;

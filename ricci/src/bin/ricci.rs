@@ -1,5 +1,4 @@
-//! The program `ricci`: one node's HTTP interface (`serve`) and the commands that an administrator types on the node to
-//! pair it and to look at it.
+//! The `ricci` program: one node's HTTP interface (`serve`) and the local commands for pairing and inspecting the node.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 use std::io::{self, Write as _};

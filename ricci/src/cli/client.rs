@@ -21,7 +21,7 @@ pub const SOCKET_VARIABLE: &str = "RGMANAGER_SOCKET";
 /// fails, this takes until corosync has formed a new ring.
 pub const ACCEPT_LIMIT: Duration = Duration::from_secs(30);
 
-/// A command that waits longer prints what it waits for.
+/// After this delay, a command prints what it is waiting for.
 pub const NOTICE_AFTER: Duration = Duration::from_secs(12);
 
 /// Why a request failed.

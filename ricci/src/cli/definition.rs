@@ -83,7 +83,7 @@ impl Live {
 pub enum Operands {
     /// All of one kind.
     Each(Completes),
-    /// First one of these words, then this.
+    /// One of these words, followed by operands of the given kind.
     Words(&'static [&'static str], Completes),
 }
 

@@ -71,7 +71,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// The error is a text that was requested (usage, version), or what is wrong with the arguments.
+/// The error is either requested text (usage, version) or a message about invalid arguments.
 fn parse(arguments: Vec<String>) -> Result<Options, Result<String, String>> {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let (mut nodes, mut ask) = (Vec::new(), true);

@@ -1,4 +1,4 @@
-//! `fence_check`: tests all fence devices with their status action, which switches nothing, and prints one line per
+//! `fence_check`: tests all fence devices with their status action, which changes nothing, and prints one line per
 //! method (rhel6.md#fencing-commands). Designed for cron: only one instance runs, and none while a node is being
 //! fenced.
 

@@ -1,4 +1,5 @@
-//! What dlm runs to fence a node (`fence_all` of dlm.conf(5)): waits until rgmanager has fenced it. dlm keeps GFS2 blocked until then.
+//! The fence handler for dlm (`fence_all` of dlm.conf(5)): waits until rgmanager has fenced it. dlm keeps GFS2 blocked
+//! until then.
 
 use std::io::{self, Read as _};
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! What DRBD runs to fence the other node (handler `fence-peer` of drbd.conf(5)): waits until rgmanager has fenced it. DRBD keeps the
-//! data blocked until then.
+//! The fence handler for DRBD (`fence-peer` in drbd.conf(5)): waits until rgmanager has fenced it. DRBD keeps the data
+//! blocked until then.
 //!
 //! A node whose own data may be outdated does not fence the other one.
 
@@ -38,7 +38,7 @@ fn volume(states: &str, minor: &str) -> anyhow::Result<String> {
     line.map(str::to_owned).with_context(|| format!("DRBD does not report the state of volume {minor}"))
 }
 
-/// DRBD knows a node by its host name, which can be longer or shorter than its name in cluster.conf.
+/// DRBD identifies a node by its host name, which can be longer or shorter than its name in cluster.conf.
 fn find(socket: &Path, peer: &str) -> anyhow::Result<NodeId> {
     let Reply::Status { status } = Client::connect(socket, QUICK)?.ask(&Ask::Status, QUICK)? else {
         bail!("rgmanager does not report its status");

@@ -45,7 +45,7 @@ enum Parsed {
     Dump,
     Version,
     Usage,
-    /// A sentence for stderr; the usage follows if set.
+    /// A message for stderr; the usage follows if set.
     Refused {
         sentence: String,
         usage: bool,

@@ -1,7 +1,8 @@
-//! Waits until rgmanager has fenced a node, for clients that need that: dlm and DRBD. A failed node is fenced once.
+//! Waits until rgmanager has fenced a node, for clients that depend on fencing: dlm and DRBD. A failed node is fenced
+//! once.
 //!
-//! They also request fencing if only their own connection to the node failed. rgmanager does not notice that; then the
-//! node is fenced for them.
+//! These clients also request fencing if only their own connection to the node failed. rgmanager cannot detect that, so
+//! the node is fenced on their behalf.
 
 use std::path::Path;
 use std::thread;
@@ -18,7 +19,8 @@ use super::members;
 
 /// Time limit for connections and queries.
 const QUICK: Duration = Duration::from_secs(2);
-/// rgmanager sees a failed node at the same moment as its client. It has this time before corosync is asked whether the node is still there.
+/// rgmanager detects a failed node at the same time as its client. Wait this long before checking whether the node is
+/// still in corosync.
 const SETTLED: Duration = Duration::from_secs(5);
 /// A reload replaces rgmanager within a few seconds. After this time without it, another node has to fence.
 const ABSENT: Duration = Duration::from_secs(30);
@@ -38,7 +40,7 @@ pub(super) struct Victim {
 /// The client that needs the node to be fenced.
 pub(super) struct Client<'a> {
     pub(super) name: &'a str,
-    /// Whether it still needs that, if rgmanager sees no failure.
+    /// Whether the client still needs fencing when rgmanager detects no failure.
     pub(super) is_waiting: &'a dyn Fn() -> bool,
 }
 
@@ -119,7 +121,7 @@ fn judge(status: &ClusterStatus, victim: Victim, is_settled: bool) -> Verdict {
 fn is_in_corosync(node: NodeId) -> bool {
     match members::of_corosync(QUICK) {
         Ok(known) => known.nodes.iter().any(|one| one.id == node && one.online),
-        // If corosync is busy, it is asked again.
+        // If corosync is busy, the query is retried.
         Err(error) => error.errno_text == "Connection refused",
     }
 }

@@ -70,7 +70,7 @@ pub(super) fn of_corosync(limit: Duration) -> Result<Members, NoMembers> {
     })
 }
 
-/// Whether a quorum device is configured and gives no vote. `false` also if corosync does not answer.
+/// Whether a quorum device is configured but not voting. Also `false` if corosync does not respond.
 pub(super) fn is_device_silent(limit: Duration) -> bool {
     let silent = block_on(async {
         if query::values("quorum.device.model", limit).await?.is_empty() {

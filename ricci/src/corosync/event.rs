@@ -22,7 +22,7 @@ pub enum LeftReason {
     NodeDown,
     /// The process ended without leaving, on a node that is still in the ring.
     ProcDown,
-    /// A reason this release does not know.
+    /// A reason unknown to this release.
     Other(u32),
 }
 
@@ -34,11 +34,11 @@ pub enum JoinReason {
     Join,
     /// It was in the group already when its node came into our ring.
     NodeUp,
-    /// A reason this release does not know.
+    /// A reason unknown to this release.
     Other(u32),
 }
 
-/// Names one ring (one totem membership). `seq` grows with every new ring a node is part of.
+/// Identifies one ring (one totem membership). `seq` increases with every new ring that a node joins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct RingId {
     /// The node that formed the ring: the lowest id in it.
@@ -53,7 +53,7 @@ pub enum Event {
     MembershipChanged { members: Vec<Member>, left: Vec<(Member, LeftReason)>, joined: Vec<(Member, JoinReason)> },
     /// The nodes of the ring changed; also reported once right after joining.
     RingChanged { ring: RingId, members: Vec<NodeId> },
-    /// A message of the group, our own included, in the one order that all members of a ring share.
+    /// A group message, including our own, in the total order that all members of a ring share.
     Delivered { from: Member, payload: Vec<u8> },
     /// Quorum was gained, lost, or recalculated in a new ring; also reported once right after joining. It uses a
     /// different connection from the three events above, so its order relative to them is undefined.

@@ -1,4 +1,4 @@
-//! Single queries to corosync, and two commands that concern a whole node: reload the configuration, and stop
+//! One-off queries to corosync, and two commands that concern a whole node: reload the configuration, and stop
 //! corosync.
 //!
 //! Called by `ricci`, `rgmanager` and the commands. Each query opens its own connections in a short-lived thread,
@@ -49,7 +49,7 @@ pub struct Link {
     pub connected: bool,
     pub from_address: String,
     pub to_address: String,
-    /// Largest packet found to pass, in bytes; 0 while unknown.
+    /// The discovered path MTU in bytes; 0 while unknown.
     pub mtu: u32,
 }
 
@@ -240,7 +240,7 @@ impl Drop for OpenQuestion {
     }
 }
 
-/// Runs `question` on a thread of its own and waits for its answer until the deadline.
+/// Runs `question` on a separate thread and waits for the result until the deadline.
 async fn ask<T: Send + 'static>(
     what: &'static str,
     deadline: Duration,

@@ -38,12 +38,12 @@ pub(super) const AGENT_STATE: &str = "/run/resource-agents";
 
 const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Checks that run at the same time. More would only compete for the processors. A hanging check blocks its slot until
-/// its timeout.
+/// Maximum concurrent checks. More would only compete for the processors. A hanging check blocks its slot until its
+/// timeout.
 const CHECKS_MAX: usize = 128;
 
-/// Starts and stops that run at the same time. They do not share the limit of the checks, so that hanging checks do
-/// not delay a recovery.
+/// Maximum concurrent starts and stops. They do not share the limit of the checks, so that hanging checks do not delay
+/// a recovery.
 const CHANGES_MAX: usize = 512;
 
 /// The first step of every run, in a shell because that starts in half a millisecond: it records the run, enters the
@@ -82,7 +82,7 @@ pub enum Runner {
     Ocf { provider: String, kind: String },
     /// An init script that supports start, stop and status.
     Script { path: PathBuf },
-    /// A unit of systemd, with its suffix.
+    /// A systemd unit, with its suffix.
     Systemd { unit: String },
     /// Runs nothing. It is "started" between its start and its stop, until the node reboots.
     Grouping,
@@ -96,7 +96,7 @@ pub struct RunSpec {
     pub resource: ResourceName,
     pub operation: Operation,
     pub runner: Runner,
-    /// Parameters of the agent, by its own names.
+    /// The parameters, under the names that the agent uses.
     pub parameters: BTreeMap<String, String>,
     /// The declared timeout; `None` if it is not to be enforced. A unit without one has its own.
     pub timeout_ms: Option<u64>,
@@ -236,7 +236,8 @@ impl Runs {
         });
     }
 
-    /// Kills the process group of a run; its `RunFinished` still comes. Unknown ids are runs that have just ended.
+    /// Kills the process group of a run; its `RunFinished` is still delivered. Unknown IDs belong to runs that have
+    /// just finished.
     pub fn abort(&self, id: RunId) {
         if let Some(abort) = lock(&self.inner.aborts).get(&id) {
             abort.cancel();
@@ -254,7 +255,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Makes the directory for agents' state files, as the package of the agents does at boot, and the one for records.
+/// Creates the directory for agents' state files, as the agents' package does at boot, and the directory for run
+/// records.
 pub fn prepare(places: &Places) -> std::io::Result<()> {
     std::fs::create_dir_all(&places.records)?;
     std::fs::create_dir_all(AGENT_STATE)?;
@@ -381,7 +383,7 @@ impl Inner {
         let invocation = match &spec.runner {
             Runner::Ocf { provider, kind } => self.place(spec, self.ocf(spec, provider, kind)?),
             Runner::Script { path } => self.place(spec, script(spec, path)?),
-            // systemd keeps its units in cgroups of their own, and their starts outlive any systemctl: see `run_unit`.
+            // systemd keeps its units in their own cgroups, and their starts outlive any systemctl: see `run_unit`.
             Runner::Systemd { .. } => return Err(Refused::NothingToRun(OCF_ERR_UNIMPLEMENTED)),
             Runner::Grouping => return Err(Refused::NothingToRun(self.grouping(spec))),
         };
@@ -610,7 +612,8 @@ fn with_link(spec: &RunSpec, mut finished: RunFinished) -> RunFinished {
     finished
 }
 
-/// A failed start with processes of an earlier start: these may use its port or files, and no agent reports them.
+/// Adds leftover processes from an earlier start to a start failure. They may hold its port or files, and no agent
+/// reports them.
 fn with_earlier(
     mut finished: RunFinished,
     earlier: &BTreeMap<u32, String>,
@@ -641,13 +644,13 @@ fn ocf_code(runner: &Runner, operation: Operation, code: i32) -> i32 {
             OCF_SUCCESS
         }
         (Runner::Ocf { .. } | Runner::Systemd { .. } | Runner::Grouping, _) => code,
-        // Dead with a pid file or lock file left, or not running (LSB 1 to 3): all are "does not run".
+        // Dead with a pid file or lock file left, or not running (LSB 1 to 3): all map to "not running".
         (Runner::Script { .. }, Operation::Monitor) => match code {
             0 => 0,
             1..=3 => OCF_NOT_RUNNING,
             _ => 1,
         },
-        // LSB 7 is "is not running", which is what a stop is for.
+        // LSB 7 means "not running", so the stop has succeeded.
         (Runner::Script { .. }, Operation::Stop) if code == OCF_NOT_RUNNING => 0,
         (Runner::Script { .. }, _) => code,
     }

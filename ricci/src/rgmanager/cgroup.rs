@@ -71,8 +71,8 @@ impl Cgroups {
         named.collect()
     }
 
-    /// Where systemd keeps the processes of a unit, if it runs: below system.slice, for an instance of a template in a slice of the
-    /// template, or wherever `Slice=` puts it.
+    /// Where systemd keeps the processes of a unit, if it runs: below system.slice, for an instance of a template in a
+    /// slice of the template, or wherever `Slice=` puts it.
     pub fn of_unit(&self, unit: &str) -> PathBuf {
         let name = unit_directory(unit);
         let usual = self.mount.join("system.slice");
@@ -101,7 +101,7 @@ impl Cgroups {
     }
 }
 
-/// systemd puts an underscore before names that the kernel could take for its own files (cg_escape).
+/// systemd puts an underscore before names that the kernel could mistake for its own files (cg_escape).
 fn unit_directory(unit: &str) -> String {
     if unit.starts_with(['_', '.']) || unit.starts_with("cgroup.") { format!("_{unit}") } else { unit.to_owned() }
 }

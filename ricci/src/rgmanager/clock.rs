@@ -7,7 +7,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use shared::ids::Time;
 
-/// See the module.
+/// See the module documentation.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     wall_at_start: Time,
@@ -22,7 +22,7 @@ impl Clock {
         Self { wall_at_start: Time(millis(since_epoch)), start: Instant::now() }
     }
 
-    /// The time now.
+    /// The current time.
     pub fn now(&self) -> Time {
         self.wall_at_start.plus_ms(millis(self.start.elapsed()))
     }

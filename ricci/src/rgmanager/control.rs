@@ -50,7 +50,7 @@ pub enum Question {
         request: Request,
         reply: oneshot::Sender<Answer>,
     },
-    /// Answered when the request has ended, or at once if it has.
+    /// Answered when the request finishes, or immediately if it already has.
     Await {
         id: RequestId,
         reply: oneshot::Sender<Outcome>,
@@ -81,7 +81,7 @@ pub enum Question {
         operation: FenceOperation,
         reply: oneshot::Sender<Result<Vec<FenceAttempt>, String>>,
     },
-    /// Answered when nothing runs here any more and the group is left.
+    /// Answered when nothing runs here any more and the node has left the group.
     Leave {
         reply: oneshot::Sender<()>,
     },
@@ -411,12 +411,12 @@ fn or_ended(reply: Option<Reply>) -> Reply {
     })
 }
 
-/// Root, and the user as whom the daemon itself runs (in tests).
+/// Root, and the user that the daemon runs as (in tests).
 fn may_change(uid: u32) -> bool {
     uid == 0 || uid == rustix::process::geteuid().as_raw()
 }
 
-/// Whether a request changes something or shows secrets (cluster.conf holds passwords of fence devices).
+/// Whether a request changes something or shows secrets (cluster.conf holds fence device passwords).
 fn needs_root(ask: &Ask) -> bool {
     match ask {
         Ask::Status | Ask::Watch { .. } | Ask::Await { .. } | Ask::Explain { .. } => false,

@@ -15,7 +15,7 @@ use shared::ids::{BootId, ConfDigest, ConfVersion};
 /// Versions of cluster.conf kept besides the active one, for comparing and restoring.
 const VERSIONS_KEPT: usize = 20;
 
-/// cluster.conf may hold the passwords of fence devices.
+/// cluster.conf may hold fence device passwords.
 const SECRET_MODE: u32 = 0o600;
 /// corosync.conf holds no passwords; corosync's own commands read it as any user.
 const PUBLIC_MODE: u32 = 0o644;
@@ -124,7 +124,7 @@ fn remove_unfinished(directory: &Path) {
     for entry in entries.flatten() {
         let name = entry.file_name();
         if name.to_string_lossy().starts_with('.') && name.to_string_lossy().ends_with(UNFINISHED) {
-            // Harmless if it stays: no one reads it.
+            // A leftover file is harmless because it is never read.
             let _ = std::fs::remove_file(entry.path());
         }
     }

@@ -1,7 +1,7 @@
 //! Which process in the group is the rgmanager of its node, and which of its messages are valid.
 //!
-//! Used by the driver for all events of the group. Any process of root can join the group and send messages: the
-//! engine gets only one process per node, and only valid messages. Others are ignored and logged once per burst.
+//! Used by the driver for all events of the group. Any root process can join the group and send messages: the engine
+//! gets only one process per node, and only valid messages. Others are ignored and logged once per burst.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -64,8 +64,7 @@ impl Group {
             }
         }
         if joined.contains(&self.own) {
-            // Processes that were in the group before this one: which of two processes is the rgmanager is known for
-            // the own node only.
+            // Among processes that joined before this one, the real rgmanager can be identified only on the local node.
             for member in std::iter::once(&self.own).chain(members) {
                 self.speakers.entry(member.node).or_insert(member.pid);
             }

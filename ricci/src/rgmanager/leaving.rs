@@ -1,4 +1,5 @@
-//! What a leaving node still waits for, in the log and in `systemctl status rgmanager`, and when it stops waiting.
+//! Reports what a leaving node is still waiting for, in the log and in `systemctl status rgmanager`, and decides when
+//! to stop waiting.
 //!
 //! Used by the driver from the stop request to the end of the daemon. Starts and stops nothing.
 
@@ -12,14 +13,13 @@ use shared::text::ServiceState;
 /// Interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long a machine that shuts down waits for services that failed to stop. Then it continues, and the other nodes
-/// fence it.
+/// How long a system shutdown waits for services that failed to stop. Then it continues, and the other nodes fence it.
 const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Leaving {
     next: Instant,
-    /// Since when only services that failed to stop remain here.
+    /// The time since which the only services left here are ones that failed to stop.
     stuck: Option<Instant>,
 }
 
@@ -33,7 +33,7 @@ impl Leaving {
         self.next
     }
 
-    /// Reports what is left to stop. Returns the services for which a machine that shuts down waits no longer.
+    /// Reports what is left to stop. Returns the services that a system shutdown no longer waits for.
     pub(super) fn report(&mut self, now: Instant, status: &ClusterStatus) -> Option<Vec<ServiceName>> {
         self.next = now + REPORT_INTERVAL;
         self.report_services(now, status.at, &services_here(status))

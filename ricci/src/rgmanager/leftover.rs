@@ -60,13 +60,13 @@ fn running(record: &Path) -> Option<Pid> {
     environment.split(|byte| *byte == 0).any(|entry| entry == expected.as_bytes()).then_some(pid)
 }
 
-/// Whether any process of the group is running. The end of its leader is not enough: a child that ignores SIGTERM can
+/// Whether any process of the group is running. The exit of its leader is not enough: a child that ignores SIGTERM can
 /// continue to mount file systems. The ID of a group is not reused while it has a member.
 fn group_lives(group: Pid) -> bool {
     let group = group.to_string();
     std::fs::read_dir("/proc").into_iter().flatten().flatten().any(|entry| {
         let stat = std::fs::read_to_string(entry.path().join("stat")).unwrap_or_default();
-        // After the name, which may hold anything: state, parent, group.
+        // The fields after the name, which can contain any character: state, parent, group.
         let mut fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace();
         let state = fields.next();
         state.is_some_and(|state| state != "Z") && fields.nth(1) == Some(&group)

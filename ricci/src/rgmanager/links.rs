@@ -1,7 +1,7 @@
-//! Queries the kernel whether an address is on this node and whether its link works.
+//! Queries the kernel to check whether an address is on this node and whether its link is up.
 //!
 //! Used by `notice` to confirm events, and by `agents` for `monitor_link`, which current agents do not support. It
-//! always queries the present state and stores nothing. `address` sends its queries and changes with `ask`.
+//! always queries the current state and stores nothing. `address` sends its queries and changes with `ask`.
 
 use std::io;
 use std::net::IpAddr;
@@ -18,9 +18,9 @@ const NLMSG_ERROR: u16 = 2;
 const NLMSG_DONE: u16 = 3;
 /// NLM_F_REQUEST | NLM_F_DUMP.
 pub(super) const DUMP: u16 = 0x301;
-/// The kernel sends no longer datagram.
+/// The maximum size of a kernel datagram.
 const DATAGRAM_MAX: usize = 32 * 1024;
-/// Bodies of the questions: zeros say "all". Of an address and of a link.
+/// Body sizes of the address and link requests. An all-zero body selects everything.
 pub(super) const ADDRESS_BODY: usize = 8;
 pub(super) const LINK_BODY: usize = 16;
 /// IFLA_IFNAME.
@@ -30,11 +30,12 @@ const NAME: u16 = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Link {
     pub(super) name: String,
-    /// Up, and its other end too.
+    /// The link is up and has a carrier.
     pub(super) works: bool,
 }
 
-/// Where an address is; one that works if several have it. `None`: it is not on this node.
+/// Finds the link that has an address, preferring a working link if there are several. `None`: the address is not on
+/// this node.
 pub(super) fn find(address: IpAddr) -> io::Result<Option<Link>> {
     let mut with_it = Vec::new();
     dump(RTM_GETADDR, ADDRESS_BODY, |body| {
@@ -56,7 +57,7 @@ pub(super) fn find(address: IpAddr) -> io::Result<Option<Link>> {
     Ok(found)
 }
 
-/// What `monitor_link` complains of; `None`: nothing, or the kernel does not say.
+/// The fault that `monitor_link` reports. `None`: there is no fault, or the kernel query failed.
 pub(super) fn fault(address: IpAddr) -> Option<String> {
     match find(address) {
         Ok(Some(Link { name, works: false })) => {
@@ -70,8 +71,8 @@ pub(super) fn fault(address: IpAddr) -> Option<String> {
     }
 }
 
-/// Whether this node can serve these addresses: each of its links in whose subnet one of them lies carries traffic. A node that has
-/// no such link is not judged.
+/// Whether this node can serve these addresses: every link whose subnet contains one of them must be up. A node with no
+/// such link passes.
 pub(super) fn serve(addresses: &[IpAddr]) -> io::Result<bool> {
     let mut wanted = Vec::new();
     dump(RTM_GETADDR, ADDRESS_BODY, |body| {
@@ -96,7 +97,7 @@ fn dump(kind: u16, body: usize, take: impl FnMut(&[u8])) -> io::Result<()> {
     ask(None, (kind, DUMP), &vec![0; body], take)
 }
 
-/// Sends a question or a change to the kernel, by its type and flags, and takes what comes back. No protocol means NETLINK_ROUTE.
+/// Sends a netlink request with the given type and flags, and reads the replies. The default protocol is NETLINK_ROUTE.
 pub(super) fn ask(
     protocol: Option<Protocol>,
     (kind, flags): (u16, u16),
@@ -112,12 +113,12 @@ pub(super) fn ask(
     sendto(&socket, &question, SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
     let mut buffer = vec![0; DATAGRAM_MAX];
     loop {
-        // The kernel answers before it lets go of the question; there is nothing to wait for.
+        // The kernel queues its reply before the send returns, so there is no need to wait.
         let (count, _) = recv(&socket, &mut buffer[..], RecvFlags::DONTWAIT)?;
         for (kind, body) in messages(&buffer[..count]) {
             match kind {
                 NLMSG_DONE => return Ok(()),
-                // Without an error it says that the change is made.
+                // Error code 0 acknowledges the change.
                 NLMSG_ERROR => match number_u32(body, 0).unwrap_or_default().cast_signed() {
                     0 => return Ok(()),
                     code => return Err(io::Error::from_raw_os_error(-code)),

@@ -1,5 +1,5 @@
-//! How the daemon's log lines look on standard error: `Nov 21 02:03:04.567 rgmanager: text`, with `warning:` or `error:` before the
-//! text; in the journal only the text, with its priority. Set up once by `main`.
+//! The daemon's log format on standard error: `Nov 21 02:03:04.567 rgmanager: text`, with `warning:` or `error:` before
+//! the text; in the journal only the text, with its priority. Set up once by `main`.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -13,7 +13,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::journal::{self, JournalLine};
 
-/// Names the level in `RGMANAGER_LOG`, e.g. `debug`.
+/// `RGMANAGER_LOG` sets the log level, e.g. `debug`.
 pub const LEVEL_VARIABLE: &str = "RGMANAGER_LOG";
 
 enum Line {
@@ -50,7 +50,7 @@ fn word(level: usize) -> &'static str {
     }
 }
 
-/// Logs to standard error from here on. To be called before any thread is started.
+/// Starts logging to standard error. Call this before starting any thread.
 pub fn start() {
     let line = match journal::is_connected() {
         true => Line::Journal,

@@ -127,7 +127,7 @@ fn read_some(receiver: &pipe::Receiver, buffer: &mut [u8], tail: &mut Tail) -> O
     }
 }
 
-/// Words by which agents and the programs they run report a fault.
+/// Keywords that indicate an error in the output of agents and the programs they run.
 const FAULTS: [&str; 16] = [
     "error",
     "fail",
@@ -150,7 +150,7 @@ const FAULTS: [&str; 16] = [
 /// Longer lines are truncated, so that one line cannot displace all others.
 const LINE_MAX: usize = 400;
 
-/// Between the errors and the last lines.
+/// Separates the errors from the last lines.
 const GAP: &str = "[...]";
 
 /// Summarizes a long output in at most `most` bytes: the first errors, which are usually the cause, then the last

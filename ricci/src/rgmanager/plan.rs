@@ -76,7 +76,7 @@ fn unmapped(id: RunId, run: &Run, error: &MappingError) -> RunFinished {
 /// Timeout and interval of one operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Declared {
-    /// `None`: systemd has a limit of its own for the unit.
+    /// `None`: systemd has its own limit for the unit.
     timeout_ms: Option<u64>,
     interval_ms: u64,
 }

@@ -117,7 +117,7 @@ fn spawn(program: &Program) -> std::io::Result<(Child, Collector)> {
         .stdout(writer.try_clone()?)
         .stderr(writer);
     let child = command.spawn()?;
-    // The command holds our copies of the writing end.
+    // The command holds our copies of the write end.
     drop(command);
     Ok((child, Collector::start(reader)?))
 }

@@ -13,10 +13,10 @@ use tokio::sync::watch;
 const ITEMS_KEPT: usize = 1024;
 /// Bytes kept, because one change of a large cluster can be long.
 const BYTES_KEPT: usize = 4 * 1024 * 1024;
-/// Facts that a new reader gets with the whole status.
+/// Number of recent events that a new reader gets with the full status.
 const FACTS_KEPT: usize = 200;
 
-/// The stream. Clones are the same stream.
+/// The stream. Clones share the same stream.
 #[derive(Debug, Clone)]
 pub struct Feed {
     shared: Arc<Shared>,
@@ -31,12 +31,12 @@ struct Shared {
 
 #[derive(Debug)]
 struct State {
-    /// Names this life of the daemon.
+    /// Identifies this run of the daemon.
     stream: String,
     status: Arc<ClusterStatus>,
-    /// The status as it is answered, once somebody has asked since it changed.
+    /// The cached status response, built on the first request after a change.
     answer: Option<Arc<[u8]>>,
-    /// Facts not yet sent with a change.
+    /// Events not yet sent with a change.
     fresh: Vec<Fact>,
     facts: VecDeque<Fact>,
     sequence: u64,
@@ -45,24 +45,24 @@ struct State {
     bytes: usize,
 }
 
-/// `Reply::Status` that owns nothing.
+/// A borrowed version of `Reply::Status`.
 #[derive(serde::Serialize)]
 struct StatusReply<'a> {
     reply: &'static str,
     status: &'a ClusterStatus,
 }
 
-/// What a reader does next.
+/// The next items for a reader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     /// Items as JSON, in order.
     pub items: Vec<Arc<str>>,
-    /// The reader's place after them.
+    /// The reader's position after these items.
     pub sequence: u64,
 }
 
 impl Feed {
-    /// `stream` must be different for every life of the daemon.
+    /// `stream` must be unique to each run of the daemon.
     pub fn new(stream: String, status: ClusterStatus) -> Self {
         let state = State {
             stream,
@@ -82,13 +82,13 @@ impl Feed {
         self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The status as it was published last.
+    /// The last published status.
     pub fn status(&self) -> Arc<ClusterStatus> {
         Arc::clone(&self.state().status)
     }
 
-    /// The answer to a question for the status: one line with its end. Made once per change, because every command and
-    /// every page asks, and in a large cluster the text is long.
+    /// The status response as one newline-terminated line. Built once per change, because every command and page
+    /// requests it and it is long in a large cluster.
     pub fn status_answer(&self) -> Result<Arc<[u8]>, serde_json::Error> {
         let status = {
             let state = self.state();
@@ -107,17 +107,17 @@ impl Feed {
         Ok(answer)
     }
 
-    /// Logs a fact and keeps it for the next [`Feed::publish`].
+    /// Logs an event and queues it for the next [`Feed::publish`].
     pub fn tell(&self, fact: Fact) {
         log(&fact);
         self.state().fresh.push(fact);
     }
 
-    /// Sends what differs from the status before, with the facts told since. Does nothing if nothing differs.
+    /// Publishes the changes since the previous status, with the queued events. Does nothing if there are no changes.
     pub fn publish(&self, status: ClusterStatus) {
         let mut state = self.state();
         let Some(item) = state.change_to(&status) else { return };
-        // A status is plain data with string keys, which JSON can always hold.
+        // A status is plain data with string keys, which JSON can always represent.
         let Ok(text) = serde_json::to_string(&item) else {
             tracing::error!("cannot create JSON output");
             return;
@@ -130,12 +130,12 @@ impl Feed {
         self.shared.newest.send_replace(newest);
     }
 
-    /// Wakes up when there is something newer.
+    /// Subscribes to notifications of new items.
     pub fn follow(&self) -> watch::Receiver<u64> {
         self.shared.newest.subscribe()
     }
 
-    /// What a reader gets first: what it missed, or everything if that is no longer known.
+    /// A reader's first batch: the items it missed, or the full status if they are no longer buffered.
     pub fn resume(&self, since: Option<&StreamPosition>) -> Batch {
         let state = self.state();
         match since {
@@ -146,12 +146,12 @@ impl Feed {
         }
     }
 
-    /// What a reader gets next.
+    /// A reader's next batch.
     pub fn after(&self, sequence: u64) -> Batch {
         self.state().after(sequence)
     }
 
-    /// The sign of life in between.
+    /// The keep-alive message for an idle stream.
     pub fn alive(&self, sequence: u64) -> StreamItem {
         StreamItem::Alive { position: self.state().position(sequence) }
     }
@@ -167,7 +167,7 @@ impl State {
         let (nodes, nodes_removed) = difference(&old.nodes, &status.nodes, |node| node.id);
         let (services, services_removed) = difference(&old.services, &status.services, |service| service.name.clone());
         let head = head_of(status);
-        // The time of making alone is no news.
+        // A new timestamp alone does not count as a change.
         let mut same_time = head_of(&old);
         same_time.at = head.at;
         let quiet = nodes.is_empty()
@@ -237,7 +237,7 @@ fn head_of(status: &ClusterStatus) -> ClusterStatus {
     }
 }
 
-/// What is new or different in `new`, and what is gone from `old`. Both are sorted by key.
+/// The entries added or changed in `new`, and those removed from `old`. Both are sorted by key.
 fn difference<T: Clone + PartialEq, K: Ord>(old: &[T], new: &[T], key: impl Fn(&T) -> K) -> (Vec<T>, Vec<K>) {
     let before: std::collections::BTreeMap<K, &T> = old.iter().map(|entry| (key(entry), entry)).collect();
     let now: std::collections::BTreeSet<K> = new.iter().map(&key).collect();

@@ -1,4 +1,4 @@
-//! Starts corosync-qdevice while cluster.conf contains a quorum device: otherwise the device gives no vote, and a
+//! Starts corosync-qdevice while cluster.conf contains a quorum device: otherwise the device does not vote, and a
 //! cluster of two nodes stops all services at the next failure. ricci starts it with the cluster; this module follows
 //! later configuration changes.
 //!

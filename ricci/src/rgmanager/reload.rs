@@ -15,15 +15,16 @@ use crate::corosync::query::{self, QueryError};
 
 /// The other members write their files at the same moment as this one.
 const WRITE_PAUSE: Duration = Duration::from_millis(100);
-/// By then a reload that was asked for has reached every member.
+/// Time for a requested reload to reach every member.
 const SETTLED: Duration = Duration::from_secs(3);
-/// Between two looks at what corosync has read; it does not report it otherwise.
+/// Polling interval: corosync does not signal when it has loaded the file.
 const LOOK: Duration = Duration::from_millis(50);
 const ASK_WAIT: Duration = Duration::from_secs(2);
 /// `CS_OK` in `config.reload_status`.
 const RELOADED: u64 = 1;
 
-/// Returns when corosync on this node uses the file, or says why it does not. `asks`: this member asks for the reload.
+/// Waits until the local corosync uses the file, or returns the reason why it does not. `asks`: this member requests
+/// the reload.
 pub(super) async fn follow(corosync_conf: PathBuf, asks: bool) -> Result<(), String> {
     let settled = Instant::now() + SETTLED;
     if is_in_force(&corosync_conf).await? {
@@ -39,7 +40,7 @@ pub(super) async fn follow(corosync_conf: PathBuf, asks: bool) -> Result<(), Str
         }
         sleep(LOOK).await;
     }
-    // Refused once, it would be refused again.
+    // Do not retry a rejected reload: it would be rejected again.
     if was_refused().await? {
         return Err(refusal());
     }
@@ -48,7 +49,7 @@ pub(super) async fn follow(corosync_conf: PathBuf, asks: bool) -> Result<(), Str
     if is_in_force(&corosync_conf).await? { Ok(()) } else { Err(refusal()) }
 }
 
-/// Asks for a reload if corosync here has not read the present file.
+/// Requests a reload if the local corosync has not read the current file.
 async fn reload(corosync_conf: &Path) -> Result<(), String> {
     if is_in_force(corosync_conf).await? {
         return Ok(());
@@ -66,7 +67,7 @@ async fn reload(corosync_conf: &Path) -> Result<(), String> {
 async fn is_in_force(corosync_conf: &Path) -> Result<bool, String> {
     let path = corosync_conf.to_owned();
     let text = tokio::task::spawn_blocking(move || std::fs::read_to_string(path)).await;
-    // A file that is gone or written by hand is nothing to bring into force.
+    // There is nothing to activate if the file is missing or handwritten.
     let Ok(Ok(text)) = text else { return Ok(true) };
     let Some(wanted) = digest_of(&text) else { return Ok(true) };
     let read = query::values(DIGEST_KEY, ASK_WAIT).await.map_err(|error| silence(&error))?;

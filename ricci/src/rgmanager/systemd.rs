@@ -37,7 +37,7 @@ const JOB_POLL: Duration = Duration::from_millis(250);
 /// administrator restarts the unit.
 const TRIES: u32 = 3;
 
-/// Dependent units that are stopped before a unit, at most.
+/// Maximum number of dependent units to stop before a unit.
 const DEPENDENTS_MAX: usize = 64;
 
 const PROPERTIES: &str = "--property=Id,LoadState,ActiveState,SubState,Job,Result,ConditionResult,InvocationID,TimeoutStartUSec,TimeoutStopUSec,RequiredBy,BoundBy,ConsistsOf";
@@ -54,7 +54,7 @@ struct Shown {
     is_skipped: bool,
     /// Changes with each start.
     invocation: String,
-    /// A start, stop or restart of it is under way or queued.
+    /// A start, stop or restart is running or queued.
     has_job: bool,
     /// `None`: no limit.
     start_limit: Option<Duration>,
@@ -149,12 +149,12 @@ impl Unit<'_> {
                 break ended;
             }
         };
-        // systemctl says only that it failed; its status has the exit code and the last lines of the log.
+        // systemctl reports only that it failed; its status has the exit code and the last lines of the log.
         let output = [ended.output, self.status().await].join("\n");
         Ok(Ended { output, ..ended })
     }
 
-    /// systemctl reports success, too, if systemd skipped the start because a condition of the unit is not met.
+    /// systemctl also reports success if systemd skipped the start because a condition of the unit is not met.
     async fn started(&self, ended: Ended) -> Result<Ended, Ended> {
         let shown = self.show(self.name).await?;
         if !(shown.is_skipped && shown.state() == State::Stopped) {
@@ -195,8 +195,8 @@ impl Unit<'_> {
         }
     }
 
-    /// While this daemon is being stopped, systemd keeps every stop of a managed unit waiting for it (`drop_ins`), so that these stops
-    /// must not wait for anything. systemd then leaves out the units that depend on this one: they are stopped first, by name.
+    /// While this daemon is stopping, systemd queues every stop of a managed unit behind it (`drop_ins`), so these
+    /// stops must bypass the ordering. systemd then skips the dependent units, so they are stopped first, by name.
     async fn stop_now(&self, shown: &Shown, limit: Option<Duration>) -> Result<Ended, Ended> {
         let mut order = vec![shown.id.clone()];
         let mut next = 0;
@@ -264,7 +264,7 @@ impl Unit<'_> {
             let ended = self.call(&["show", PROPERTIES, "--", name], Some(ANSWER_WAIT)).await;
             match ended.how {
                 How::Exited(0) => return Ok(read_shown(&ended.output)),
-                // systemd replaces itself after an upgrade of its package (`systemctl daemon-reexec`) and answers again soon.
+                // systemd re-executes after a package upgrade (`systemctl daemon-reexec`) and soon responds again.
                 How::Exited(_) if begun.elapsed() < ANSWER_WAIT => tokio::time::sleep(JOB_POLL).await,
                 _ => return Err(ended),
             }
@@ -392,7 +392,8 @@ pub(super) mod drop_ins {
         Ok(changed)
     }
 
-    /// Units that never report a start if their configuration gives them nothing to do: systemd would wait for 90 s, then end them.
+    /// Units that never report a start if their configuration gives them nothing to do: systemd would wait for 90 s,
+    /// then end them.
     const SILENT: [&str; 1] = ["keepalived.service"];
 
     fn content(unit: &str) -> String {
@@ -433,7 +434,7 @@ pub(super) async fn is_shutting_down(path: &Path) -> bool {
     asked.output.trim() == "stopping"
 }
 
-/// The units that the configuration has as resources.
+/// The units that are configured as resources.
 pub(crate) fn managed(conf: &Conf) -> BTreeSet<String> {
     let resources = conf.services.iter().flat_map(shared::tree::start_order);
     let units = resources.filter_map(|resource| match mapping::map(resource).ok()?.runner {

@@ -45,7 +45,7 @@ impl Accepted {
     }
 }
 
-/// See the module.
+/// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     answers: BTreeMap<RequestId, Vec<oneshot::Sender<Answer>>>,

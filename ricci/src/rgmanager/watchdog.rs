@@ -9,7 +9,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How often the device is fed. The shortest timeout that drivers offer in practice is some seconds.
+/// How often the device is fed. The shortest timeout that drivers offer in practice is a few seconds.
 const FEED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Written before closing the device, to mark the close as intentional (Documentation/watchdog/watchdog-api.rst).
@@ -77,7 +77,7 @@ impl Watchdog {
         }
     }
 
-    /// Feeds it if that is due.
+    /// Feeds the watchdog when due.
     pub(super) fn feed(&mut self, now: Instant) {
         let Some(armed) = self.armed.as_mut().filter(|armed| now >= armed.fed + FEED_INTERVAL) else { return };
         armed.fed = now;
@@ -86,7 +86,7 @@ impl Watchdog {
         }
     }
 
-    /// When it must be fed next.
+    /// When the watchdog must be fed next.
     pub(super) fn due(&self) -> Option<Instant> {
         self.armed.as_ref().map(|armed| armed.fed + FEED_INTERVAL)
     }

@@ -1,5 +1,5 @@
-//! Connections survive a change of nodes: the kernels of all nodes tell each other their connections, so that the next node
-//! can forward them. Every node sends and receives, whichever runs the load balancer.
+//! Keeps connections alive across a failover: the kernels of all nodes synchronize their connection tables, so that the
+//! next node can keep forwarding. Every node sends and receives, regardless of which one runs the load balancer.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const EVERY: Duration = Duration::from_secs(30);
 const WAIT: Duration = Duration::from_secs(10);
 const PROGRAM: &str = "/usr/sbin/ipvsadm";
 
-/// Starts the kernel's synchronization when cluster.conf has a load balancer. Ends when it runs.
+/// Starts the kernel's synchronization when cluster.conf has a load balancer. Returns once it is running.
 pub(in crate::agent) async fn synchronize(app: Arc<App>) {
     let mut stopping = app.stopping.clone();
     let mut told = String::new();
@@ -25,7 +25,7 @@ pub(in crate::agent) async fn synchronize(app: Arc<App>) {
             Ok(true) => return,
             Ok(false) => {}
             Err(why) if why != told => {
-                tracing::warn!(why, "connections of load balancers will not survive a change of nodes");
+                tracing::warn!(why, "load balancer connections will not survive a failover");
                 told = why;
             }
             Err(_) => {}
@@ -52,7 +52,7 @@ async fn start(app: &App) -> Result<bool, String> {
             run(PROGRAM, &["--start-daemon", state, "--mcast-interface", &interface, "--syncid", &number]).await?;
         }
     }
-    tracing::info!(interface, number, "connections of load balancers survive a change of nodes");
+    tracing::info!(interface, number, "load balancer connections will survive a failover");
     Ok(true)
 }
 

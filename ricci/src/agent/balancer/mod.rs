@@ -1,5 +1,5 @@
-//! Load balancers (LVS) on this node: what the kernel does with connections, checks of real servers on request, the page for
-//! clients when no real server responds, and connections that survive a change of nodes. The agent of `<lvs>` runs them.
+//! Load balancers (LVS) on this node: kernel connection data, on-demand checks of real servers, the fallback page, and
+//! connection synchronization for failover. The `<lvs>` agent runs the load balancers.
 
 mod connections;
 mod network;

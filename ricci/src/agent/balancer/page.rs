@@ -1,5 +1,5 @@
-//! The fallback page: clients get it when no real server responds. With `fallback = 127.0.0.1`, the kernel leaves connections
-//! to the node itself, under the address of the virtual service. So the page is served there, and only while the load
+//! The fallback page: clients get it when no real server responds. With `fallback = 127.0.0.1`, the kernel delivers
+//! connections locally, at the address of the virtual service. So the page is served there, and only while the load
 //! balancer runs.
 
 use std::net::SocketAddr;
@@ -15,12 +15,12 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// Clients at the same time, for each address.
+/// Maximum concurrent clients per address.
 const CLIENTS_MAX: usize = 500;
 const CLIENT_WAIT: Duration = Duration::from_secs(5);
 const REQUEST_MAX_BYTES: usize = 16 * 1024;
 const BACKLOG: u32 = 1024;
-/// When a port is in use.
+/// Retry interval while a port is in use.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// Serves the text for the virtual services in a configuration, until the agent ends this process.
@@ -33,7 +33,7 @@ pub async fn serve_page(config: &Path, text: &Path) -> anyhow::Result<()> {
     std::future::pending().await
 }
 
-/// A web server of the node can use the port. Clients get its page until it stops.
+/// A local web server may be using the port. Clients get its page until it stops.
 async fn serve_on(address: SocketAddr, page: Arc<str>) {
     let mut is_told = false;
     loop {
@@ -73,7 +73,7 @@ async fn serve(listener: TcpListener, page: Arc<str>) {
         };
         let page = Arc::clone(&page);
         tokio::spawn(async move {
-            // A client that went away needs no answer.
+            // Ignore errors: the client may have disconnected.
             let _ = timeout(CLIENT_WAIT, answer(client, &page)).await;
             drop(place);
         });
@@ -101,7 +101,7 @@ async fn answer(mut client: TcpStream, page: &str) -> std::io::Result<()> {
     Ok(())
 }
 
-/// HTML stays as it is; other text becomes a page.
+/// Passes HTML through and wraps plain text in a page.
 fn page(text: &str) -> String {
     if text.starts_with('<') {
         return text.to_owned();

@@ -1,5 +1,5 @@
-//! Checks real servers with ldirectord itself. In debug mode, ldirectord uses the `ipvsadm` of its folder. The one here does
-//! nothing, so the kernel's table stays as it is.
+//! Checks real servers with ldirectord itself. In debug mode, ldirectord uses the `ipvsadm` in its working directory.
+//! Ours is a no-op, so the kernel's table is not modified.
 
 use std::path::Path;
 use std::time::Duration;
@@ -53,7 +53,8 @@ pub(in crate::agent) async fn test_servers(app: &App, config: &str) -> Result<Ve
     }
 }
 
-/// `Error [23] reading file test.cf at line 3: Unknown command oops`: the lines are not those of the caller's text.
+/// Extracts the cause from `Error [23] reading file test.cf at line 3: Unknown command oops`. The line numbers do not
+/// match the caller's text.
 fn cause(line: &str) -> &str {
     line.split_once(" at line ").and_then(|(_, rest)| rest.split_once(": ")).map_or(line, |(_, cause)| cause)
 }

@@ -24,7 +24,7 @@ const QDEVICE_WAIT: Duration = Duration::from_secs(10);
 /// Polling interval: corosync does not signal when it is ready.
 const READY_POLL: Duration = Duration::from_millis(50);
 
-/// ricci as init.
+/// Runs the daemons with ricci acting as init.
 #[derive(Debug)]
 pub(in crate::agent) struct Direct {
     corosync: PathBuf,

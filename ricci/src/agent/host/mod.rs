@@ -88,7 +88,7 @@ impl Host {
         if systemd { Self::Systemd(Systemd) } else { Self::Direct(Box::new(Direct::new(options))) }
     }
 
-    /// Starts a daemon and waits until it is ready; one that runs already is left alone.
+    /// Starts a daemon and waits until it is ready; does nothing if it is already running.
     pub(super) async fn start(&self, daemon: Daemon) -> Result<(), HostError> {
         match self {
             Self::Systemd(systemd) => systemd.start(daemon).await,
@@ -120,7 +120,7 @@ impl Host {
         }
     }
 
-    /// Reboots the node. Returns when that is under way.
+    /// Reboots the node. Returns once the reboot has started.
     pub(super) async fn reboot(&self) -> Result<(), HostError> {
         match self {
             Self::Systemd(systemd) => systemd.reboot().await,
@@ -145,7 +145,7 @@ impl Host {
         }
     }
 
-    /// Log files of the daemons; `None` where the journal has them.
+    /// Log files of the daemons; `None` if they log to the journal.
     pub(super) fn log_files(&self) -> Option<Vec<(&'static str, PathBuf)>> {
         match self {
             Self::Systemd(_) => None,

@@ -151,7 +151,7 @@ impl Progress {
         change(&mut report);
         let queued = Queued { origin: self.origin.clone(), batch: self.batch.clone(), report };
         if let Err(error) = self.queue.store(self.id, &queued).await {
-            tracing::warn!(id = self.id, error = shared::chain(&error), "a batch is not kept for a restart of ricci");
+            tracing::warn!(id = self.id, error = shared::chain(&error), "cannot save a batch for a ricci restart");
         }
         *self.report.lock().unwrap_or_else(PoisonError::into_inner) = queued.report;
     }
@@ -231,7 +231,7 @@ async fn step(app: &Arc<App>, origin: &str, module: &Element) -> (&'static str, 
             (DONE, respond(told))
         }
         Err(failed) => {
-            tracing::info!(origin, module = name, function, why = failed.text, "call of the original protocol failed");
+            tracing::info!(origin, module = name, function, why = failed.text, "legacy protocol call failed");
             told.children.extend(failure(failed));
             (REQUEST_FAILED, respond(told))
         }
@@ -327,7 +327,7 @@ mod tests {
             let queued =
                 Queued { origin: "test".into(), batch: progress.batch.clone(), report: scheduled(&progress.batch) };
             queue.add(7, &queued).await.unwrap();
-            // Nothing is written while the only thread for it is busy.
+            // Nothing is written while the only writer thread is busy.
             let (let_go, busy) = mpsc::channel::<()>();
             let writer = tokio::task::spawn_blocking(move || busy.recv());
             let mut change = pin!(progress.change(|report| set_status(&mut report.children[0], DONE)));

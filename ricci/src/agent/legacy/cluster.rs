@@ -129,13 +129,13 @@ async fn set_conf(app: &Arc<App>, origin: &str, with: &Arguments<'_>) -> Called 
         key::take(app, origin, &text, invitation).await?;
     }
     if let Some(missing) = draft::missing(&text) {
-        tracing::info!(origin, missing, "unfinished configuration of an old client kept");
+        tracing::info!(origin, missing, "incomplete configuration from a legacy client saved");
         return draft::keep(app, &text).await.map(|()| Vec::new());
     }
     if !key::has_run(app).await
         && let Some(wrong) = draft::wrong(&text, text_in_force(app).await.ok().as_deref())
     {
-        // Clients of RHEL 6 do not display this error. The next step may correct it, and otherwise the start reports it.
+        // RHEL 6 clients do not display this error. The next step may correct it, and otherwise the start reports it.
         draft::keep(app, &text).await?;
         return Err(Failed::new(format!("the configuration is kept, but the cluster cannot start with it: {wrong}")));
     }
@@ -236,7 +236,7 @@ fn failed(code: ResultCode, why: &str) -> Failed {
 async fn request(app: &App, origin: &str, command: Command) -> Called {
     let id = RequestId(uuid::Uuid::new_v4().to_string());
     let request = Request { id: id.clone(), command, origin: origin.to_owned() };
-    tracing::info!(origin, verb = request.command.verb(), %id, "request of the original protocol");
+    tracing::info!(origin, verb = request.command.verb(), %id, "legacy protocol request");
     match app.rgmanager.ask(&Ask::Request { request }, REQUEST_WAIT).await? {
         Reply::Answer { answer: Answer::Accepted } => {}
         Reply::Answer { answer: Answer::Refused(refusal) } => return Err(failed(refusal.code, &refusal.text)),

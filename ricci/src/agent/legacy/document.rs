@@ -1,5 +1,5 @@
-//! The status document of modclusterd (rhel6.md#status-document), which pollers of the original parse. Pure:
-//! configuration and status in, an element out.
+//! The status document of modclusterd (rhel6.md#status-document), which RHEL 6 pollers parse. Pure: configuration and
+//! status in, an element out.
 
 use shared::ids::{NodeName, ServiceName};
 use shared::status::ClusterStatus;

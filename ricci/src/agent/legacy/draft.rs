@@ -12,7 +12,7 @@ use super::batch::Failed;
 use crate::agent::app::App;
 use crate::agent::files;
 
-/// It may hold passwords of fence devices.
+/// It may hold fence device passwords.
 const FILE_MODE: u32 = 0o600;
 
 pub(super) fn path(app: &App) -> PathBuf {

@@ -22,7 +22,7 @@ enum Place {
     Bang { seen: usize, is_comment: bool },
     /// Waiting for `end`, of which `seen` bytes have matched.
     Until { end: &'static [u8], seen: usize },
-    /// The top element is closed, or there will never be one.
+    /// The root element is closed, or there will never be one.
     Over,
 }
 
@@ -102,7 +102,7 @@ fn until(end: &'static [u8], seen: usize, byte: u8) -> Place {
 mod tests {
     use super::*;
 
-    /// How many bytes are needed before the end is seen, given one by one and given at once.
+    /// The number of bytes needed to detect the end, whether fed one at a time or all at once.
     fn end_of(text: &str) -> Option<usize> {
         let mut ends = Ends::default();
         let one_by_one = text.bytes().position(|byte| ends.feed(&[byte])).map(|at| at + 1);

@@ -1,11 +1,11 @@
-//! The corosync key of a cluster that clients of RHEL 6 create. They do not handle keys: they read cluster.conf from
-//! one node and give it to all others. That node therefore generates a key and adds an invitation to what it returns,
-//! as a comment. A node that receives the configuration with it fetches the key from the first one, over TLS with the
+//! The corosync key of a cluster that RHEL 6 clients create. They do not handle keys: they read cluster.conf from one
+//! node and give it to all others. That node therefore generates a key and adds an invitation to what it returns, as a
+//! comment. A node that receives the configuration with it fetches the key from the first one, over TLS with the
 //! certificate of the invitation.
 //!
-//! The key stays in ricci's folder until the cluster starts. A node whose cluster runs never takes another one, so that the key
-//! of a cluster is not replaced. The cluster starts only when every node has taken the same key. Used by `cluster` and
-//! `service`.
+//! The key stays in ricci's folder until the cluster starts. A node whose cluster runs never takes another one, so that
+//! the key of a cluster is not replaced. The cluster starts only when every node has taken the same key. Used by
+//! `cluster` and `service`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -44,7 +44,7 @@ pub(super) struct Invitation {
 struct NewKey {
     key: CorosyncKey,
     invitation: Invitation,
-    /// Certificates of the nodes that have taken it from here.
+    /// Certificates of the nodes that have fetched the key from this node.
     taken_by: BTreeSet<Fingerprint>,
 }
 
@@ -90,12 +90,12 @@ async fn new_key(app: &App) -> Result<NewKey, Failed> {
     Ok(new)
 }
 
-/// Whether this node belongs to a cluster that runs, or that has run.
+/// Whether this node belongs to a cluster that is running or has run before.
 pub(super) async fn has_run(app: &App) -> bool {
     corosync_key::path(app).is_file() || app.rgmanager.listens(LISTEN_POLL).await
 }
 
-/// The configuration as a client gets it: with the invitation, as long as the cluster has never run here.
+/// The configuration as sent to a client: with the invitation, as long as the cluster has never run here.
 pub(super) async fn with_invitation(app: &App, text: String) -> Result<String, Failed> {
     if has_run(app).await {
         return Ok(text);
@@ -126,7 +126,7 @@ fn blank_of(letter: char) -> Option<char> {
     BLANKS.iter().find(|known| known.1 == letter).map(|known| known.0)
 }
 
-/// A configuration from a client, without the invitation that it may hold.
+/// A configuration from a client, with any invitation stripped.
 pub(super) fn split(text: &str) -> (String, Option<Invitation>) {
     let Some((head, (found, tail))) =
         text.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?)))
@@ -177,7 +177,8 @@ async fn is_running(app: &App) -> Result<bool, Failed> {
     Ok(corosync.running || app.rgmanager.listens(LISTEN_POLL).await)
 }
 
-/// Hands the key to a node that has the invitation. `None`: it is not valid, or every node has the key.
+/// Returns the key to a node that presents the invitation. `None`: the invitation is invalid, or every node already has
+/// the key.
 pub(super) async fn hand_over(app: &App, certificate: Fingerprint, token: &str) -> Option<CorosyncKey> {
     let others = other_nodes(app).await;
     let _one_at_a_time = app.changing_files.lock().await;
@@ -188,7 +189,7 @@ pub(super) async fn hand_over(app: &App, certificate: Fingerprint, token: &str) 
     if !is_invited || !has_place {
         return None;
     }
-    tracing::info!(to = certificate.short(), "key of the new cluster handed to a node");
+    tracing::info!(to = certificate.short(), "new cluster key sent to a node");
     new.taken_by.insert(certificate);
     store(app, &new).await.ok()?;
     Some(new.key)

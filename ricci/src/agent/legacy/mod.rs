@@ -137,7 +137,7 @@ pub(super) async fn resume(app: &Arc<App>) {
         let report = Arc::new(Mutex::new(report));
         app.legacy.reports().known.insert(id, Arc::clone(&report));
         if !has_ended {
-            tracing::info!(id, origin, "batch of the original protocol taken up again");
+            tracing::info!(id, origin, "legacy protocol batch resumed");
             let progress = Progress { id, queue: app.legacy.queue.clone(), origin, batch, report };
             let app = Arc::clone(app);
             tokio::spawn(async move { batch::run(&app, &progress).await });
@@ -248,7 +248,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
             return Ok(true);
         }
         let (success, content, ends) = self.carry_out(request).await;
-        // Clients of RHEL 6 read it from every reply, and give up where it is missing.
+        // RHEL 6 clients read it from every reply, and abort if it is missing.
         let mut reply = Element::new("ricci")
             .with("version", VERSION)
             .with("success", (success as u8).to_string())
@@ -351,7 +351,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
         }
         // Store the batch before acknowledging it.
         if let Err(error) = queue.add(id, &queued).await {
-            tracing::error!(error = shared::chain(&error), "a batch is refused because it cannot be kept");
+            tracing::error!(error = shared::chain(&error), "batch rejected because it cannot be saved");
             self.app.legacy.reports().known.remove(&id);
             return (Success::InternalError, Vec::new(), false);
         }

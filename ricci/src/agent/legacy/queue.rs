@@ -77,7 +77,7 @@ impl Queue {
     pub(super) async fn forget(&self, id: u64) {
         let path = self.path(id);
         if let Err(error) = files::off_loop(move || files::remove(&path)).await {
-            tracing::warn!(error = shared::chain(&error), "a batch that was read stays in the queue");
+            tracing::warn!(error = shared::chain(&error), "cannot remove a finished batch from the queue");
         }
     }
 }

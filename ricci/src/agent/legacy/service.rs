@@ -74,7 +74,7 @@ async fn describe(app: &App, services: &[Known]) -> Result<Vec<Element>, Failed>
 async fn change(app: &Arc<App>, function: &str, services: &[Known]) -> Result<(), Failed> {
     let told = |error: crate::agent::host::HostError| Failed::new(shared::chain(&error));
     if let "enable" | "disable" = function {
-        // Both start at boot, or neither: one without the other is no use.
+        // Enable both at boot or neither, since each is useless alone.
         return app.host.set_enabled(function == "enable").await.map_err(told);
     }
     if function != "start" {

@@ -22,7 +22,7 @@ pub(super) async fn clear(found: &Found, may_erase: bool) -> Result<(), ApiError
     if !disk.users.is_empty() {
         return Err(ApiError::refused(format!("the disk {} is in use: {}", disk.id, disk.users.join(", "))));
     }
-    // lsblk reports what udev saw last; another node may have written to the disk since.
+    // lsblk reports udev's cached data; another node may have written to the disk since.
     if disk.content.is_empty() && is_empty(&found.device.display().to_string()).await? {
         return Ok(());
     }
@@ -48,7 +48,8 @@ pub(super) async fn make_local_file_system(device: &str, kind: FileSystem) -> Re
     }
 }
 
-/// Whether a volume contains nothing. If it cannot be read, that is an error: an existing file system must not be overwritten.
+/// Whether a volume contains nothing. If it cannot be read, that is an error: an existing file system must not be
+/// overwritten.
 pub(super) async fn is_empty(device: &str) -> Result<bool, ApiError> {
     // blkid reports an unreadable device as empty.
     let mut start = vec![0; SIGNATURES_BYTES];
@@ -82,7 +83,7 @@ mod tests {
         assert!(is_empty(path).await.expect("readable"));
         run("mkfs.ext4", &["-q", path]).await.expect("file system");
         assert!(!is_empty(path).await.expect("readable"));
-        // The signature of squashfs as well: blkid cannot decide.
+        // Add a squashfs signature too, which makes the result of blkid ambiguous.
         volume.as_file().write_all_at(b"hsqs", 0).expect("written");
         volume.as_file().write_all_at(&[4], 28).expect("written");
         let refused = is_empty(path).await.expect_err("two file systems");

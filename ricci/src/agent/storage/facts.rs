@@ -1,4 +1,5 @@
-//! Reads the storage of this node from lsblk, LVM, open-iscsi and fstab. What is not installed or not set up is missing in the answer.
+//! Reads the storage of this node from lsblk, LVM, open-iscsi and fstab. Anything that is not installed or configured
+//! is omitted.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -80,7 +81,7 @@ async fn missing_modules() -> Vec<String> {
     missing
 }
 
-/// `InitiatorName=iqn…`; packages write `GenerateName=yes` where a name is still to be made.
+/// `InitiatorName=iqn…`; packages write `GenerateName=yes` if no name has been generated yet.
 fn initiator(text: &str) -> Option<String> {
     text.lines().find_map(|line| line.trim().strip_prefix("InitiatorName=")).map(|name| name.trim().to_owned())
 }
@@ -134,7 +135,7 @@ struct Device {
     children: Vec<Device>,
 }
 
-/// The disks that can be told apart on all nodes.
+/// The disks that can be uniquely identified on all nodes.
 pub(super) async fn disks() -> Result<Vec<Found>, ApiError> {
     let ended = run("lsblk", &["--json", "--bytes", "--output", COLUMNS]).await?;
     let mut disks = read_disks(&ended.stdout)?;

@@ -1,4 +1,4 @@
-//! Log-in to iSCSI targets with open-iscsi: the node's own name, settings that fit a failover, log-in at boot.
+//! Logs in to iSCSI targets with open-iscsi: initiator name, failover settings and login at boot.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use super::{INITIATOR, run};
 use crate::agent::files::{self, FileError};
 use crate::agent::problem::ApiError;
 
-/// Where distributions keep what open-iscsi knows of targets.
+/// Where distributions store open-iscsi's target records.
 const RECORDS: [&str; 2] = ["/etc/iscsi/nodes", "/var/lib/iscsi/nodes"];
 /// The service that logs in at boot, on Debian and on Enterprise Linux.
 const AT_BOOT: [&str; 2] = ["open-iscsi.service", "iscsi.service"];

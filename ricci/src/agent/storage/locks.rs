@@ -1,4 +1,4 @@
-//! Volume groups that several nodes use at the same time, with locks of dlm: GFS2 needs them.
+//! Volume groups that several nodes use at the same time, with dlm locks: GFS2 needs them.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use crate::agent::problem::ApiError;
 
 /// For LVM commands on shared volume groups.
 const LOCKING: [&str; 2] = ["--config", "global/use_lvmlockd=1"];
-/// The name by which nodes of one cluster know each other's GFS2 file systems.
+/// The cluster name that identifies the GFS2 file systems of this cluster.
 const CLUSTER_NAME: &str = "/sys/kernel/config/dlm/cluster/cluster_name";
 const LONGEST_TABLE: usize = 30;
 /// gfs2_jadd 3.5 refuses the smaller journals that mkfs.gfs2 creates.

@@ -14,7 +14,7 @@ pub(super) async fn rescan() -> Result<String, ApiError> {
     // Fails if there is no session.
     let _ = run("iscsiadm", &["-m", "session", "--rescan"]).await;
     run("udevadm", &["settle"]).await?;
-    // LVM remembers which disks are physical volumes, and does not notice one that another node has created.
+    // LVM caches which disks are physical volumes, and does not notice one that another node has created.
     run("lvm", &["pvscan", "--cache"]).await?;
     // Without a system ID, every node may activate every volume group. Groups that exist are not affected.
     change_default("system_id_source", "none", "\"uname\"").await?;

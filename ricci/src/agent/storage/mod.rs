@@ -1,6 +1,6 @@
 //! Reports the storage of this node and runs single steps. luci and `ccs` decide which node does what
-//! (`shared::storage`). Each step skips what is done already, so it can be repeated. No step touches a disk that is in
-//! use here, or that contains data without permission to erase it.
+//! (`shared::storage`). Each step skips work that is already done, so it can be repeated. No step touches a disk that
+//! is in use here, or that contains data without permission to erase it.
 
 mod disk;
 mod drbd;
@@ -20,7 +20,7 @@ use super::process::{Ended, Run};
 
 pub(super) use iscsi::targets;
 
-/// Names the node to iSCSI targets.
+/// Identifies the node to iSCSI targets.
 const INITIATOR: &str = "/etc/iscsi/initiatorname.iscsi";
 const SYSTEM_FOLDERS: [&str; 2] = ["/usr/sbin", "/usr/bin"];
 /// Making a file system on a large disk takes the longest.
@@ -30,7 +30,7 @@ pub(super) async fn read() -> Result<NodeStorage, ApiError> {
     facts::read().await
 }
 
-/// Carries out a step, one at a time.
+/// Runs a step. Only one runs at a time.
 pub(super) async fn perform(app: &App, who: &str, request: StepRequest) -> Result<StepDone, ApiError> {
     let _one_at_a_time = app.storage.lock().await;
     tracing::info!(who, step = ?request.step, "storage step");
@@ -63,13 +63,13 @@ fn is_installed(program: &str) -> bool {
     SYSTEM_FOLDERS.iter().any(|folder| Path::new(folder).join(program).exists())
 }
 
-/// Runs a program of the system. A failure is an error with what the program printed.
+/// Runs a system program. On failure, the error includes its output.
 async fn run(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
     let ended = end_of(program, arguments).await?;
     if ended.code == Some(0) { Ok(ended) } else { Err(failure(program, arguments, &ended)) }
 }
 
-/// Runs a program of the system, whatever its exit code is.
+/// Runs a system program and accepts any exit code.
 async fn end_of(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
     let found = SYSTEM_FOLDERS.iter().map(|folder| Path::new(folder).join(program)).find(|path| path.exists());
     let Some(path) = found else {

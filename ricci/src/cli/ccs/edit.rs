@@ -48,7 +48,7 @@ pub(super) fn edit(command: &str, options: &Options, document: &Document) -> Opt
     Some(done.map(|()| edited))
 }
 
-/// Whether it was an option of this module or of `section`.
+/// Returns whether this module or `section` handled the option.
 fn one(command: &str, words: &[String], options: &Options, edited: &mut Edited) -> Result<bool, Fault> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let document = &mut edited.document;

@@ -1,5 +1,5 @@
-//! `--import-heartbeat`: reads the files of a Heartbeat cluster, prints what becomes of each line, and writes the new
-//! cluster.conf to the file of `-f`. `shared::heartbeat` translates.
+//! `--import-heartbeat`: reads the files of a Heartbeat cluster, prints how each line is converted, and writes the new
+//! cluster.conf to the `-f` file. `shared::heartbeat` does the conversion.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,10 +16,10 @@ use super::target::Target;
 use super::terms;
 use crate::cli::console::print;
 
-/// More files of ldirectord are not read.
+/// Maximum number of ldirectord files to read per folder.
 const DIRECTORS_MAX: usize = 20;
 
-/// Runs the command. The report also appears if nothing can be written.
+/// Runs the command. The report is printed even if nothing can be written.
 pub(super) fn run(options: &Options) -> Result<String, Fault> {
     let Some((directory, renamed)) = options.words.split_first() else {
         return Err(Fault::usage("--import-heartbeat requires a directory"));
@@ -82,7 +82,7 @@ fn read_folder(directory: &Path, renamed: BTreeMap<String, String>) -> Result<Fo
     })
 }
 
-/// `ldirectord.cf` and its like; Heartbeat has a second folder for them.
+/// Reads `ldirectord.cf` and similar files, which Heartbeat also keeps in a second folder.
 fn read_directors(directory: &Path) -> Result<BTreeMap<String, String>, Fault> {
     let mut files = BTreeMap::new();
     for folder in [directory.join("conf"), directory.to_owned()] {
@@ -101,7 +101,7 @@ fn read(path: &PathBuf) -> Result<Option<String>, Fault> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(failed)?,
     };
-    // A character has up to four bytes; whatever is longer is refused by its length.
+    // A character takes up to four bytes; longer input is rejected by the length check.
     let limit = u64::try_from(4 * BYTES_MAX).unwrap_or(u64::MAX).saturating_add(4);
     let mut bytes = Vec::new();
     file.take(limit).read_to_end(&mut bytes).map_err(failed)?;

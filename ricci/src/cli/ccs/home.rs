@@ -56,7 +56,7 @@ impl Home {
         self.folder.join("fence_agents.json")
     }
 
-    /// Reads the certificate, or makes one at the first use.
+    /// Reads the certificate, or generates one on first use.
     pub(super) fn identity(&self) -> Result<Identity, Fault> {
         let (certificate_path, key_path) = (self.folder.join("cacert.pem"), self.folder.join("privkey.pem"));
         match (certificate_path.exists(), key_path.exists()) {

@@ -25,7 +25,7 @@ const OPERATION_POLL: Duration = Duration::from_millis(250);
 pub(super) struct Hosts<'a> {
     pub(super) home: &'a Home,
     pub(super) credentials: &'a Credentials,
-    /// Reach them by their second address, where they have one.
+    /// Connect to each host's alternate address, if it has one.
     pub(super) use_alt: bool,
     pub(super) despite_agents: bool,
 }
@@ -144,8 +144,8 @@ impl Hosts<'_> {
         })
     }
 
-    /// The key of the cluster that runs on these hosts; if none runs, that of the first host, which makes one if it has none.
-    /// `None` if no host responds.
+    /// The key of the cluster that runs on these hosts; if none runs, that of the first host, which generates one if it
+    /// has none. `None` if no host responds.
     fn key_of(&self, hosts: &[String]) -> Result<Option<CorosyncKey>, Fault> {
         let mut first = None;
         for remote in hosts.iter().filter_map(|host| self.open(host).ok()) {

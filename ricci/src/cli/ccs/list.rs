@@ -1,4 +1,4 @@
-//! Output of the `--ls…` options, in the format of RHEL 6. Pure: a document in, text out. Passwords are masked;
+//! Output of the `--ls…` options, in the RHEL 6 format. Pure: a document in, text out. Passwords are masked;
 //! `--getconf` shows the file as it is.
 
 use std::fmt::Write as _;
@@ -123,7 +123,7 @@ fn tags(document: &Document, wanted: &[(&str, &str)]) -> String {
     out
 }
 
-/// The original did not list them.
+/// RHEL 6 did not list them.
 const UNLISTED: [&str; 3] = ["name", "ref", "hardrecovery"];
 
 /// `--lsserviceopts` and `--lsresourceopts`: all types, or the attributes of one.

@@ -1,8 +1,8 @@
-//! `ccs`: look at and change a cluster.conf, in a file (`-f`), of this node's cluster, or of a cluster that a ricci
-//! host belongs to (`-h`), with the options of the original (rhel6.md#ccs).
+//! `ccs`: views and edits a cluster.conf in a file (`-f`), in this node's cluster, or in the cluster of a ricci host
+//! (`-h`), with the options of RHEL 6 (rhel6.md#ccs).
 //!
-//! Reads the configuration, changes it with the pure rooms `edit` and `section`, checks the result, gives it back.
-//! Every change raises the version by one; comments and what this suite does not know survive it.
+//! Reads the configuration, edits it with the pure modules `edit` and `section`, validates the result and writes it
+//! back. Every change increments the version. Comments and unknown content are preserved.
 
 mod edit;
 mod fault;
@@ -114,7 +114,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Output on stdout.
+/// Returns the output for stdout.
 fn run() -> Result<String, Fault> {
     let options = match parse(getopt::process_arguments())? {
         Parsed::Run(options) => options,
@@ -144,7 +144,8 @@ fn run() -> Result<String, Fault> {
     Ok(said)
 }
 
-/// Whether a command changes a configuration and takes words, so that other words are a slip and not another command.
+/// Whether a command edits the configuration and takes arguments, so that extra words are a typo rather than another
+/// command.
 fn is_edit_of_words(command: &str) -> bool {
     ["add", "rm", "exp"].iter().any(|beginning| command.starts_with(beginning))
 }
@@ -165,7 +166,7 @@ fn open_host(options: &Options, host: &str) -> Result<Remote, Fault> {
     Remote::open(&Home::open()?, host, &credentials(options))
 }
 
-/// Secrets that stand in the configuration go to a file per node, and the configuration refers to them.
+/// Moves inline secrets to files on each node and replaces them with references.
 fn move_secrets(options: &Options) -> Result<String, Fault> {
     if options.backup {
         return Err(Fault::usage("--backup cannot be used with --movesecrets: the backup would contain the secrets"));
@@ -194,14 +195,14 @@ fn target(options: &Options) -> Result<Target, Fault> {
     }
 }
 
-/// Lists and changes.
+/// Runs the list and edit commands.
 fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     let mut target = target(options)?;
     let source = if edit::creates(command) { target.nothing()? } else { target.read()? };
     let (document, findings) = Document::parse(&source.text);
     if command == "getconf" {
         let line_end = if source.text.ends_with('\n') { "" } else { "\n" };
-        // As it is: what is saved here is given back with --setconf.
+        // Print verbatim, so that saved output can be restored with --setconf.
         return Ok(format!("{}{line_end}", source.text));
     }
     if let Some(finding) = findings.first().filter(|_| !edit::creates(command)) {
@@ -227,7 +228,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     Ok(edited.said)
 }
 
-/// The file of `-f` to the host of `-h`, or to this node's cluster; its version stays as it is.
+/// Sends the `-f` file to the `-h` host, or to this node's cluster, without changing its version.
 fn set_conf(options: &Options) -> Result<String, Fault> {
     let Some(file) = &options.file else {
         return Err(Fault::usage("Error: must specify a filename and host when using --setconf"));
@@ -245,7 +246,7 @@ fn set_conf(options: &Options) -> Result<String, Fault> {
     Ok(String::new())
 }
 
-/// Our checks first; then, as in the original, whether all nodes have it.
+/// Runs our own checks, then verifies that all nodes have the configuration, as in RHEL 6.
 fn check_conf(options: &Options) -> Result<String, Fault> {
     let mut target = target(options)?;
     let text = target.read()?.text;
@@ -267,7 +268,7 @@ fn check_conf(options: &Options) -> Result<String, Fault> {
     }
 }
 
-/// rgmanager knows which version each member has stored.
+/// rgmanager tracks which version each member has stored.
 fn compare_members() -> Result<String, Fault> {
     let status = rgmanager_status::ask(QUICK).map_err(Fault::new)?;
     let in_force = status.conf.map(|conf| conf.version);

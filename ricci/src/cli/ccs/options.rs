@@ -1,5 +1,5 @@
-//! The options of `ccs` (rhel6.md#ccs). Pure: arguments in, what to do out. Exactly one command may be given; `--sync`
-//! and `--activate` may accompany it or stand alone.
+//! The options of `ccs` (rhel6.md#ccs). Pure: arguments in, action out. Exactly one command may be given; `--sync` and
+//! `--activate` may accompany it or stand alone.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use super::fault::Fault;
 use crate::cli::definition::{Completes, Definition, Live, Operands, OptionDefinition, long, long_value};
 use crate::cli::getopt::{Getopt, Item};
 
-/// What the command line asks for.
+/// The parsed command line.
 #[derive(Debug, Default)]
 pub(super) struct Options {
     pub(super) host: Option<String>,
@@ -17,7 +17,7 @@ pub(super) struct Options {
     pub(super) ignore: bool,
     pub(super) despite_agents: bool,
     pub(super) backup: bool,
-    /// Reach the other nodes by their second address.
+    /// Connect to the other nodes at their alternate address.
     pub(super) use_alt: bool,
     pub(super) debug: bool,
     pub(super) sync: bool,
@@ -25,10 +25,10 @@ pub(super) struct Options {
     pub(super) nodeid: Option<u32>,
     pub(super) votes: Option<u32>,
     pub(super) nounfence: bool,
-    /// `--noenable`, `--nodisable`: leave alone what happens at boot.
+    /// `--noenable`, `--nodisable`: do not change whether the cluster starts at boot.
     pub(super) keep_boot: bool,
     pub(super) command: Option<&'static str>,
-    /// What follows the command.
+    /// The arguments after the command.
     pub(super) words: Vec<String>,
 }
 
@@ -222,7 +222,7 @@ pub(super) fn attributes(words: &[String]) -> Result<Vec<(String, String)>, Faul
     words.iter().map(attribute).collect()
 }
 
-/// Whether XML of a cluster.conf may use the word as a name.
+/// Whether the word is a valid XML name in cluster.conf.
 pub(super) fn is_name(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
         && word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.'))

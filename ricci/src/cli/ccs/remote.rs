@@ -21,7 +21,7 @@ use crate::pinned::{self, OTHER_CERTIFICATE, Trust};
 
 /// A connection that takes longer is not going to work.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-/// ricci closes idle connections. While one node works, those to the others are idle.
+/// ricci closes idle connections. While one node is busy, the connections to the others sit idle.
 const IDLE_LIMIT: Duration = Duration::from_secs(5);
 /// Timeout for queries that ricci answers from memory.
 pub(super) const QUICK: Duration = Duration::from_secs(10);
@@ -82,9 +82,9 @@ impl CallError {
 /// A connection to one node.
 #[derive(Debug)]
 pub(super) struct Remote {
-    /// As the user named it.
+    /// The host name as the user entered it.
     pub(super) host: String,
-    /// With its port.
+    /// The address, including the port.
     pub(super) address: String,
     client: Client,
     runtime: Runtime,
@@ -161,7 +161,7 @@ impl Remote {
         self.call(method, path, body, limit).map_err(|error| error.into_fault(&self.host))
     }
 
-    /// One call. An answer without body reads as `null`.
+    /// Makes one call. An empty response body is parsed as `null`.
     pub(super) fn call<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -200,7 +200,7 @@ impl Remote {
         serde_json::from_slice(bytes).map_err(|_| strange())
     }
 
-    /// Prints a notice if the node takes long.
+    /// Prints a notice if the node is slow to respond.
     async fn announce_wait<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         if let Ok(done) = tokio::time::timeout(NOTICE_AFTER, &mut work).await {

@@ -61,7 +61,7 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
         let _ = writeln!(said, "{node}: {}", done.text);
     }
     refuse(compare(&plan, &facts(&nodes)))?;
-    // Other changes may have come in between.
+    // The configuration may have changed in the meantime.
     let source = target.read()?;
     let mut document = load(&source.text).document;
     let changes = edits(&plan, &document)?;
@@ -89,7 +89,7 @@ fn facts(nodes: &[Node]) -> Vec<NodeFacts> {
     nodes.iter().map(ask).collect()
 }
 
-/// Warnings are printed, errors end the command.
+/// Prints warnings and aborts the command on errors.
 fn refuse(findings: Vec<Finding>) -> Result<(), Fault> {
     let text = |finding: &Finding| format!("{}. {}", finding.text, finding.remedy);
     let (errors, others): (Vec<_>, Vec<_>) = findings.iter().partition(|one| one.severity == Severity::Error);

@@ -41,7 +41,7 @@ const SLIPS: [&str; 18] = [
     "value-misread",
 ];
 
-/// cluster.conf holds passwords of fence devices.
+/// cluster.conf holds fence device passwords.
 const FILE_MODE: u32 = 0o600;
 
 /// Timeout for queries that the local rgmanager answers from memory.
@@ -72,7 +72,7 @@ pub(super) struct Source {
 /// The errors to tolerate when writing a version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Terms {
-    /// Errors of our own checks; members of a cluster refuse them in any case.
+    /// Errors from our own checks. Cluster members reject these regardless.
     pub(super) ignore: bool,
     /// Errors reported by resource agents.
     pub(super) despite_agents: bool,

@@ -51,7 +51,7 @@ pub(super) fn gather() -> Result<Facts, NoFacts> {
         Err(error) => format!("Service states unavailable: {}", shared::chain(&error)),
     };
     let left = LIMIT.saturating_sub(begun.elapsed()).max(Duration::from_millis(100));
-    // Before it has joined, rgmanager may know neither the node names nor the quorum; corosync knows both.
+    // Until it has joined, rgmanager may lack the node names and the quorum state; corosync has both.
     match (members::of_corosync(left), told) {
         (Ok(members), _) => Ok(Facts { status: status_of(members), gap: Some(gap) }),
         (Err(_), Some(status)) => Ok(Facts { status, gap: Some(gap) }),

@@ -22,7 +22,7 @@ pub struct Page<'a> {
     pub only_service: Option<ServiceName>,
     /// `-l`.
     pub long: bool,
-    /// A quorum device is configured and gives no vote.
+    /// A quorum device is configured but not voting.
     pub device_silent: bool,
     /// dlm and lvmlockd on this node.
     pub locks: LockManagers,

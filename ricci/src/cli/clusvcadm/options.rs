@@ -127,7 +127,7 @@ pub(super) enum Parsed {
     },
     Version,
     Help,
-    /// Usage after a wrong command line or `-h`, with exit code 1; the sentence says what is wrong.
+    /// Print the usage after an invalid command line or `-h`, and exit with 1. The message describes the error.
     Usage(Option<String>),
     /// Error message.
     Refused(String),

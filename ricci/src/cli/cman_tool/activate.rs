@@ -14,7 +14,7 @@ use crate::cli::client::{Client, socket_path};
 use crate::cli::conf_file::{default_path, news_of, read, render_findings};
 use crate::cli::console::complain;
 
-/// Time limit for what rgmanager answers from memory.
+/// Time limit for queries that rgmanager answers from memory.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 
 /// Time limit for the activation. At this point all members have saved the file.

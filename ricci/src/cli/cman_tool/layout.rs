@@ -1,5 +1,5 @@
-//! Output of `cman_tool status`, `nodes` and `version`, in the format of RHEL 6 (rhel6.md#cman_tool). Missing values
-//! are printed as `unknown`.
+//! Output of `cman_tool status`, `nodes` and `version`, in the RHEL 6 format (rhel6.md#cman_tool). Missing values are
+//! printed as `unknown`.
 
 use std::fmt::Write as _;
 
@@ -28,7 +28,7 @@ pub struct Facts {
     /// Votes needed.
     pub quorum: u32,
     pub two_node: bool,
-    /// Whether this node's rgmanager answers, and whether it holds the cluster's state.
+    /// Whether this node's rgmanager responds, and whether it holds the cluster's state.
     pub rgmanager: Option<bool>,
     /// By id.
     pub nodes: Vec<NodeFacts>,

@@ -1,4 +1,4 @@
-//! `cman_tool`: shows corosync's view of the cluster in the format of RHEL 6 (rhel6.md#cman_tool). Also activates a new
+//! `cman_tool`: shows corosync's view of the cluster in the RHEL 6 format (rhel6.md#cman_tool). Also activates a new
 //! version of cluster.conf, changes votes and stops a node.
 //!
 //! Queries corosync for members and votes, and rgmanager for the active version. Every query has a deadline. Obsolete
@@ -28,7 +28,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 /// Polling interval of `wait`.
 const WAIT_POLL: Duration = Duration::from_millis(250);
 
-/// `wait` ran out of time.
+/// `wait` timed out.
 const EXIT_TIMEOUT: u8 = 2;
 
 const USAGE: &str = "\

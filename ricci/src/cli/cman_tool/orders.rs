@@ -16,7 +16,7 @@ use crate::corosync::query;
 /// Timeout for each command.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Comes with corosync; the library call behind it is the only way to change votes that corosync checks.
+/// Ships with corosync. Its library call is the only way of changing votes that corosync validates.
 const QUORUM_TOOL: &str = "corosync-quorumtool";
 
 pub(super) fn set_expected(votes: u32) -> Result<(), String> {

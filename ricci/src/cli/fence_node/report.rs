@@ -1,4 +1,4 @@
-//! Output and exit codes of `fence_node`, in the format of RHEL 6 (rhel6.md#fencing-commands).
+//! Output and exit codes of `fence_node`, in the RHEL 6 format (rhel6.md#fencing-commands).
 
 use std::fmt::Write as _;
 

@@ -1,5 +1,4 @@
-//! `cl_status`: single facts about the cluster for scripts, one subcommand each, with the words and exit codes of
-//! Heartbeat 3.
+//! `cl_status`: cluster queries for scripts, one per subcommand, with the output and exit codes of Heartbeat 3.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -22,7 +21,7 @@ use crate::cli::definition::{Completes, Definition, HELP, Live, Operands, flag, 
 use crate::cli::getopt::{self, Getopt, Item};
 use crate::corosync::query::{self, Link, NodeLinks};
 
-/// As in Heartbeat, the whole command ends after this time.
+/// As in Heartbeat, the whole command times out after this long.
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// The node or link is down, or the cluster is not running on this node.

@@ -1,8 +1,8 @@
 //! `ha_log` prints the events of the cluster as lines of Heartbeat's `/var/log/ha-log`. `ha-log.service` appends them
 //! to that file, for administrators and scripts that watch it.
 //!
-//! The words of Heartbeat are a translation of the sentences of rgmanager, like those in `locales/`. An event that
-//! Heartbeat did not have keeps its own sentence.
+//! rgmanager messages are translated into Heartbeat's wording, much like the translations in `locales/`. An event with
+//! no Heartbeat equivalent keeps its own message.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub const DEFINITION: Definition = Definition {
     operands: Operands::Each(Completes::Nothing),
 };
 
-/// Sentences of rgmanager and what Heartbeat wrote.
+/// rgmanager messages and their Heartbeat equivalents.
 const WORDS: &[(&str, &str)] = &[
     ("{name} joined the cluster", "Status update for node {name}: status active"),
     ("{name} left the cluster", "Received shutdown notice from '{name}'."),

@@ -1,7 +1,7 @@
-//! The commands of Heartbeat, for administrators and scripts that come from there: `hb_standby`, `hb_takeover`,
+//! The commands of Heartbeat, for administrators and scripts migrating from it: `hb_standby`, `hb_takeover`,
 //! `cl_status` and the lines of `/var/log/ha-log`.
 //!
-//! They are in a package of their own. Words and exit codes are those of Heartbeat 3; the decisions are rgmanager's.
+//! They ship in a separate package. Output and exit codes match Heartbeat 3, but rgmanager makes the decisions.
 
 pub mod cl_status;
 pub mod ha_log;

@@ -182,7 +182,7 @@ fn select(
             Direction::Away => is_here && matches(class, is_ours),
             Direction::Here => {
                 let returns = is_ours && !is_home(conf, service, owner);
-                // Heartbeat took everything with `failback`, because of a mistake in its script.
+                // Heartbeat took over everything with `failback`, because of a bug in its script.
                 let class = if class == Class::Failback { Class::Local } else { class };
                 !is_here && matches(class, returns) && is_allowed(service)
             }

@@ -15,11 +15,11 @@ pub struct Imagined {
     /// `None`: all nodes.
     pub online: Option<Vec<String>>,
     pub owner: Option<String>,
-    /// A state in clustat's words; `None`: started if there is an owner.
+    /// A state name as clustat prints it; `None`: started if there is an owner.
     pub state: Option<String>,
 }
 
-/// One line of the answer.
+/// One line of the output.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Ranked {
     pub node: NodeName,

@@ -55,7 +55,7 @@ impl Cfg {
             onwire_ver: 0,
             link_status: [no_link; raw::CFG_MAX_LINKS],
         };
-        // SAFETY: the handle is open, and version 1 promises that the library writes a `CfgNodeStatusV1`.
+        // SAFETY: the handle is open, and version 1 guarantees that the library writes a `CfgNodeStatusV1`.
         let code =
             unsafe { raw::corosync_cfg_node_status_get(self.handle, node.0, raw::CFG_NODE_STATUS_V1, &raw mut status) };
         check("corosync_cfg_node_status_get", code)?;

@@ -81,7 +81,7 @@ impl Value {
             8 => Self::U64(u64::from_ne_bytes(bytes.try_into().ok()?)),
             9 => Self::F32(f32::from_ne_bytes(bytes.try_into().ok()?)),
             10 => Self::F64(f64::from_ne_bytes(bytes.try_into().ok()?)),
-            // The stored text carries its terminating zero.
+            // The stored text includes its NUL terminator.
             11 => Self::Text(String::from_utf8_lossy(bytes.strip_suffix(b"\0").unwrap_or(bytes)).into_owned()),
             12 => Self::Bytes(bytes.to_vec()),
             _ => return None,
@@ -119,8 +119,8 @@ impl Cmap {
             other => other?,
         }
         let mut bytes = vec![0_u8; len];
-        // SAFETY: the buffer has `len` bytes and the library is told so; a value that grew in between is refused
-        // with "invalid parameter" instead of being written past the end.
+        // SAFETY: the buffer has `len` bytes and that length is passed to the library; a value that has grown since is
+        // refused with "invalid parameter" instead of being written past the end.
         let code =
             unsafe { raw::cmap_get(self.handle, key.as_ptr(), bytes.as_mut_ptr().cast(), &raw mut len, &raw mut kind) };
         check("cmap_get", code)?;
@@ -147,7 +147,7 @@ impl Cmap {
         let result = loop {
             let mut name: [c_char; raw::CMAP_KEYNAME_MAXLEN + 1] = [0; raw::CMAP_KEYNAME_MAXLEN + 1];
             let (mut len, mut kind) = (0, 0);
-            // SAFETY: the buffer holds the longest key and its terminating zero, as the header asks.
+            // SAFETY: the buffer holds the longest key and its NUL terminator, as the header requires.
             let code =
                 unsafe { raw::cmap_iter_next(self.handle, iter, name.as_mut_ptr(), &raw mut len, &raw mut kind) };
             match check("cmap_iter_next", code) {

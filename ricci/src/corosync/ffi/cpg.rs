@@ -98,7 +98,7 @@ impl Cpg {
 impl Drop for Cpg {
     fn drop(&mut self) {
         // SAFETY: finalised exactly once, and before the queue behind the context goes away. The result does not
-        // matter: a dead corosync has forgotten us already.
+        // matter: a dead corosync has already dropped the connection.
         CONNECTIONS.change(|| unsafe { raw::cpg_finalize(self.handle) });
     }
 }

@@ -109,7 +109,7 @@ fn constants() -> Vec<Expectation> {
         CFG_NODE_STATUS_V1,
         COROSYNC_CFG_SHUTDOWN_FLAG_REQUEST,
     ];
-    // The numbers that `cmap` writes out where it encodes and decodes.
+    // The numbers that `cmap` hard-codes for encoding and decoding.
     for (name, value) in (1..)
         .zip([
             "CMAP_VALUETYPE_INT8",

@@ -103,7 +103,7 @@ type Queue = std::cell::RefCell<VecDeque<Event>>;
 /// # Safety
 /// `context` is null or points to the `Queue` of a connection that is still open.
 unsafe fn enqueue(context: *const Queue, event: Event) {
-    // SAFETY: promised by the caller; a queue lives in a box that its connection drops only after finalising.
+    // SAFETY: guaranteed by the caller; a queue lives in a box that its connection drops only after finalising.
     if let Some(queue) = unsafe { context.as_ref() }
         && let Ok(mut queue) = queue.try_borrow_mut()
     {
@@ -119,7 +119,7 @@ unsafe fn copied<T: Copy, U>(first: *const T, len: usize, convert: impl Fn(T) ->
     if len == 0 || first.is_null() {
         return Vec::new();
     }
-    // SAFETY: promised by the caller.
+    // SAFETY: guaranteed by the caller.
     unsafe { std::slice::from_raw_parts(first, len) }.iter().map(|item| convert(*item)).collect()
 }
 
@@ -134,7 +134,7 @@ fn text_of(chars: &[std::ffi::c_char]) -> String {
 /// # Safety
 /// The connection that owns `fd` outlives `'a`.
 unsafe fn borrow_fd<'a>(fd: RawFd) -> BorrowedFd<'a> {
-    // SAFETY: promised by the caller, and corosync never hands out -1 together with CS_OK.
+    // SAFETY: guaranteed by the caller, and corosync never returns -1 together with CS_OK.
     unsafe { BorrowedFd::borrow_raw(fd) }
 }
 

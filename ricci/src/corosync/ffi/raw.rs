@@ -1,5 +1,5 @@
-//! The C declarations, transcribed from corosync 3.1.7's `<corosync/*.h>`: only what the wrappers use.
-//! `layout_test` compares sizes, offsets and constants with what the C compiler makes of the installed headers.
+//! The C declarations, transcribed from corosync 3.1.7's `<corosync/*.h>`: only what the wrappers use. `layout_test`
+//! compares sizes, offsets and constants with what the C compiler derives from the installed headers.
 
 use std::ffi::{c_char, c_int, c_uint, c_void};
 

@@ -31,11 +31,11 @@ const STATES: [u8; 6] = [ESTABLISHED, SYN_RECEIVED, FIN_WAIT_1, CLOSE_WAIT, LAST
 
 /// A client normally sends its request right after connecting. Otherwise the connection is a spare.
 const REQUEST_WITHIN_MS: u32 = 100;
-/// After a response, a server may close the connection, or has the next request within the same kernel tick (up to 10
-/// ms).
+/// After a response, a server may close the connection, or receive the next request within the same kernel tick (up to
+/// 10 ms).
 const QUIET_MS: u32 = 20;
 
-/// A connection as the kernel knows it.
+/// A connection as reported by the kernel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Connection {
     family: u8,
@@ -100,8 +100,8 @@ pub(super) fn close(connection: &Connection) -> io::Result<()> {
     ask(Some(SOCK_DIAG), (SOCK_DESTROY, CHANGE), &order, |_| {})
 }
 
-/// INET_DIAG_REQ_BYTECODE with one condition, INET_DIAG_BC_S_COND: the local address. If it holds, the program is at its end;
-/// otherwise it jumps past the end, which excludes the connection.
+/// INET_DIAG_REQ_BYTECODE with one condition, INET_DIAG_BC_S_COND: the local address. On a match, the program jumps to
+/// its end; otherwise it jumps past the end, which excludes the connection.
 fn only(address: Ipv4Addr) -> Vec<u8> {
     let mut filter = [20_u16.to_ne_bytes(), 1_u16.to_ne_bytes()].concat();
     filter.extend([7, 16]);

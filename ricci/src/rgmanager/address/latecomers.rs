@@ -1,6 +1,6 @@
-//! Requests for TCP connections that reach this node while an address moves away from it. They would be lost, and
-//! clients repeat them only after a second. This node stores them and forwards them as soon as the next owner
-//! announces the address.
+//! TCP connection requests that reach this node while an address moves away from it. They would be lost, and clients
+//! repeat them only after a second. This node stores them and forwards them as soon as the next owner announces the
+//! address.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -25,7 +25,7 @@ const TCP: u8 = 6;
 const SYN: u8 = 0x02;
 const ACK: u8 = 0x10;
 
-/// Copies of what this node receives, also of what its firewall drops.
+/// Copies of incoming packets, including those that the firewall drops.
 pub(super) struct Latecomers {
     address: Ipv4Addr,
     packets: OwnedFd,
@@ -77,7 +77,7 @@ impl Latecomers {
     }
 
     fn send(&self, packet: &[u8]) {
-        // If it is lost, the client repeats it.
+        // If the packet is lost, the client retransmits it.
         let _ = sendto(&self.out, packet, SendFlags::empty(), &SocketAddrV4::new(self.address, 0));
     }
 }
@@ -92,7 +92,7 @@ fn connection_request(packet: &[u8], address: Ipv4Addr) -> Option<Vec<u8>> {
     let header = usize::from(packet.first()? & 0xf) * 4;
     let length = usize::from(u16::from_be_bytes([*packet.get(2)?, *packet.get(3)?]));
     let is_for_it = packet.get(9) == Some(&TCP) && packet.get(16..20)? == address.octets();
-    // A link can add bytes at the end.
+    // The link layer may add padding.
     let mut packet = packet.get(..length).filter(|_| is_for_it)?.to_vec();
     let flags = packet.get(header..)?.get(13)?;
     if flags & (SYN | ACK) != SYN {
@@ -109,7 +109,7 @@ fn tcp_checksum(packet: &[u8], header: usize) -> u16 {
     let (addresses, segment) = (&packet[12..20], &packet[header..]);
     let mut sum = u32::from(TCP) + u32::try_from(segment.len()).unwrap_or_default();
     for (at, pair) in addresses.chunks(2).chain(segment.chunks(2)).enumerate() {
-        // Four pairs of addresses come before the segment, whose ninth pair is the checksum.
+        // The addresses take four 16-bit words before the segment, whose ninth word is the checksum.
         if at != 4 + 8 {
             sum += u32::from(u16::from_be_bytes([pair[0], pair.get(1).copied().unwrap_or_default()]));
         }

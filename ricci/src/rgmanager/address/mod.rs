@@ -26,7 +26,7 @@ const ANSWERS_LIMIT: Duration = Duration::from_secs(1);
 const ANSWERS_LIMIT_MS: u32 = 1000;
 /// The kernel does not report the end of a response, so it is polled.
 const ANSWERS_POLL: Duration = Duration::from_millis(2);
-/// For `nft`, which takes some milliseconds.
+/// Timeout for `nft`, which takes a few milliseconds.
 const FIREWALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// The kernel lets connections through again after this time, even if this daemon has been killed.
 const HOLD: &str = "3s";
@@ -34,14 +34,14 @@ const NFT: &str = "/usr/sbin/nft";
 
 /// The program with which IPaddr2 announces addresses. Distributions have it in one of these places.
 const SEND_ARP: [&str; 2] = ["/usr/libexec/heartbeat/send_arp", "/usr/lib/heartbeat/send_arp"];
-/// As often as IPaddr2 does: 5 times, every 200 ms.
+/// Same as IPaddr2: 5 times, every 200 ms.
 const ANNOUNCE: [&str; 4] = ["-i", "200", "-r", "5"];
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The agent may have started the announcements, so only their PID file shows when they end.
 const ANNOUNCER_POLL: Duration = Duration::from_millis(20);
 const ANNOUNCER_WAIT: Duration = Duration::from_secs(2);
 
-/// The supported parameters. With others, the agent does more.
+/// The supported parameters. Any others need extra work by the agent.
 const PARAMETERS: [&str; 3] = ["ip", "cidr_netmask", "nic"];
 
 fn address_of(spec: &RunSpec) -> Option<Ipv4Addr> {
@@ -123,7 +123,7 @@ async fn wait_for_announcer(address: Ipv4Addr) -> bool {
     tokio::time::timeout(ANNOUNCER_WAIT, ended).await.is_ok()
 }
 
-/// Closes each connection to the address when its client does not wait for a response.
+/// Closes each connection to the address once its client is no longer waiting for a response.
 async fn finish_answers(address: Ipv4Addr) {
     let begun = Instant::now();
     loop {
@@ -154,7 +154,7 @@ fn table(address: Ipv4Addr) -> String {
     format!("rgmanager_{}", address.to_string().replace('.', "_"))
 }
 
-/// Rules that drop requests for connections with the address. `latecomers` has copies of them.
+/// Rules that drop connection requests to the address. `latecomers` has copies of them.
 fn hold(address: Ipv4Addr) -> String {
     let table = table(address);
     format!(

@@ -1,4 +1,5 @@
-//! Sets and removes an IPv4 address with one message to the kernel, on the link and with the prefix that IPaddr2 would choose.
+//! Sets and removes an IPv4 address with one message to the kernel, on the link and with the prefix that IPaddr2 would
+//! choose.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -25,7 +26,7 @@ const RTA_DST: u16 = 1;
 const RTA_OIF: u16 = 4;
 const RTA_GATEWAY: u16 = 5;
 
-/// Where an address is or belongs.
+/// The current or intended location of an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Place {
     index: u32,

@@ -32,7 +32,7 @@ use processes::Processes;
 use super::cgroup::Cgroups;
 use super::links;
 
-/// Notices that wait for the loop. If there are more, some are lost, and the regular checks find the failure.
+/// Maximum queued notices. Excess notices are dropped, and the regular checks find the failure.
 const NOTICES_MAX: usize = 256;
 
 /// Delay before rescanning a resource's processes after one has died: a daemon may have replaced it.
@@ -105,7 +105,7 @@ struct Shared {
     wake: OwnedFd,
 }
 
-/// Starts the thread, and the task that listens to systemd. Notices come as soon as resources are watched.
+/// Starts the thread, and the task that listens to systemd. Notices arrive as soon as resources are watched.
 pub fn start(cgroups: Result<Cgroups, String>) -> std::io::Result<(Watched, mpsc::Receiver<Noticed>)> {
     let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
     let shared = Arc::new(Shared { targets: Mutex::default(), wake });

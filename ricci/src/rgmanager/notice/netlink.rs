@@ -36,14 +36,14 @@ pub(super) enum Told {
 pub(super) struct Netlink {
     socket: OwnedFd,
     buffer: Vec<u8>,
-    /// By index of the interface, whether it can carry traffic.
+    /// Whether each link can carry traffic, by interface index.
     links: BTreeMap<u32, bool>,
 }
 
 impl Netlink {
     pub(super) fn open() -> io::Result<Self> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        // No protocol means NETLINK_ROUTE.
+        // The default protocol is NETLINK_ROUTE.
         let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
         bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
         Ok(Self { socket, buffer: vec![0; DATAGRAM_MAX], links: BTreeMap::new() })

@@ -1,4 +1,4 @@
-//! Detects the end of resource processes: with a pidfd for each topmost process in the cgroup of a resource, and with
+//! Detects the exit of resource processes: with a pidfd for each topmost process in the cgroup of a resource, and with
 //! the event of an empty cgroup.
 //!
 //! Used by the notice thread. Child processes are not monitored: a web server replaces its workers all the time.
@@ -126,7 +126,7 @@ fn leaders(cgroup: &Path) -> Vec<Pid> {
         .collect()
 }
 
-/// The fourth field of `/proc/PID/stat`; the second is a name in brackets that may hold anything.
+/// The fourth field of `/proc/PID/stat`; the second is a name in parentheses that can contain any character.
 fn parent(pid: i32) -> Option<i32> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()

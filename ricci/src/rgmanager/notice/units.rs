@@ -238,7 +238,7 @@ mod tests {
                 .stdout(Stdio::piped())
                 .spawn()
                 .expect("dbus-daemon, of Debian's package of that name");
-            // Printed when it listens.
+            // Printed once the bus is listening.
             let mut line = String::new();
             BufReader::new(daemon.stdout.take().unwrap()).read_line(&mut line).unwrap();
             assert!(line.starts_with("unix:"), "{line:?}");

@@ -1,5 +1,5 @@
-//! Checks the connectivity targets in cluster.conf from this node and reports which ones it reaches. The engine
-//! decides what follows.
+//! Checks the connectivity targets in cluster.conf from this node and reports which ones it reaches. The engine decides
+//! how to react.
 
 mod arp;
 mod judge;
@@ -19,7 +19,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use self::judge::Judge;
 use super::clock::Clock;
 
-/// Reports that wait for the loop.
+/// Maximum reports queued for the main loop.
 const REPORTS_MAX: usize = 16;
 /// Response times change all the time; they are reported this often.
 const REPORT_EVERY: Duration = Duration::from_secs(60);

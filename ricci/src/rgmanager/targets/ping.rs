@@ -1,4 +1,4 @@
-//! One ICMP echo request and its answer (RFC 792, RFC 4443).
+//! One ICMP echo request and its reply (RFC 792, RFC 4443).
 
 use std::io;
 use std::net::IpAddr;
@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with};
 use tokio::net::UdpSocket;
 
-/// Types of the request and of its answer.
+/// ICMP types of the request and the reply.
 const OF_V4: (u8, u8) = (8, 0);
 const OF_V6: (u8, u8) = (128, 129);
 const HEADER: usize = 8;
@@ -35,7 +35,7 @@ pub(super) async fn ping(address: IpAddr) -> io::Result<()> {
     }
 }
 
-/// A request that carries a mark. The kernel itself computes the checksum of ICMPv6.
+/// Builds a request with an identifying marker. The kernel itself computes the checksum of ICMPv6.
 fn echo(kind: u8, mark: &[u8; 16]) -> Vec<u8> {
     let mut packet = vec![0; HEADER];
     packet[0] = kind;
@@ -55,7 +55,7 @@ fn is_answer(packet: &[u8], from: IpAddr, kind: u8, mark: &[u8; 16]) -> bool {
     message.first() == Some(&kind) && message.get(HEADER..) == Some(mark)
 }
 
-/// RFC 1071, of an even number of bytes.
+/// The RFC 1071 checksum of an even number of bytes.
 fn checksum(packet: &[u8]) -> u16 {
     let words = packet.chunks_exact(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]])));
     let mut sum: u32 = words.sum();
