@@ -25,7 +25,7 @@ fn web_server(page: &'static str) -> u16 {
     port
 }
 
-/// Where ldirectord is installed, it runs; the kernel needs no LVS for it.
+/// Runs ldirectord if it is installed; this needs no LVS support in the kernel.
 #[tokio::test]
 async fn real_servers_are_tested_by_ldirectord_and_nothing_stays_behind() {
     let node = Node::start();

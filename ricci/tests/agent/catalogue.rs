@@ -1,4 +1,4 @@
-//! Agents' lists, metadata and fence tests, with agents that are scripts of the test.
+//! Agent lists, metadata and fence tests, using test scripts as agents.
 
 use crate::never::Never;
 use crate::support::{Node, problem};
@@ -74,7 +74,7 @@ async fn an_agent_that_hangs_delays_neither_the_list_nor_the_others() {
     let node = Node::start();
     let manager = node.paired().await;
     resource_agent(&node, "Thing");
-    // It reads a pipe that nobody ever writes.
+    // The agent blocks on a pipe that has no writer.
     let _never = Never::at(node.path("never"));
     node.script("ocf/resource.d/heartbeat/Hangs", &format!("cat {}", node.path("never").display()));
     let list = manager.json(&node, "/v1/agents/resource").await;

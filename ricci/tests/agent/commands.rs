@@ -1,5 +1,4 @@
-//! The commands of the program `ricci` as an administrator types them on the node: what they print, to the byte, and their
-//! exit code.
+//! The `ricci` subcommands that an administrator runs on the node: their exact output and exit codes.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;

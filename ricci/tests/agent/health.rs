@@ -1,4 +1,4 @@
-//! What a node reports of its disk space, clock, certificate and links.
+//! A node's report on its disk space, clock, certificate and links.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -20,14 +20,14 @@ async fn node_reports_disks_clock_and_certificate_expiry() {
     let state = node.path("cluster").display().to_string();
     assert!(paths.len() == 3 && paths.contains(&&state) && paths.contains(&&"/".to_owned()), "{paths:?}");
     assert!(health.disks.iter().all(|disk| disk.size_bytes >= disk.free_bytes && disk.size_bytes > 0), "{health:?}");
-    // Made at the first start, for ten years.
+    // Generated at the first start and valid for ten years.
     let years = (health.certificates[0].ends_at_ms - now_ms) / (365 * 24 * 3600 * 1000);
     assert_eq!(years, 9, "{health:?}");
     assert_eq!(health.links, None, "corosync does not run here");
     assert_eq!(Manager::new().get(&node, path::HEALTH).await.status(), StatusCode::UNAUTHORIZED);
 }
 
-/// Samples of a text by name and labels.
+/// Looks up a sample in the metrics text by name and labels.
 fn value<'a>(text: &'a str, sample: &str) -> &'a str {
     let line = text.lines().find_map(|line| line.strip_prefix(sample)?.strip_prefix(' '));
     line.unwrap_or_else(|| panic!("{sample} is missing in:\n{text}"))

@@ -12,7 +12,7 @@ use shared::api::ProblemCode;
 
 const CONF: &str = include_str!("three_nodes.conf");
 
-/// A node with a configuration, a key, and daemons that run until they are told to stop.
+/// A node with a configuration, a key, and daemons that run until they are stopped.
 async fn ready(node: &Node) -> Manager {
     let daemon = "case \"$1\" in -v|--version) echo version 3.1.4; exit;; esac; exec sleep 600";
     node.script("bin/corosync", daemon);
@@ -51,7 +51,7 @@ async fn the_cluster_starts_stops_and_a_restarted_ricci_knows_its_daemons() {
     node.run();
     let manager = manager.restarted();
     assert_eq!(manager.json(&node, "/v1/node").await["corosync"]["running"], true);
-    // Starting what runs already changes nothing.
+    // Starting daemons that are already running is a no-op.
     assert_eq!(manager.post(&node, "/v1/cluster/start", &json!({})).await.status(), StatusCode::ACCEPTED);
     assert_eq!(manager.operation_ended(&node).await["failure"], json!(null));
     assert_eq!(daemon_pid(&node, "corosync"), before);
@@ -90,7 +90,7 @@ async fn the_cluster_starts_stops_and_a_restarted_ricci_knows_its_daemons() {
 async fn accepted_start_resumes_after_kill() {
     let mut node = Node::start();
     let manager = ready(&node).await;
-    // corosync is not ready before the file is there.
+    // corosync is not ready until the file exists.
     let ready = node.path("ready");
     node.script("bin/corosync-cfgtool", &format!("test -e {}", ready.display()));
     let _rgmanager = FakeRgmanager::listen(&node, |_| Vec::new());

@@ -68,7 +68,7 @@ impl Client {
         self.stream.flush().await.unwrap();
     }
 
-    /// A request without content and its answer without content.
+    /// Sends an empty request element and reads the empty response element.
     async fn ask(&mut self, attributes: &str) -> String {
         self.send(&format!("<ricci version=\"1.0\" {attributes}/>")).await;
         self.read_until("/>").await
@@ -89,7 +89,7 @@ fn batch(module: &str, function: &str, vars: &str) -> String {
     )
 }
 
-/// The answer to a batch of one call, with these variables after `success`.
+/// The response to a batch of one call, with these variables after `success`.
 fn answered(id: u32, module: &str, function: &str, vars: &str) -> String {
     format!(
         "<ricci version=\"1.0\" success=\"0\" authenticated=\"true\"><batch batch_id=\"{id}\" status=\"0\"><module name=\"{module}\" \
@@ -450,7 +450,7 @@ async fn incomplete_configuration_is_kept_as_a_draft() {
     assert!(std::fs::read_to_string(node.conf_path()).unwrap().contains(&whole));
 }
 
-/// What the client of RHEL 6 sends in one step.
+/// Sends one configuration step, as the RHEL 6 client does.
 async fn set_conf(client: &mut Client, text: &str) -> String {
     let vars = format!("<var mutable=\"false\" name=\"cluster.conf\" type=\"xml\">{text}</var>");
     client.call("cluster", "set_cluster.conf", &vars).await
@@ -514,7 +514,7 @@ async fn a_running_cluster_is_not_replaced_by_a_new_one() {
     assert_eq!(std::fs::read_to_string(node.conf_path()).unwrap(), CONF);
 }
 
-/// Clients of RHEL 6 do not display that a configuration was refused: the step must not be lost.
+/// RHEL 6 clients do not display that a configuration was refused: the step must not be lost.
 #[tokio::test]
 async fn invalid_steps_of_a_new_cluster_are_kept_and_reported_at_the_start() {
     let node = node();
@@ -580,7 +580,7 @@ async fn a_node_on_which_its_cluster_is_stopped_leaves_it_for_a_new_one() {
     assert_eq!(written[0], written[1]);
 }
 
-/// As the client of RHEL 6 works: it edits the configuration on one node, gives it to all and starts them one by one.
+/// Mimics the RHEL 6 client: edits the configuration on one node, sends it to all nodes and starts them one by one.
 #[tokio::test]
 async fn cluster_is_created_and_started_with_automatic_key_exchange() {
     let nodes = [node(), node()];
@@ -617,7 +617,7 @@ async fn cluster_is_created_and_started_with_automatic_key_exchange() {
     }
     let written = nodes.each_ref().map(|node| std::fs::read_to_string(node.conf_path()).unwrap());
     assert!(written[0] == written[1] && !written[0].contains("cluster key"), "{written:?}");
-    // Tools compare what the nodes have.
+    // Tools compare the nodes' configurations.
     let had = clients[1].call("cluster", "get_cluster.conf", "").await;
     assert!(had.contains(&sent[sent.find("<!--").unwrap()..]), "{had}");
 

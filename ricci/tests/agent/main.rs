@@ -1,5 +1,5 @@
 //! Integration tests of the HTTP interface of ricci, over TLS.
-#![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic, like the tests themselves")]
 
 mod bad_input;
 mod balancer;

@@ -1,7 +1,7 @@
 //! Checks every packaged agent on this machine through ricci: it is listed and its schema is read. Unusable agents are
 //! reported with their own error message. The output has a table of the results.
 
-#![expect(clippy::print_stdout, reason = "the table is what this test is read for")]
+#![expect(clippy::print_stdout, reason = "this test prints a table of results")]
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;

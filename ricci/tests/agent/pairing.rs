@@ -8,7 +8,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 use shared::api::ProblemCode;
 
-/// Every path but the liveness answer and pairing.
+/// Every path but the liveness check and pairing.
 const PINNED: [(&str, &str); 21] = [
     ("GET", "/v1/node"),
     ("GET", "/v1/status"),
@@ -69,7 +69,7 @@ async fn pairing_needs_a_client_certificate() {
     let token = node.token();
     let refused = Manager::without_certificate().pair_with_token(&node, &token).await;
     problem(refused, 400, ProblemCode::BadRequest).await;
-    // The token is still good.
+    // The token is still valid.
     assert_eq!(Manager::new().pair_with_token(&node, &token).await.status(), StatusCode::OK);
 }
 
@@ -138,7 +138,7 @@ async fn fingerprint_and_status_commands_print_the_pairing_details() {
     drop(manager);
 }
 
-/// The system user exists in a mount namespace of ricci's own, with our PAM service and nothing else in /etc/pam.d.
+/// The system user exists in ricci's private mount namespace, with our PAM service and nothing else in /etc/pam.d.
 #[tokio::test]
 async fn the_password_of_the_user_ricci_pairs_and_a_wrong_one_does_not() {
     let mut node = Node::prepare();

@@ -1,4 +1,5 @@
-//! ricci on the state of the first release: a node stays paired through an upgrade, and every route and field is still there.
+//! ricci on the state of the first release: a node stays paired through an upgrade, and every route and field is still
+//! there.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +18,7 @@ async fn node_of_the_first_release_stays_paired_and_keeps_its_api() {
     std::fs::create_dir(node.path("state")).unwrap();
     for entry in std::fs::read_dir(fixture("node/var/lib/ricci")).unwrap() {
         let entry = entry.unwrap();
-        // It must not start daemons, which this test has none of.
+        // ricci must not start daemons, because this test has none.
         if entry.file_name() != "start-at-boot" {
             std::fs::copy(entry.path(), node.path("state").join(entry.file_name())).unwrap();
         }

@@ -91,7 +91,7 @@ async fn stream_ends_when_rgmanager_hangs_or_exits() {
     let rgmanager = FakeRgmanager::listen(&node, |_| vec![whole(1)]);
     let mut chunks = manager.get(&node, "/v1/status/stream").await.bytes_stream();
     assert!(chunks.next().await.unwrap().is_ok());
-    // Silence: the stream ends by itself, within the limit that ricci sets.
+    // With no data, the stream closes within ricci's timeout.
     assert!(has_ended(&mut chunks).await);
 
     let mut chunks = manager.get(&node, "/v1/status/stream").await.bytes_stream();

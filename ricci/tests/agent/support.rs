@@ -1,7 +1,7 @@
-//! A ricci of its own for each test: the real program on a free loopback port with all its folders in a temporary one,
-//! managers with certificates of their own, and an rgmanager that answers as the test says.
-#![allow(dead_code, unreachable_pub, reason = "every test file uses its own part")]
-#![expect(clippy::print_stderr, reason = "a test that cannot be set up fails, and says why")]
+//! A separate ricci for each test: the real program on a free loopback port with its folders in a temporary directory,
+//! managers with their own certificates, and a fake rgmanager with scripted replies.
+#![allow(dead_code, unreachable_pub, reason = "each test file uses a subset")]
+#![expect(clippy::print_stderr, reason = "a setup error fails the test with a message")]
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -97,7 +97,7 @@ impl Node {
         self.run_command(command);
     }
 
-    /// Starts ricci and waits until it says where it listens.
+    /// Starts ricci and waits until it logs its listen address.
     pub fn run_command(&mut self, mut command: Command) {
         let mut child = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap();
         let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
@@ -184,7 +184,7 @@ fn start_time(pid: i32) -> Option<String> {
     stat.rsplit_once(") ")?.1.split(' ').nth(19).map(str::to_owned)
 }
 
-/// A management server with a certificate of its own.
+/// A management server with its own certificate.
 pub struct Manager {
     certificate: Option<(CertificateDer<'static>, Vec<u8>)>,
     http1: bool,
@@ -240,7 +240,7 @@ impl Manager {
         format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n")
     }
 
-    /// A client that talks to the node's certificate only.
+    /// A client that trusts only the node's certificate.
     pub fn client(&self, node: &Node) -> reqwest::Client {
         let (fingerprint, client) = self.client.get_or_init(|| (node.fingerprint.clone(), self.make_client(node)));
         assert_eq!(fingerprint, &node.fingerprint, "a manager of these tests knows one node");
@@ -317,7 +317,7 @@ impl Manager {
     }
 }
 
-/// The problem of a response, which must have this status and code.
+/// The `Problem` body of a response, which must have this status and code.
 pub async fn problem(response: Response, status: u16, code: ProblemCode) -> Problem {
     assert_eq!(response.headers()["content-type"], "application/problem+json");
     let seen = response.status().as_u16();
@@ -425,7 +425,7 @@ async fn converse(stream: UnixStream, seen: &Mutex<Vec<Ask>>, answer: &(dyn Fn(&
     }
 }
 
-/// A node's status with nothing in it.
+/// An empty node status.
 pub fn empty_status() -> shared::status::ClusterStatus {
     shared::status::ClusterStatus {
         cluster: "one".into(),

@@ -56,7 +56,7 @@ fn a_file_that_cannot_be_read_is_named_with_the_reason() {
     }
 }
 
-/// Runs a command as somebody who may not use the socket; `None` if the test itself is not root and cannot.
+/// Runs a command as a user without access to the socket; `None` if the test is not running as root.
 fn as_nobody(fake: &FakeRgmanager, path: &str, arguments: &[&str]) -> Option<Ran> {
     let output = Command::new(path)
         .args(arguments)
@@ -93,7 +93,7 @@ fn socket_permission_error_is_reported_and_no_request_is_sent() {
     ];
     for (path, arguments, code, out, err) in cases {
         let Some(ran) = as_nobody(&fake, path, arguments) else { return };
-        // Where corosync runs, clustat still knows the members.
+        // If corosync is running, clustat can still list the members.
         if path.ends_with("clustat") && Path::new("/run/corosync.pid").exists() {
             continue;
         }

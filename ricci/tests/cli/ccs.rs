@@ -32,7 +32,7 @@ impl Desk {
         std::fs::read_to_string(self.file()).unwrap()
     }
 
-    /// With `-f`, the words split at spaces.
+    /// Runs `ccs -f` with the arguments split at spaces.
     fn ccs(&self, words: &str) -> Ran {
         let file = self.file().display().to_string();
         let mut arguments = vec!["-f", file.as_str()];
@@ -55,7 +55,7 @@ impl Desk {
     }
 }
 
-/// The example of the original's manual page.
+/// The example from the RHEL 6 manual page.
 fn three_nodes() -> Desk {
     let desk = Desk::new();
     desk.silent("--createcluster mycluster");

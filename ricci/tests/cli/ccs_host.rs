@@ -11,7 +11,7 @@ use shared::conf::{digest, load};
 use shared::ids::ConfVersion;
 use shared::socket::{Ask, PutConf, Reply};
 
-/// A user with a home.
+/// A user with a home directory.
 struct User {
     home: tempfile::TempDir,
 }
@@ -34,7 +34,7 @@ impl User {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        // The command may end without reading.
+        // The command may exit without reading its input.
         let _ = child.stdin.take().unwrap().write_all(typed.as_bytes());
         let output = child.wait_with_output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -72,7 +72,7 @@ fn mode(path: &Path) -> u32 {
     std::fs::metadata(path).unwrap().permissions().mode() & 0o777
 }
 
-/// A cluster of one name in steps, as the manual of the original builds it.
+/// Builds a one-node cluster step by step, as in the RHEL 6 manual.
 fn build(user: &User, node: &Node) {
     let (code, out, err) = user.at(node, "--createcluster alpha");
     assert_eq!((code, out.as_str()), (0, ""));
@@ -279,7 +279,7 @@ fn movesecrets_changes_nothing_when_a_node_does_not_take_the_secrets() {
     let user = User::paired(&node);
     build(&user, &node);
     user.done(&node, "--addfencedev apc agent=fence_apc ipaddr=10.0.0.9 login=admin passwd=canary-1", "");
-    // A file where the folder of secrets belongs: nothing can be stored.
+    // A file in place of the secrets folder makes every write fail.
     std::fs::write(node.conf_path().with_file_name("secrets"), "").unwrap();
     let before = std::fs::read_to_string(node.conf_path()).unwrap();
     let (code, out, err) = user.at(&node, "--movesecrets");

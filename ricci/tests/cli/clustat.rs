@@ -1,4 +1,4 @@
-//! `clustat` as a program: every option, against a control socket that answers, refuses, hangs or is not there.
+//! `clustat` as a program: every option, against a control socket that responds, refuses, hangs or is missing.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -140,7 +140,7 @@ fn promised() -> BTreeSet<String> {
             promised.extend(words(heads));
             object = words(heads).pop().unwrap();
         } else if let Some(inner) = line.strip_prefix(".Li ") {
-            // Words of `phase` and `member` are values, not fields.
+            // The words under `phase` and `member` are values, not fields.
             if !matches!(object.as_str(), "phase" | "nodes[].member") {
                 promised.extend(words(inner).iter().map(|word| format!("{object}.{word}")));
             }
@@ -157,7 +157,7 @@ fn manual_page_documents_exactly_the_json_fields() {
     // The fields of a reason or an order depend on its code. An attempt has the same fields everywhere.
     let open =
         ["services[].reason.", "services[].request.command.", "nodes[].fencing.last.", "nodes[].last_fenced.how."];
-    // Objects whose fields have names of their own, and the two that are the claims of an agent.
+    // Objects whose fields are listed individually, and the two that hold an agent's claims.
     let covered = ["conf", "quorum", "nodes", "services", "nodes[].last_fenced.how"];
     found.retain(|path| !open.iter().any(|open| path.starts_with(open)) && !covered.contains(&path.as_str()));
     let promised: BTreeSet<String> = promised.iter().map(|path| path.trim_end_matches("[]").to_owned()).collect();

@@ -1,4 +1,4 @@
-//! `cman_tool`: lines, columns, sentences and exit codes. What comes from corosync is rendered from values here.
+//! `cman_tool`: lines, columns, messages and exit codes. Data from corosync is replaced by fixed values.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -143,7 +143,7 @@ fn version_and_services_come_from_rgmanager() {
 
 #[test]
 fn missing_corosync_prints_the_rhel6_message_and_exits_with_1() {
-    // Where a corosync runs, its answer is not the subject of this test.
+    // This test does not cover the response of a running corosync.
     if std::path::Path::new("/run/corosync.pid").exists() {
         return;
     }
@@ -171,7 +171,7 @@ fn taking() -> FakeRgmanager {
         Ask::Conf => Say::Reply(Reply::Conf {
             version: ConfVersion(in_force.load(Ordering::SeqCst)),
             digest: ConfDigest::from("00"),
-            // Differs only in version and ending, so the next version has no new findings.
+            // Differs only in version and trailing newline, so the next version has no new findings.
             text: NEXT.replace("43", "42") + "\n",
         }),
         Ask::PutConf { .. } => {

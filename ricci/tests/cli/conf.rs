@@ -220,7 +220,7 @@ fn rules_list_every_type_with_its_agent() {
     }
 }
 
-/// The good file and another version of it.
+/// The valid file and another version of it.
 fn successor(from: &str, to: &str) -> (Desk, String, String) {
     let desk = Desk::with(GOOD);
     assert!(GOOD.contains(from), "{from}");

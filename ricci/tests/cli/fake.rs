@@ -115,7 +115,7 @@ pub(crate) struct Ran {
 }
 
 impl Ran {
-    /// Nothing on stderr, and this on stdout.
+    /// Expects this text on stdout and nothing on stderr.
     pub(crate) fn expect(&self, code: i32, out: &str) {
         assert_eq!((self.code, self.err.as_str()), (code, ""), "{self:?}");
         assert_eq!(self.out, out);
@@ -158,7 +158,7 @@ pub(crate) fn run(program: &str, arguments: &[&str], socket: &std::path::Path, t
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // The command may end without reading.
+    // The command may exit without reading its input.
     let _ = child.stdin.take().unwrap().write_all(typed.as_bytes());
     let output = child.wait_with_output().unwrap();
     Ran {

@@ -1,4 +1,4 @@
-//! What dlm runs to fence a node: it succeeds once rgmanager has fenced the node, and does not fence it again.
+//! The fence handler for dlm: it succeeds once rgmanager has fenced the node, and does not fence it again.
 
 use shared::ids::{NodeName, Time};
 use shared::socket::{Ask, FenceOperation, Reply};

@@ -1,4 +1,5 @@
-//! What DRBD runs when it loses the other node: it succeeds once rgmanager has fenced the node, if the data on this one is the newest.
+//! The fence handler for DRBD: it succeeds once rgmanager has fenced the peer, provided that the local data is up to
+//! date.
 
 use std::time::SystemTime;
 

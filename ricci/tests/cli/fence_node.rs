@@ -1,4 +1,4 @@
-//! `fence_node`: through an rgmanager that answers, and by itself with agents that are small scripts.
+//! `fence_node`: through a responding rgmanager, and standalone with small scripts as agents.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;

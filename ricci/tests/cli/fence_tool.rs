@@ -1,4 +1,4 @@
-//! `fence_tool` and `fence_check`: layouts, sentences and exit codes.
+//! `fence_tool` and `fence_check`: layouts, messages and exit codes.
 
 use crate::fake::{FakeRgmanager, Say, run, three_nodes, with_victim};
 use shared::ids::{ConfDigest, ConfVersion, NodeName, Time};

@@ -1,10 +1,10 @@
-//! The resource agent of load balancers, run as rgmanager runs it, with stand-ins for ldirectord and ipvsadm: the kernel of
-//! a test machine has no LVS. Needs root and the packaged resource agents.
+//! The resource agent of load balancers, run as rgmanager runs it, with stand-ins for ldirectord and ipvsadm: the
+//! kernel of a test machine has no LVS. Needs root and the packaged resource agents.
 
 use std::path::Path;
 use std::process::Command;
 
-/// Runs in namespaces of its own. Its daemon ends at once, or never if its file says so.
+/// Runs in private namespaces. The fake daemon exits immediately, or never, depending on its file.
 const SCRIPT: &str = r#"
 mount -t tmpfs tmpfs /mnt
 mkdir /mnt/upper /mnt/work

@@ -1,5 +1,5 @@
-//! The commands as they are typed: what they print, to the byte, and their exit code.
-#![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
+//! Command-line tests: exact output and exit codes.
+#![expect(clippy::unwrap_used, reason = "test helpers may panic, like the tests themselves")]
 
 mod bad_input;
 mod ccs;

@@ -14,11 +14,11 @@ const MARK: &str = ".\\\" The heads of this list are made from the definitions o
 
 /// An option as a page shows it.
 pub(crate) struct Shown {
-    /// `-m`, `--host`: every way to write it.
+    /// All spellings, such as `-m` or `--host`.
     pub(crate) spellings: Vec<String>,
     /// Its argument, in the macros of mdoc: `Ar member`.
     pub(crate) value: Option<String>,
-    /// The words that follow, as a usage writes them: `NODE [OPTIONS]`.
+    /// The operands, as shown in the usage: `NODE [OPTIONS]`.
     pub(crate) then: String,
     pub(crate) help: String,
     /// Listed only if the page already describes it.
@@ -51,7 +51,7 @@ pub(crate) fn completions_hold(command: &mut clap::Command) {
     }
 }
 
-/// The options of a program that declares them to clap, those of its commands included.
+/// The options of a program that uses clap, including those of its subcommands.
 pub(crate) fn of_clap(mut command: clap::Command) -> Vec<Shown> {
     command.build();
     let mut options: Vec<Shown> = Vec::new();
@@ -99,7 +99,7 @@ impl Shown {
         head
     }
 
-    /// The words of the completion as a sentence.
+    /// Turns the completion text into a sentence.
     fn sentence(&self) -> String {
         let mut letters = self.help.chars();
         let first: String = letters.next().into_iter().flat_map(char::to_uppercase).collect();
@@ -108,7 +108,7 @@ impl Shown {
     }
 }
 
-/// `[NODE]` and its like in the macros of mdoc; brackets may open in one word and close in a later one.
+/// Converts operands such as `[NODE]` to mdoc macros; brackets may open in one word and close in a later one.
 fn following(word: &str) -> String {
     let (inner, opened) = (word.trim_start_matches('['), word.len() - word.trim_start_matches('[').len());
     let (name, closed) = (inner.trim_end_matches(']'), inner.len() - inner.trim_end_matches(']').len());
@@ -157,7 +157,7 @@ fn end_of_list(lines: &[&str], start: usize) -> usize {
     panic!("a list does not end")
 }
 
-/// Each item with its head and its lines.
+/// Each item with its heading and its lines.
 fn items<'p>(lines: &[&'p str]) -> Vec<(&'p str, Vec<&'p str>)> {
     let mut items: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut depth = 0;
@@ -173,7 +173,7 @@ fn items<'p>(lines: &[&'p str]) -> Vec<(&'p str, Vec<&'p str>)> {
     items
 }
 
-/// The spellings of the options in a head.
+/// The spellings of the options in a heading.
 fn spellings_in(head: &str) -> Vec<String> {
     let words: Vec<&str> = head.split_whitespace().collect();
     words.windows(2).filter(|pair| pair[0] == "Fl").map(|pair| format!("-{}", pair[1])).collect()
@@ -189,7 +189,7 @@ fn listed(lines: &[&str]) -> BTreeSet<String> {
 fn render_items(lines: &[&str], options: &[Shown], out: &mut String) {
     for (head, body) in items(lines) {
         if spellings_in(head).is_empty() {
-            // A word of the command line.
+            // An operand, not an option.
             out.push_str(&format!("{head}\n"));
             body.iter().for_each(|line| out.push_str(&format!("{line}\n")));
             continue;
@@ -197,7 +197,7 @@ fn render_items(lines: &[&str], options: &[Shown], out: &mut String) {
         let mut named: Vec<&Shown> = Vec::new();
         for spelling in spellings_in(head) {
             let option = options.iter().find(|option| option.spellings.contains(&spelling));
-            // `--nodeid` in the head of `--addnode` is a word that follows it.
+            // `--nodeid` in the heading of `--addnode` is one of its operands.
             let follows = named.iter().any(|other| other.then.contains(&spelling));
             if let Some(option) =
                 option.filter(|option| !follows && !named.iter().any(|other| std::ptr::eq(*other, *option)))

@@ -1,6 +1,6 @@
 //! Names of 1, 40, 63 and 255 characters, 32 nodes, 500 services, terminals of 80 and 200 columns: how every command
-//! prints them. Only the tables of `clustat` follow the terminal and truncate names; everything else prints names whole
-//! and the same everywhere.
+//! prints them. Only the tables of `clustat` adapt to the terminal and truncate names; all other output prints full
+//! names at any width.
 
 use std::fmt::Write as _;
 use std::process::{Command, Stdio};
@@ -20,7 +20,7 @@ const SERVICES: usize = 500;
 /// The available one-letter names.
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz";
 
-/// The name of this number: of each length in turn, and of 40 when letters have run out.
+/// The name for this index. Cycles through the lengths, and uses 40 once the one-letter names run out.
 fn name(number: usize) -> String {
     let length = LENGTHS[number % LENGTHS.len()];
     match LETTERS.get(number / LENGTHS.len()) {
@@ -139,7 +139,7 @@ fn fit(text: &str, width: usize) -> String {
     format!("{cut:<width$}")
 }
 
-/// The tables as documented for RHEL 6: widths follow from the columns of the terminal.
+/// The tables as documented for RHEL 6: widths depend on the terminal width.
 fn tables(columns: usize) -> String {
     let (member, service) = ((columns / 2).min(64), ((columns - 20) / 2).min(64));
     let mut text = format!(" {}ID   Status\n", fit("Member Name", member));
@@ -181,7 +181,7 @@ fn the_tables_of_clustat_follow_the_terminal() {
     }
 }
 
-/// The same with and without a terminal, of whatever width.
+/// Asserts that the output is the same with or without a terminal, at any width.
 fn the_same_everywhere(rgmanager: &FakeRgmanager, words: &[&str]) -> String {
     let plain = rgmanager.run(words[0], &words[1..]);
     let told = format!("{}{}", plain.out, plain.err);

@@ -1,8 +1,8 @@
 //! The commands against one real corosync and the real rgmanager: what an administrator sees with a half-started
 //! cluster, a node that cannot be fenced, and a hung daemon.
 //!
-//! The test runs itself again inside namespaces of its own, so that its corosync and files are isolated and everything
-//! it started ends with its pid namespace. Needs root, corosync and the packaged resource agents.
+//! The test re-executes itself inside private namespaces, so that its corosync and files are isolated and everything it
+//! started ends with its pid namespace. Needs root, corosync and the packaged resource agents.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -20,7 +20,7 @@ const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";
 const SOCKET: &str = "/run/cluster/rgmanager.sk";
 const COROSYNC_CONF_PATH: &str = "/etc/corosync/corosync.conf";
 const CONF: &str = "/etc/cluster/cluster.conf";
-/// Far above what any step takes; a step that reaches it is a failure.
+/// Far longer than any step takes; a step that times out fails the test.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The second node of the list never joins.
@@ -167,7 +167,7 @@ fn corosync_alone_tells_the_members() {
     assert!(ran.code == 1 && ran.err.starts_with("Could not connect to resource group manager\n"), "{ran:?}");
 }
 
-/// A command asks corosync several questions at the same time, each on a thread of its own.
+/// A command sends several concurrent queries to corosync, each on its own thread.
 fn every_command_finds_the_names_of_the_nodes() {
     std::thread::scope(|scope| {
         for _ in 0..8 {
@@ -293,7 +293,7 @@ fn requests_come_back_with_their_results() {
 fn a_hung_daemon_is_named_and_the_members_still_shown(daemon: &Child) {
     let pid = rustix::process::Pid::from_child(daemon);
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
-    // A thread that is at work on another processor may still answer before it stops.
+    // A thread running on another CPU may still respond before it stops.
     let tasks = || std::fs::read_dir(format!("/proc/{}/task", daemon.id())).unwrap();
     let is_stopped = |task: std::io::Result<std::fs::DirEntry>| {
         let stat = std::fs::read_to_string(task.unwrap().path().join("stat")).unwrap();

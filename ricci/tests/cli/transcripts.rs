@@ -88,7 +88,7 @@ fn name_of(transcript: &Transcript) -> &str {
     transcript.path.file_stem().unwrap().to_str().unwrap()
 }
 
-/// What the commands of all transcripts use of this definition.
+/// The parts of this definition that the transcripts use.
 fn used(transcripts: &[Transcript], definition: &'static Definition) -> BTreeSet<String> {
     let mut used = BTreeSet::new();
     let commands = transcripts.iter().flat_map(|transcript| &transcript.steps).filter_map(|step| match step {

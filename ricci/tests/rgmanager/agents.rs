@@ -1,6 +1,6 @@
 //! Resource agents as real processes: a faulty agent must affect only its own service.
 
-#![expect(clippy::print_stderr, reason = "a test stops where it cannot go on, and says what it skips")]
+#![expect(clippy::print_stderr, reason = "tests panic on errors and print what they skip")]
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -47,7 +47,7 @@ impl Stage {
         self.directory.path().join(name)
     }
 
-    /// Puts a shell script there; `DIR` in it becomes the stage's directory.
+    /// Installs a shell script; `DIR` in it becomes the stage's directory.
     fn program(&self, name: &str, body: &str) -> PathBuf {
         let path = self.path(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -112,7 +112,7 @@ fn lives(pid: u32) -> bool {
     stat.rsplit(')').next().is_some_and(|rest| !rest.is_empty() && !rest.trim_start().starts_with('Z'))
 }
 
-/// `ping` is a script of the test, so that nothing is sent.
+/// `ping` is a test stub, so that nothing is sent.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_address_that_another_machine_has_is_not_started() {
     let mut stage = Stage::new();
@@ -186,7 +186,7 @@ async fn hung_agent_is_killed_with_its_process_group_on_timeout() {
         let pid = number_in(&stage.path(name)).unwrap();
         until("the killed process is gone", || !lives(pid)).await;
     }
-    // And reaped, which only its parent, this program, could do.
+    // The process was also reaped, which only its parent (this program) can do.
     let leader = number_in(&stage.path("self")).unwrap();
     assert!(!Path::new(&format!("/proc/{leader}")).exists());
 }
@@ -378,7 +378,7 @@ async fn init_script_is_checked_with_status_and_lsb_exit_codes() {
     assert_eq!(stage.run(script(Operation::Start)).await.output, "start");
 }
 
-/// Stands in for systemd: `DIR/state` is what it shows of a unit, and a stop takes what `DIR/slow` says.
+/// A fake systemd: `DIR/state` holds the unit's properties, and `DIR/slow` sets how long a stop takes.
 const SYSTEMCTL: &str = "echo \"$*\" >> DIR/asked
 case $2 in
 show) [ -e DIR/replaced ] && rm DIR/replaced && echo 'Transport endpoint is not connected' && exit 1; case $* in *rgmanager.service) echo ActiveState=active ;; *) cat DIR/state ;; esac ;;
@@ -465,7 +465,7 @@ async fn unit_stop_is_cut_short_only_by_a_configured_timeout() {
     assert_eq!(stage.run(unit(Operation::Stop)).await.code, Some(0));
 }
 
-/// No guests run here: the agent answers as VirtualDomain does, which returns 1 whatever went wrong.
+/// No guests run here: the agent mimics VirtualDomain, which returns 1 for every error.
 #[tokio::test(flavor = "multi_thread")]
 async fn vm_is_checked_on_the_source_after_failed_migration() {
     let mut stage = Stage::new();

@@ -1,4 +1,4 @@
-//! The control socket over a real socket, with a stand-in for the driver that answers questions.
+//! The control socket over a real socket, with a fake driver that responds to requests.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -139,7 +139,7 @@ async fn configuration_change_may_take_long_while_the_driver_responds() {
     let mut client = stage.client().await;
     client.send(&new_conf()).await;
     let Some(Question::PutConf { reply: changed, .. }) = stage.questions.recv().await else { panic!() };
-    // Longer than the driver may take for any other question.
+    // Longer than the driver may take for any other request.
     for _ in 0..4 {
         let Some(Question::Services { reply }) = stage.questions.recv().await else { panic!() };
         reply.send(None).unwrap();

@@ -1,8 +1,8 @@
 //! The actor and the queries against one real corosync on loopback.
 //!
-//! The test runs itself again inside namespaces of its own (network, mounts, pids), so that its corosync sees only
-//! a fresh loopback, /dev/shm, /run and /var/lib/corosync, and everything it started ends with its pid namespace.
-//! Needs root and corosync.
+//! The test re-executes itself inside private namespaces (network, mounts, pids), so that its corosync sees only a
+//! fresh loopback, /dev/shm, /run and /var/lib/corosync, and everything it started ends with its pid namespace. Needs
+//! root and corosync.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -16,7 +16,7 @@ use tokio::sync::mpsc::Receiver;
 
 const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";
 const DEADLINE: Duration = Duration::from_secs(5);
-/// Far above what any step takes; a step that reaches it is a failure.
+/// Far longer than any step takes; a step that times out fails the test.
 const PATIENCE: Duration = Duration::from_secs(120);
 const MESSAGES: u32 = 10_000;
 
@@ -182,7 +182,7 @@ async fn all_messages_come_back_in_order(daemon: &Child, handle: &Handle, events
     }
 }
 
-/// Sends the message of this number, unless the queue is full.
+/// Sends the message with this number, unless the queue is full.
 fn multicast(handle: &Handle, number: u32) -> bool {
     let mut payload = number.to_be_bytes().to_vec();
     payload.resize(4 + (number as usize % 3000), b'x');
@@ -218,7 +218,7 @@ async fn a_second_connection_that_leaves_ends_its_stream() {
     assert_eq!(handle.join(), Some(Outcome::Left));
 }
 
-/// A process is in a group at most once, so that joining again shows that the first membership is over.
+/// A process can be in a group only once, so a successful rejoin proves that the first membership has ended.
 async fn a_dropped_handle_ends_the_membership() {
     let (handle, mut events) = Corosync::spawn("dropped").unwrap();
     assert!(Corosync::spawn("dropped").is_err());
@@ -232,7 +232,7 @@ fn run(program: &str, arguments: &[&str]) {
     assert!(output.status.success(), "{program} {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Starts corosync in the foreground on a private loopback and waits until its sockets answer.
+/// Starts corosync in the foreground on a private loopback and waits until its sockets respond.
 fn start_corosync() -> Child {
     for place in ["/dev/shm", "/run", "/var/lib/corosync", "/etc/corosync"] {
         assert!(Path::new(place).is_dir(), "{place} is missing: is corosync installed?");

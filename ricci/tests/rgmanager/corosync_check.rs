@@ -1,4 +1,5 @@
-//! corosync itself reads the files that are rendered from cluster.conf: `corosync -t` with everything that the console can set.
+//! corosync itself reads the files that are rendered from cluster.conf: `corosync -t` with everything that the console
+//! can set.
 
 use std::collections::BTreeMap;
 use std::path::Path;

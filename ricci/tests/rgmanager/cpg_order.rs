@@ -1,5 +1,6 @@
-//! What the engine relies on (docs/reference/corosync-events.md), checked on all events that three real nodes reported
-//! while processes, nodes and networks failed: the traces in tests/fixtures/cpg, whose README has the format.
+//! The guarantees that the engine relies on (docs/reference/corosync-events.md), checked on all events that three real
+//! nodes reported while processes, nodes and networks failed: the traces in tests/fixtures/cpg, whose README has the
+//! format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 type Member = (u64, u64);
 
-/// One thing that happened within a ring, in the order all its members must share.
+/// One event within a ring. All members must see these in the same order.
 #[derive(Debug, Clone, PartialEq)]
 enum Step {
     Delivered(Member, u64),
@@ -20,13 +21,13 @@ enum Step {
 #[derive(Debug, Default)]
 struct Stay {
     steps: Vec<Step>,
-    /// Left and joined of the changes that led to the next ring.
+    /// The members that left and joined in the changes that led to the next ring.
     left: BTreeSet<String>,
     /// The next ring, if there was one.
     next: Option<String>,
 }
 
-/// One process from its start to its end: its stays by ring, in order.
+/// The lifetime of one process: its events grouped by ring, in order.
 struct Life {
     who: String,
     stays: Vec<(String, Stay)>,
@@ -250,7 +251,7 @@ fn from_common_start<'a>(one: &'a [Step], other: &'a [Step]) -> (&'a [Step], &'a
 
 #[test]
 fn messages_are_delivered_in_a_later_ring_than_the_one_they_were_sent_in() {
-    // The reason why a message that depends on a view must name it.
+    // This is why a message that depends on a view must identify that view.
     let mut late = 0;
     for (_, events) in all_lives() {
         let us = member(&events[0]["local"]);

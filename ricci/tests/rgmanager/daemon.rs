@@ -1,11 +1,11 @@
 //! The whole daemon against one real corosync: a service with an address, an init script and an OCF agent, from the
 //! first start to the shutdown.
 //!
-//! The test runs itself again inside namespaces of its own, so that addresses, processes, files and corosync are
+//! The test re-executes itself inside private namespaces, so that addresses, processes, files and corosync are
 //! isolated, and everything it started ends with its pid namespace. Needs root, corosync and the packaged resource
 //! agents.
 
-#![expect(clippy::print_stdout, reason = "a test stops where it cannot go on, and says what it skips")]
+#![expect(clippy::print_stdout, reason = "tests panic on errors and print what they skip")]
 
 mod mounts;
 
@@ -32,9 +32,9 @@ const SOCKET: &str = "/run/cluster/rgmanager.sk";
 const WATCHDOG: &str = "/run/story/watchdog";
 /// Receives the write that would reset the machine.
 const SYSRQ: &str = "/run/story/sysrq";
-/// Ends as if its daemon had failed, so that its unit starts it again.
+/// The daemon exits with a failure code, so that its unit restarts it.
 const EXIT_RESTART: i32 = 7;
-/// Far above what any step takes; a step that reaches it is a failure.
+/// Far longer than any step takes; a step that times out fails the test.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn cluster_conf(version: u32, extra: &str) -> String {
@@ -67,7 +67,7 @@ fn one_node_starts_keeps_hands_over_and_stops_its_service() {
     assert!(status.success(), "inside its namespaces (root and corosync are needed) the test said:\n{said}");
 }
 
-/// Runs a test of this program again in namespaces of its own. Returns its exit status and output.
+/// Runs a test of this program again in private namespaces. Returns its exit status and output.
 fn in_namespaces(test: &str, cgroup: &str) -> (ExitStatus, String) {
     let output = Command::new("unshare")
         .args(["--net", "--mount", "--pid", "--fork", "--kill-child=SIGKILL", "--mount-proc", "--"])
@@ -109,7 +109,7 @@ fn self_fence_inside() {
     let id = RequestId::from("stop");
     let command = Verb::Stop { service: ServiceName::parse("web") };
     ask(&Ask::Request { request: Request { id, command, origin: "test".into() } });
-    // Ends with the namespace and this process, or fails.
+    // The reboot kills the namespace and this process; otherwise the test fails.
     settled("the node reboots", |_| false);
     let _ = corosync.wait();
 }
@@ -183,10 +183,10 @@ fn nonsense_inside() {
     corosync.wait().unwrap();
 }
 
-/// Name of the agent and what it does when it is started; the rest is as it should be.
+/// Each agent's name and its behavior on start. Its other actions work normally.
 const MISBEHAVING: [(&str, &str); 7] = [
     ("Good", ""),
-    // It reads a pipe that nobody ever writes.
+    // The agent blocks on a pipe that has no writer.
     ("Hangs", "cat /run/story/never"),
     ("Forks", "(cat /run/story/never) &"),
     ("Floods", "head -c 104857600 /dev/zero | tr '\\0' x"),
@@ -272,7 +272,8 @@ fn types_whose_kernel_parts_are_missing_here_ask_the_agents_of_today_in_the_orde
     );
 }
 
-/// Agents that need what this kernel lacks. Each is replaced by one that has its metadata and records its calls.
+/// Agents that need features that this kernel lacks. Each is replaced by one that has its metadata and records its
+/// calls.
 const STOOD_IN_FOR: [&str; 5] = ["LVM-activate", "Filesystem", "exportfs", "nfsserver", "VirtualDomain"];
 
 /// rhel6.md#references: attributes that are inherited; rhel6.md#start-order: order; rhel6.md#resource-types: types.
@@ -317,7 +318,7 @@ fn stand_ins_inside() {
         );
         write_script(&path, &body);
     }
-    // The one that starts dlm first.
+    // Stands in for the agent that starts dlm first.
     std::fs::create_dir_all("/usr/lib/ocf/resource.d/ricci").unwrap();
     symlink("/usr/lib/ocf/resource.d/heartbeat/Filesystem", "/usr/lib/ocf/resource.d/ricci/Filesystem").unwrap();
     symlink("/usr/lib/ocf/resource.d/heartbeat/nfsserver", "/usr/lib/ocf/resource.d/ricci/nfsserver").unwrap();
@@ -365,7 +366,7 @@ fn memory_kib(pid: u32) -> u64 {
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
-/// The cgroup of this run of the test, below the one of the test itself.
+/// The cgroup for this test run, below the test's own cgroup.
 fn cgroup() -> Option<PathBuf> {
     let root = Cgroups::default_root()?;
     Some(root.with_file_name(format!("story-{}", std::process::id())))
@@ -552,7 +553,7 @@ fn the_watchdog_is_fed_by_the_loop_alone(daemon: &Daemon) {
     };
     grows(1);
     grows(fed());
-    // Nobody else could feed it: no other process has it open.
+    // No other process has the watchdog open, so nothing else could feed it.
     assert_eq!(holders_of(Path::new(WATCHDOG)), [daemon.child.id()]);
 }
 
@@ -714,7 +715,7 @@ fn state(status: &ClusterStatus) -> Option<ServiceState> {
     service(status).map(|service| service.state)
 }
 
-/// Follows the status stream until it is as wanted.
+/// Follows the status stream until the condition holds.
 fn settled(what: &str, wanted: impl Fn(&ClusterStatus) -> bool) -> ClusterStatus {
     let begun = Instant::now();
     loop {
@@ -781,7 +782,7 @@ fn prepare() {
     write_script("/run/story/init", script);
     std::fs::write(WATCHDOG, "").unwrap();
     std::fs::write(SYSRQ, "").unwrap();
-    // The Filesystem agent wants to load a module for SCSI, whatever is mounted.
+    // The Filesystem agent tries to load a SCSI module regardless of what it mounts.
     write_script("/usr/local/sbin/modprobe", "#!/bin/sh\n");
     run("ip", &["link", "set", "lo", "up"]);
     run("ip", &["link", "add", "left", "type", "veth", "peer", "name", "right"]);
@@ -795,7 +796,7 @@ fn write_script(path: &str, text: &str) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// Starts corosync in the foreground on the private loopback. The daemon itself waits until it answers.
+/// Starts corosync in the foreground on the private loopback. The daemon itself waits until it responds.
 fn start_corosync() -> Child {
     let mut command = Command::new("corosync");
     command.arg("-f").stdin(Stdio::null()).stdout(Stdio::null()).process_group(0);

@@ -1,7 +1,7 @@
 //! Fence agents as real processes. The agents here stand in for the device only: they record their input and return a
 //! preset result.
 
-#![expect(clippy::print_stderr, reason = "a test stops where it cannot go on, and says what it skips")]
+#![expect(clippy::print_stderr, reason = "tests panic on errors and print what they skip")]
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
@@ -142,9 +142,10 @@ async fn device_check_uses_status_even_if_the_configured_action_is_off() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fence_agent_that_misbehaves_is_judged_by_its_exit_code_and_delays_no_other() {
     let stage = Stage::new(Duration::from_secs(20));
-    // A child keeps the output open: the answer is the agent's exit, not the end of its output. It ends with the folder.
+    // A child keeps the output open, so the run must end when the agent exits, not at end of output. The child exits
+    // when the folder is removed.
     stage.agent("fence_leaves", "(while [ -e DIR ] && [ ! -e DIR/go ]; do sleep 0.01; done) &\necho off; exit 0");
-    // Hangs in a method of its own while the others answer.
+    // Hangs in a separate method while the other agents respond.
     stage.agent("fence_hangs", "until [ -e DIR/go ]; do sleep 0.01; done; exit 1");
     stage.agent("fence_floods", "head -c 104857600 /dev/zero | tr '\\0' x\necho; echo the end; exit 0");
     stage.agent("fence_odd", "exit 255");
@@ -169,7 +170,7 @@ async fn a_fence_agent_that_misbehaves_is_judged_by_its_exit_code_and_delays_no_
             "{agent}: {:?}",
             runs[0].code
         );
-        // Nothing but 0 is a success.
+        // Only exit code 0 is a success.
         assert_eq!(succeeded(&devices, &runs), code == Some(0), "{agent}");
     }
     assert!(!hanging.is_finished(), "it answered before it was let go");

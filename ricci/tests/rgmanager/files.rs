@@ -1,6 +1,6 @@
-//! Files under a writer that is killed at any moment.
+//! File integrity when the writer is killed at an arbitrary point.
 
-#![expect(clippy::print_stdout, reason = "the writer tells its parent that it has begun")]
+#![expect(clippy::print_stdout, reason = "the writer signals its start to the parent")]
 
 use std::io::Read;
 use std::process::{Command, Stdio};
@@ -9,7 +9,7 @@ use ricci::rgmanager::files::{Files, Paths};
 
 const CHILD: &str = "RGMANAGER_TEST_WRITER";
 
-/// Not a test by itself: run again as a child, it writes until it is killed.
+/// Not a real test: runs as a child process and writes until it is killed.
 #[test]
 fn writer() {
     let Some(root) = std::env::var_os(CHILD) else { return };
@@ -20,7 +20,7 @@ fn writer() {
     }
 }
 
-/// Long enough that a write takes several steps, and recognisable as whole.
+/// Long enough that a write takes several steps, and easy to check for completeness.
 fn body(number: u64) -> Vec<u8> {
     format!("{number}\n").repeat(20_000).into_bytes()
 }

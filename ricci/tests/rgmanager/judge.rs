@@ -35,7 +35,7 @@ impl Agents {
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
 
-    /// An agent with good metadata whose `validate-all` is this.
+    /// An agent with valid metadata and the given `validate-all` action.
     fn judging(&self, name: &str, body: &str) {
         self.put(name, &format!("case $1 in {METADATA} esac\n{body}"));
     }
@@ -115,7 +115,7 @@ async fn agent_validates_the_resolved_secret_and_the_finding_hides_it() {
 async fn unresponsive_agent_gives_a_warning_and_does_not_delay_others() {
     let _alone = ALONE.lock().await;
     let agents = Agents::new();
-    // It reads a pipe that nobody ever writes.
+    // The agent blocks on a pipe that has no writer.
     let _never = Never::at(agents.root().join("never"));
     agents.put("HangsAtOnce", "trap '' TERM; cat DIR/never");
     agents.judging("Hangs", "cat DIR/never");

@@ -1,5 +1,5 @@
 //! rgmanager with real processes, files and corosync.
-#![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic, like the tests themselves")]
 
 mod agents;
 mod control;

@@ -1,5 +1,6 @@
-//! Completion for bash. Words are compared, never evaluated: a service may bear any name. `:` splits words in bash but
-//! not in `vm:guest`, therefore the line is cut at blanks, and what bash has already taken is cut off the answer.
+//! Completion for bash. Words are compared, never evaluated, because a service can have any name. bash splits words at
+//! `:`, which breaks `vm:guest`, so the line is split at spaces and the prefix that bash has already consumed is
+//! stripped from the result.
 
 use std::fmt::Write as _;
 

@@ -12,7 +12,7 @@ pub(crate) fn offered(definition: &Definition) -> impl Iterator<Item = &OptionDe
     definition.options.iter().filter(|option| !option.hidden)
 }
 
-/// `-m`, `--host`: every way to write it.
+/// All spellings, such as `-m` or `--host`.
 pub(crate) fn spellings(option: &OptionDefinition) -> Vec<String> {
     let letter = option.letter.map(|letter| format!("-{letter}"));
     letter.into_iter().chain(option.long.map(|long| format!("--{long}"))).collect()

@@ -6,7 +6,7 @@ pub(crate) fn lines(name: &str, old: &str, new: &str) -> String {
         return String::new();
     }
     let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
-    // Length of the longest common tail from each pair of places on.
+    // Length of the longest common subsequence starting at each pair of positions.
     let mut common = vec![vec![0_usize; new.len() + 1]; old.len() + 1];
     for left in (0..old.len()).rev() {
         for right in (0..new.len()).rev() {

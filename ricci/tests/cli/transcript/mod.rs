@@ -7,17 +7,17 @@
 //! stage cluster                  where the following commands are typed (see `stage`)
 //! file name                      a file of the stage, given by the lines below it
 //! | its text
-//! case unknown-member            the next command is the command's case of this kind of bad input
-//! no case clustat no-daemon: why the command cannot meet this kind
+//! case unknown-member            the next command tests this kind of bad input
+//! no case clustat no-daemon: why this kind does not apply to the command
 //! $ clustat -m node1             the command, words split as a shell does with '…'
 //! < absolutely                   typed on standard input
-//! head N                         only so many lines of standard output are looked at: the rest is a table of its own
+//! head N                         compare only the first N lines of standard output; the rest is a separate table
 //! ^C TEXT                        interrupted once TEXT was printed
-//! > a line of standard output    `$` stands behind one that ends with a space
+//! > a line of standard output    `$` follows a line that ends with a space
 //! ! a line of standard error
-//! ? a question that changes something
-//! + a line that a file has now   of which file, says the line before: `@ cluster.conf`
-//! - a line that it had
+//! ? a request that changes something
+//! + a line added to a file       the preceding line names the file: `@ cluster.conf`
+//! - a line removed from it
 //! = 0                            the exit code
 //! ```
 
@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 
 use crate::fake::Ran;
 
-/// The kinds of bad input that every command must have a case of.
+/// The kinds of bad input that every command must have a test case for.
 pub(crate) const KINDS: [&str; 7] = [
     "unknown-service",
     "unknown-member",
@@ -145,7 +145,7 @@ fn split(line: &str) -> Vec<String> {
     words
 }
 
-/// Runs every command of a file with `run`, on stages that `stage` makes, and returns the resulting transcript.
+/// Runs every command of a file with `run`, on stages that `stage` creates, and returns the resulting transcript.
 pub(crate) fn play<S>(
     transcript: &Transcript,
     mut stage: impl FnMut(&str) -> S,

@@ -109,7 +109,7 @@ impl Stage {
         }
     }
 
-    /// The cluster that this host is in.
+    /// A stage that uses this host's cluster.
     pub(crate) fn of_this_host(socket: &str, conf: &str) -> Self {
         let corosync = ("COROSYNC_STATE_DIR", "/var/lib/corosync");
         let environment = [("RGMANAGER_SOCKET", socket), ("CLUSTER_CONF", conf), corosync];
@@ -125,7 +125,7 @@ impl Stage {
         Self { folder, fake: Some(fake), ..Self::without_daemon() }
     }
 
-    /// Puts a file into the folder; a program if it begins like one.
+    /// Writes a file to the folder, and makes it executable if it starts with a shebang.
     pub(crate) fn write(&mut self, name: &str, text: &str) {
         let path = self.folder.join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -186,7 +186,7 @@ impl Stage {
         let closed = self.is_denied.then(|| Closed::shut(&self.folder, &mut process));
         let mut child = process.spawn().unwrap();
         let typed = command.typed.as_deref().unwrap_or_default();
-        // The command may end without reading.
+        // The command may exit without reading its input.
         let _ = child.stdin.take().unwrap().write_all(typed.as_bytes());
         let ran = match &command.interrupted_after {
             None => finish(child, String::new()),
@@ -273,7 +273,7 @@ fn without_number_of_secret(text: &str) -> String {
     said
 }
 
-/// The number of corosync's ring, and in a row of `cman_tool nodes` when the node joined; the columns stay.
+/// Masks corosync's ring number and the join times in `cman_tool nodes`, preserving the columns.
 fn without_time_joined(line: &str) -> String {
     const JOINED: std::ops::Range<usize> = 18..37;
     if let Some(number) = line.strip_prefix("Cluster Generation: ") {
@@ -445,7 +445,7 @@ fn remembering(part: Part) -> Part {
     })
 }
 
-/// An rgmanager on whose node an agent refuses every version, and can be overruled.
+/// An rgmanager whose local agent rejects every version unless overridden.
 fn judging(part: Part) -> Part {
     Box::new(move |ask| {
         if matches!(ask, Ask::PutConf { despite_agents: false, .. }) {
