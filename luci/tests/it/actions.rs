@@ -1,7 +1,7 @@
-//! Every action of every page, by clicks and keys in a true browser, with script and without, in all languages, both themes and
-//! two widths: what became of it is read from the fake nodes, their configuration and luci's database, never from the page
-//! that was clicked. The pages on the way, and what they say after an action, are translated and fit the window. The list of
-//! actions is the table of routes: a form that nobody presses here fails the test.
+//! Performs every action of every page with clicks and keys in a real browser, with and without JavaScript, in all
+//! languages, both themes and two widths. Results are read from the fake nodes, their configuration and luci's
+//! database, never from the page under test. All visited pages and their messages must be translated and fit the
+//! window. The actions come from the route table, so an untested form fails the test.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,42 +23,42 @@ type Fields = &'static [(&'static str, &'static str)];
 
 /// The expected effect of an action.
 enum Check {
-    /// cluster.conf of node1 has this, in force on the nodes.
+    /// The active cluster.conf of node1 contains this text.
     Conf(&'static str),
     NoConf(&'static str),
-    /// The nodes are like this.
+    /// The state of the nodes satisfies this condition.
     World(fn(&World) -> bool),
-    /// Another administrator's session sees this on a page, or does not.
+    /// Whether another administrator's session sees this text on a page.
     Seen(&'static str, &'static str),
     Unseen(&'static str, &'static str),
-    /// It sees this less often than before.
+    /// That session sees fewer occurrences of this text than before.
     Fewer(&'static str, &'static str),
     /// The draft of `admin` is based on the newest version.
     Moved,
     /// How many steps the draft of `admin` has; `None`: there is none.
     Draft(Option<usize>),
-    /// `admin` wants such pages.
+    /// The preferred theme of `admin`.
     Themed(Theme),
     /// This account can log in with this password.
     Login(&'static str, &'static str),
-    /// The window is logged in, or is not.
+    /// Whether the window is logged in.
     LoggedIn(bool),
-    /// This account has a second factor, or has none.
+    /// Whether this account has a second factor.
     Factor(&'static str, bool),
-    /// A second factor is demanded from this role on.
+    /// A second factor is required for this role and above.
     Demanded(Option<Role>),
 }
 
-/// One action: the form with this address on this page is filled in and sent by a button.
+/// One action: fill in a form on a page and submit it with a button.
 struct Story {
     route: &'static str,
     page: &'static str,
-    /// Address of the form; `*` stands for one part that the test does not know.
+    /// The form's URL; `*` matches one unknown segment.
     action: &'static str,
     fields: Fields,
     /// Name and value of the button; `None`: the form's first.
     button: Option<(&'static str, &'static str)>,
-    /// The form asks once more, by this address and with these fields.
+    /// The URL and fields of the confirmation form, if any.
     confirm: Option<(&'static str, Fields)>,
     check: Check,
 }
@@ -170,7 +170,7 @@ fn accounts() -> Vec<Story> {
     ]
 }
 
-/// Nobody listens at this address, so that messages can be sent again.
+/// Nothing listens at this address, so delivery fails and can be retried.
 const DEAF: &str = "http://127.0.0.1:9/hook";
 
 fn notifications() -> Vec<Story> {
@@ -548,7 +548,7 @@ fn things() -> Vec<Story> {
 const ONE: Fields = &[("a-name", "one"), ("a-file", "/etc/init.d/one")];
 const TWO: Fields = &[("a-name", "two"), ("a-file", "/etc/init.d/two")];
 
-/// A change of the tree of the service `news`: a step of the draft, which then has so many.
+/// An edit to the resource tree of the service `news`, with the expected number of draft steps afterwards.
 fn tree(route: &str, page: &str, action: &str, fields: Fields, steps: usize) -> Story {
     let routes = routes();
     let route = format!("/clusters/{{cluster}}/services/{{service}}/{route}");
@@ -557,7 +557,7 @@ fn tree(route: &str, page: &str, action: &str, fields: Fields, steps: usize) -> 
     story(route, news(page), news(action), fields, Check::Draft(Some(steps)))
 }
 
-/// The draft is applied, and what its steps said is in force.
+/// Applies the draft and expects its changes to be active.
 fn applied(check: Check) -> Story {
     story(of_cluster!("/draft/apply"), alpha!("/draft"), alpha!("/draft/apply"), &[], check)
 }
@@ -580,7 +580,7 @@ fn draft() -> Vec<Story> {
     ]
 }
 
-/// After somebody else has made a version.
+/// Actions for after another user has applied a new version.
 fn draft_moved() -> Vec<Story> {
     vec![
         story(of_cluster!("/draft/move"), alpha!("/draft"), alpha!("/draft/move"), &[], Check::Moved),
@@ -596,7 +596,7 @@ fn draft_moved() -> Vec<Story> {
     ]
 }
 
-/// Finds the form and what a person would do to fill it in and send it, marked in that order; or says what is missing.
+/// Finds the form and marks, in order, the steps to fill it in and submit it, or reports what is missing.
 const STEPS: &str = r#"((action, fields, button) => {
   const plain = (address) => decodeURIComponent(address || "");
   const wanted = new RegExp("^" + plain(action).replace(/[.?+]/g, "\\$&").replace("*", "[^/]+") + "$");
@@ -645,7 +645,7 @@ const STEPS: &str = r#"((action, fields, button) => {
   return missing + " in the form to " + action;
 })"#;
 
-/// Whether the menu around a marked entry can be clicked where it stands; a click on the entry itself would not show it.
+/// Whether the menu around a marked entry is clickable in place. Clicking the entry itself would not test that.
 const REACHED: &str = r#"((mark) => {
   const menu = document.querySelector(`[data-step="${mark}"]`).closest("select");
   menu.scrollIntoView({block: "center"});
@@ -682,12 +682,12 @@ struct Play {
     pressed: BTreeSet<&'static str>,
     /// Failed actions; the run continues after a failure.
     failures: Vec<String>,
-    /// What was wrong with the words and the width of the pages on the way.
+    /// Translation and layout problems of the visited pages.
     complaints: BTreeSet<String>,
 }
 
 impl Play {
-    /// On a luci where nothing has happened yet.
+    /// Starts a run on a fresh luci.
     fn on(luci: TestApp, fake: Fake, base: String, window: Window, judge: Browser, seat: Seat) -> Self {
         let (pressed, complaints) = (BTreeSet::new(), BTreeSet::new());
         Self { luci, fake, base, seat, window, judge, pressed, failures: Vec::new(), complaints }
@@ -710,7 +710,7 @@ impl Play {
         Self::on(luci, fake, base, seat.window().await, judge, seat)
     }
 
-    /// Looks at the page that is open.
+    /// Inspects the open page.
     async fn look_around(&mut self) {
         let found = self.window.findings(self.seat.language, self.seat.script).await;
         if !found.is_empty() {
@@ -728,7 +728,7 @@ impl Play {
         assert!(told.is_empty(), "{} findings before {:?}:\n{}", told.len(), self.seat, told.join("\n"));
     }
 
-    /// Fills in a form and sends it, as a person does: by clicks and keys on what is there to be clicked.
+    /// Fills in and submits a form like a user, with clicks and keys on visible controls.
     async fn press(&self, action: &str, fields: &[(&str, &str)], button: Option<(&str, &str)>) -> Result<(), String> {
         let button = button.map(|(name, value)| json!([name, value]));
         let call = format!("{STEPS}({}, {}, {})", json!(action), json!(fields), json!(button));
@@ -795,7 +795,7 @@ impl Play {
         self.failures.push(format!("{} by {} on {}: {wrong}\n{page}\n{conf}", story.route, story.action, story.page));
     }
 
-    /// Opens the page, again until it offers the form: what the nodes do reaches luci's pages a moment later.
+    /// Reloads the page until the form appears, because changes on the nodes take a moment to reach luci.
     async fn find_and_press(&mut self, story: &Story, before: usize) -> Result<(), String> {
         let mut changes = self.luci.app.watchers.subscribe_any();
         let end = tokio::time::Instant::now() + PATIENCE;
@@ -883,7 +883,7 @@ impl Play {
         }
     }
 
-    /// Fills in the form of new nodes and sees the task through, as far as `until` says.
+    /// Submits the form for new nodes and follows the task up to `until`.
     async fn task(
         &mut self,
         route: &'static str,
@@ -923,7 +923,7 @@ impl Play {
         }
     }
 
-    /// Confirms the fingerprints if luci asks for it, and waits for the end that is wanted.
+    /// Confirms the fingerprints if prompted, and waits for the expected result.
     async fn go_on(&mut self, task: &str, until: &str) {
         self.pressed.insert("/tasks/{task}/confirm");
         self.judge.wait_for(task, "data-test=\"").await;
@@ -946,7 +946,7 @@ impl Play {
         }
     }
 
-    /// A cluster from old files, which is given up again.
+    /// Starts creating a cluster from Heartbeat files, then abandons it.
     async fn come_from_heartbeat(&mut self) {
         let page = "/import-heartbeat";
         self.pressed.insert(page);
@@ -977,7 +977,7 @@ impl Play {
         assert!(self.comes_true(&Check::Unseen("/clusters", "data-test=\"cluster-delta\""), 0).await);
     }
 
-    /// Nodes and clusters come and go.
+    /// Adds and removes nodes and clusters.
     async fn come_and_go(&mut self) {
         let node4 = new_node(&self.fake, "node4").await;
         let right = |port: u16, name: &'static str| (name, port, PASSWORD);
@@ -1007,8 +1007,8 @@ impl Play {
         );
         self.tell(delete).await;
 
-        // A wrong password fails the task; the right one goes on, and another one is given up.
-        // One world is one cluster.
+        // A wrong password fails the task and the correct one resumes it; another task is abandoned. Each `World` holds
+        // one cluster.
         let (beta, gamma) = (Fake::new(), Fake::new());
         let (node5, node6) = (new_node(&beta, "node5").await, new_node(&gamma, "node6").await);
         let wrong = ("node5", node5.address.port(), "wrong");
@@ -1038,7 +1038,7 @@ impl Play {
             Check::Unseen("/clusters", "data-test=\"cluster-alpha\""),
         );
         self.tell(remove).await;
-        // luci has forgotten it; the nodes have not.
+        // The cluster is removed from luci but still exists on the nodes.
         let beta = story(
             of_cluster!("/remove"),
             "/clusters/beta/remove",
@@ -1059,7 +1059,7 @@ async fn new_node(fake: &Fake, name: &str) -> FakeNode {
     node
 }
 
-/// The first administrator, on a luci that nobody has used.
+/// Creates the first administrator on a fresh luci.
 async fn set_up(seat: Seat) {
     let luci = TestApp::new().await;
     let token = luci::app::login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
@@ -1084,7 +1084,7 @@ const FACTOR: &[&str] = &[
     "/users-second-factor",
 ];
 
-/// An administrator switches a second factor on, logs in with it, takes it away, and takes away another one's.
+/// An administrator enables a second factor, logs in with it, disables it, and removes another user's.
 async fn second_factor(seat: Seat) {
     let luci = TestApp::new().await;
     luci.login("admin", Role::Administrator).await;
@@ -1157,8 +1157,8 @@ async fn every_action(seat: Seat) {
 const WIDE: u32 = 1280;
 const NARROW: u32 = 390;
 
-// Four plays: between them every language, and every pair of script or none, width and theme. The first two cover script, none
-// and both widths; `cargo xtask test --all` plays all.
+// Four runs cover every language and every pairing of JavaScript setting, width and theme. The first two cover both
+// JavaScript settings and both widths; `cargo xtask test --all` runs all four.
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_action_does_what_it_says_with_script_in_english_wide_and_light() {

@@ -1,5 +1,5 @@
-//! The API over a cluster of fake nodes: a script does what a person does in the console, and every answer is as the
-//! OpenAPI document says.
+//! Tests the API against fake nodes: a script performs the console's operations, and every response must match the
+//! OpenAPI document.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use luci::repo::users::Role;
 use luci::tokens;
 use serde_json::{Value, json};
 
-/// A script with a token of its own.
+/// An API client with its own token.
 struct Script {
     browser: Browser,
     token: String,
@@ -33,7 +33,7 @@ impl Script {
         Self { browser: luci.browser(), token, document }
     }
 
-    /// Sends a request; the answer is checked against the document.
+    /// Sends a request; the response is checked against the document.
     async fn ask(&mut self, method: &str, path: &str, body: Value) -> (StatusCode, Value) {
         let answer = self.browser.json(method, path, &self.token, &[], &body).await;
         let parsed = self.checked(method, path, &answer);
@@ -46,7 +46,7 @@ impl Script {
         body
     }
 
-    /// Checks an answer against what the document says of this address.
+    /// Validates a response against the documented schema of its route.
     fn checked(&self, method: &str, path: &str, answer: &Answer) -> Value {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
         let (_, operations) = self.document["paths"]
@@ -83,7 +83,7 @@ impl Script {
         body
     }
 
-    /// As much of JSON Schema as the document uses.
+    /// Implements the subset of JSON Schema that the document uses.
     fn validate(&self, schema: &Value, value: &Value, at: &str, wrong: &mut Vec<String>) {
         if let Some(reference) = schema["$ref"].as_str() {
             let name = reference.rsplit('/').next().expect("name");
@@ -147,7 +147,7 @@ impl Script {
         }
     }
 
-    /// Waits until an address tells this.
+    /// Polls a URL until it returns the expected response.
     async fn wait_for(&mut self, luci: &TestApp, path: &str, wish: impl Fn(&Value) -> bool) -> Value {
         let mut changes = luci.app.watchers.subscribe_any();
         let wait = async {
@@ -183,7 +183,7 @@ impl Script {
     }
 }
 
-/// Whether a path fits a pattern of the document.
+/// Whether a path matches a pattern of the document.
 fn matches(pattern: &str, path: &str) -> bool {
     let (pattern, path): (Vec<_>, Vec<_>) = (pattern.split('/').collect(), path.split('/').collect());
     pattern.len() == path.len() && pattern.iter().zip(&path).all(|(part, given)| part.starts_with('{') || part == given)
@@ -259,7 +259,7 @@ async fn a_script_creates_a_cluster_adds_a_service_and_moves_it() {
     let (status, foreseen) = script.ask("POST", "/api/v1/clusters/alpha/predictions", lost).await;
     assert_eq!(status, StatusCode::OK, "{foreseen}");
 
-    // Everything that can be read is as documented.
+    // Every readable resource matches the document.
     for path in ["", "/nodes", "/nodes/node1", "/services", "/requests", "/events", "/config", "/config/versions"] {
         script.get(&format!("/api/v1/clusters/alpha{path}")).await;
     }
@@ -273,7 +273,7 @@ async fn a_script_creates_a_cluster_adds_a_service_and_moves_it() {
     assert_eq!((status, &done["version"]), (StatusCode::CREATED, &json!(3)), "{done}");
 }
 
-/// An agent as its package has it, with a parameter that is required and one that is secret.
+/// Metadata of a packaged agent with one required and one secret parameter.
 const WIDGET: &str = r#"<resource-agent name="widget"><shortdesc lang="en">Spins</shortdesc><parameters>
 <parameter name="speed" required="1"><content type="integer" min="1" max="9"/></parameter>
 <parameter name="password"><content type="string"/></parameter></parameters>
@@ -285,7 +285,7 @@ async fn a_script_learns_the_agents_and_builds_the_tree_of_a_service() {
     let fake = Fake::new();
     fake.change(|world| world.resource_agents.insert("ocf:acme:widget".into(), WIDGET.into()));
     let nodes = vec![fake.node("node1").await, fake.node("node2").await];
-    // Nodes of today keep secrets.
+    // Current nodes can store secrets.
     fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some(Default::default())));
     let luci = TestApp::new().await;
     let mut script = Script::new(&luci, Role::Administrator).await;
@@ -306,7 +306,7 @@ async fn a_script_learns_the_agents_and_builds_the_tree_of_a_service() {
     let tree = format!("{alpha}/services/service:web/resources");
     let widget = |speed: &str| json!({ "kind": "ocf", "attributes": { "provider": "acme", "type": "widget", "name": "w", "speed": speed, "password": "geheim" } });
     let add = |speed: &str| json!([{ "change": "add", "resource": { "kind": "ip", "ref": "10.0.0.8" } }, { "change": "add", "parent": "0", "resource": widget(speed) }]);
-    // Held against the agent's description, at the change that is wrong.
+    // Changes are validated against the agent's metadata, and the error identifies the invalid change.
     let (status, problem) = script.ask("POST", &tree, json!({ "base": 2, "changes": add("11") })).await;
     assert_eq!(status, StatusCode::UNPROCESSABLE_ENTITY, "{problem}");
     assert!(problem.to_string().contains("changes/1/speed"), "{problem}");
@@ -321,7 +321,7 @@ async fn a_script_learns_the_agents_and_builds_the_tree_of_a_service() {
     let shared = script.get(&format!("{alpha}/resources")).await;
     assert_eq!(shared[0]["used_by"], json!(["service:web"]), "{shared}");
 
-    // What is not named stays: also the secret, which is not told.
+    // Omitted parameters keep their values, including the secret, which is never returned.
     let set = json!([{ "change": "set", "place": "0.0", "attributes": { "speed": "4" } }, { "change": "move", "place": "0.0", "to": "out" }]);
     let (status, moved) = script.ask("POST", &tree, json!({ "base": 2, "changes": set })).await;
     assert_eq!((status, &moved["code"]), (StatusCode::CONFLICT, &json!("conflict")), "a page of before: {moved}");
@@ -418,10 +418,10 @@ async fn a_request_repeated_with_its_key_is_carried_out_once() {
     let other = json!({ "base": 2, "message": "other", "edits": [add_web()] });
     let refused = browser.json("POST", edits, &token, &key, &other).await;
     assert_eq!(script.checked("POST", edits, &refused)["code"], "invalid");
-    // Without the key, the same request is a new one, and comes too late.
+    // Without the key, the same request counts as new and is out of date.
     let (status, problem) = script.ask("POST", edits, body).await;
     assert_eq!((status, problem["code"].as_str()), (StatusCode::CONFLICT, Some("conflict")));
-    // Keys belong to their account.
+    // Keys are scoped to their account.
     let second = Script::new(&luci, Role::Viewer).await;
     let answer = browser.json("POST", edits, &second.token, &key, &json!({})).await;
     assert_eq!(answer.status, StatusCode::FORBIDDEN);
@@ -542,7 +542,7 @@ async fn what_is_too_large_is_refused_with_the_limit() {
     assert_eq!(page.status, StatusCode::PAYLOAD_TOO_LARGE);
     assert!(page.text().contains("at most 4 MiB"), "{}", page.text());
 
-    // Descriptions are kept for ever.
+    // Descriptions are kept indefinitely.
     let body = json!({ "base": 1, "message": "x".repeat(3 << 20), "edits": [add_web()] });
     let (status, problem) = script.ask("POST", "/api/v1/clusters/alpha/config/edits", body).await;
     assert_eq!(status, StatusCode::UNPROCESSABLE_ENTITY, "{problem}");

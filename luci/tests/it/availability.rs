@@ -1,4 +1,4 @@
-//! Availability: what the page, the file, the API and the metrics report of one outage is the same.
+//! Availability: the page, the file, the API and the metrics all report an outage consistently.
 
 use crate::fake::Fake;
 use crate::stage::stage;

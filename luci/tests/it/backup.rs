@@ -1,4 +1,4 @@
-//! Yesterday's backup on another machine gives a console that manages the same clusters.
+//! A backup restored on another machine yields a console that manages the same clusters.
 
 use std::os::unix::fs::MetadataExt;
 
@@ -17,7 +17,7 @@ async fn a_restored_backup_manages_the_same_clusters_and_needs_a_new_login() {
     let mut admin = luci.login("admin", Role::Administrator).await;
     admin.create_cluster([(node.name.as_str(), node.address)], PASSWORD).await;
 
-    // While luci serves.
+    // Back up while luci is running.
     let folder = tempfile::tempdir().expect("folder");
     let saved = folder.path().join("monday");
     let names = backup::backup(&luci.state_dir(), &saved).await.expect("backup");
@@ -32,7 +32,7 @@ async fn a_restored_backup_manages_the_same_clusters_and_needs_a_new_login() {
     assert_eq!(backup::restore(elsewhere.path(), &saved).await.expect("restored"), None);
     let restored = TestApp::on(elsewhere).await;
     let mut browser = restored.login_again("admin").await;
-    // The node believes it: it has the same certificate.
+    // The node trusts the restored luci because its certificate is unchanged.
     browser.wait_for("/clusters/alpha", "Quorate").await;
     let page = "/clusters/alpha/add-service";
     let answer = browser.submit(page, page, &[("name", "web"), ("autostart", "on"), ("recovery", "relocate")]).await;
@@ -68,7 +68,7 @@ async fn a_restore_keeps_what_was_there_and_refuses_a_damaged_backup_or_a_luci_t
     assert!(refused.to_string().contains("is not a luci backup"), "{refused}");
 }
 
-/// The service runs as another user than root, who restores.
+/// The restore runs as root, but the service does not.
 #[tokio::test]
 async fn restored_files_belong_to_the_owner_of_the_state_folder() {
     if !rustix::process::geteuid().is_root() {

@@ -1,4 +1,4 @@
-//! Load balancers while they run: the page of the resource and the API show what the kernel of the owner does.
+//! Running load balancers: the resource page and the API show the kernel state of the owner.
 
 use luci::repo::access::NewApiToken;
 use luci::repo::users::Role;

@@ -1,6 +1,6 @@
-//! A service is built in a true browser, as an administrator does it: an address, a file system and a web server on it, at both
-//! widths, with and without script. A mistake is shown at its field; the draft is reviewed and applied; the cluster has what
-//! was drawn. Pictures of every step are written to `target/screenshots/building`.
+//! Builds a service in a real browser (an address, and a file system with a web server on it) at both widths, with and
+//! without JavaScript. Errors appear next to their fields, the draft is reviewed and applied, and the cluster gets the
+//! intended configuration. Screenshots of every step go to `target/screenshots/building`.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -11,12 +11,12 @@ use crate::stage::{Stage, stage};
 use crate::window::{Look, Window};
 use thirtyfour::prelude::*;
 
-/// A page that does not come within this time does not come.
+/// Page load timeout.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// How often the browser is asked whether it is there.
+/// Polling interval while a page loads.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// The agents behind the service, by their own words.
+/// The agents that the service uses, with their real metadata.
 const AGENTS: [&str; 3] = ["IPaddr2", "Filesystem", "apache"];
 
 fn told_by(agent: &str) -> String {
@@ -25,11 +25,11 @@ fn told_by(agent: &str) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-/// A person at a window.
+/// A user in a browser window.
 struct Person {
     window: Window,
     base: String,
-    /// Where the pictures of this walk go.
+    /// The screenshot directory of this run.
     album: PathBuf,
     pictures: usize,
 }
@@ -64,7 +64,7 @@ impl Person {
         self.find("main").await;
     }
 
-    /// A picture, and whether the page fits the window.
+    /// Takes a screenshot and checks that the page fits the window.
     async fn looks(&mut self, what: &str) {
         self.pictures += 1;
         let name = format!("{:02}-{what}.png", self.pictures);
@@ -77,7 +77,7 @@ impl Person {
         self.find(css).await.text().await.expect("text")
     }
 
-    /// Names of the fields that can be seen.
+    /// Names of the visible fields.
     async fn fields_seen(&self) -> Vec<String> {
         let seen =
             "[...document.querySelectorAll('.field')].filter((f) => f.checkVisibility()).map((f) => f.dataset.field)";

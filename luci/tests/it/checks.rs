@@ -1,4 +1,4 @@
-//! The checks of a cluster: what is wrong on fake nodes appears on the page and in the API, and is told once.
+//! Cluster checks: problems on fake nodes appear on the page and in the API, and trigger one notification.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ const METADATA: &str = r#"<resource-agent name="fence_test" shortdesc="Test"><pa
 <parameter name="password"><content type="string"/></parameter></parameters>
 <actions><action name="off"/><action name="status"/></actions></resource-agent>"#;
 
-/// Everything that a node reports of its health is bad.
+/// Makes every health value of a node bad.
 pub(crate) fn wear_out(health: &mut NodeHealth) {
     health.at_ms += 90_000;
     health.disks[0].free_bytes = 1 << 20;
@@ -54,7 +54,7 @@ pub(crate) async fn cluster() -> Stage {
     stage
 }
 
-/// Presses the button; the results by check.
+/// Clicks the button and returns the result of each check.
 async fn check(stage: &mut Stage) -> BTreeMap<String, Value> {
     stage.done(PAGE, PAGE, &[]).await;
     let answer = stage.browser.wait_for(API, "\"running\":false").await;

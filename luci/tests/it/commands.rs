@@ -1,10 +1,10 @@
-//! The commands of the program `luci` as they are typed: what they print, to the byte, and their exit code.
+//! Tests the exact output and the exit codes of the `luci` commands.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// A folder of the console in a folder of the test.
+/// A luci state directory inside a temporary directory.
 struct Desk {
     folder: tempfile::TempDir,
 }
@@ -18,7 +18,8 @@ impl Desk {
         self.folder.path().join(name)
     }
 
-    /// Exit code, standard output and standard error; the folder is `(folder)` in both, and `(folder)` in `line` is it.
+    /// Returns exit code, standard output and standard error. `(folder)` stands for the directory in the output and in
+    /// `line`.
     fn typed(&self, line: &str, input: &str) -> (i32, String, String) {
         let folder = self.folder.path().display().to_string();
         let mut child = Command::new(env!("CARGO_BIN_EXE_luci"))
@@ -32,7 +33,7 @@ impl Desk {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        // A command may end without reading.
+        // A command may exit without reading its input.
         let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
         let output = child.wait_with_output().unwrap();
         let said = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap().replace(&folder, "(folder)");
@@ -61,7 +62,7 @@ fn files(folder: &Path) -> Vec<String> {
 #[test]
 fn accounts_are_added_listed_reset_and_removed() {
     let desk = Desk::new();
-    // Before the first start, and so into a folder that is not there yet.
+    // luci has never started, so the directory does not exist yet.
     desk.done("user add alice --role administrator", "quite a secret\n", "account alice added\n");
     desk.done("user add bob", "another secret\nnot this line\n", "account bob added\n");
     desk.done("user add carol --role operator", "a third secret", "account carol added\n");

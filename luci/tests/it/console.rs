@@ -1,4 +1,4 @@
-//! The console over a cluster of fake nodes: what a person does, and what must be refused.
+//! Tests the console against fake nodes: user actions, and requests that must be refused.
 
 use std::time::{Duration, Instant};
 
@@ -138,7 +138,7 @@ async fn creating_a_cluster_goes_on_after_luci_was_killed() {
     let task = begin_creation(&mut browser, &nodes, PASSWORD).await;
     browser.wait_for(&task, "confirm-pairing").await;
 
-    // Killed before the confirmation: it still waits for it.
+    // If luci is killed before the confirmation, the task still waits for it.
     let luci = luci.restart().await;
     let mut browser = luci.login("second", Role::Administrator).await;
     browser.wait_for(&task, "confirm-pairing").await;
@@ -160,7 +160,7 @@ async fn creating_a_cluster_goes_on_after_luci_was_killed() {
     let page = browser.wait_for(&task, "task-failed").await;
     assert!(page.text().contains("corosync did not start"), "{}", page.text());
 
-    // Killed in the middle of the work: nothing that is done is done again, and no password is needed any more.
+    // If luci is killed mid-task, it repeats no completed step and needs no password.
     let luci = luci.restart().await;
     let mut browser = luci.login("third", Role::Administrator).await;
     fake.change(|world| world.nodes.get_mut("node2").expect("node").start_fails = None);
@@ -292,10 +292,10 @@ async fn a_hung_node_makes_no_page_wait_and_never_looks_healthy() {
     ] {
         let begun = Instant::now();
         assert_eq!(browser.get(page).await.status, StatusCode::OK);
-        // Whoever asked the node would wait for five seconds.
+        // A query to the node would block for five seconds.
         assert!(begun.elapsed() < Duration::from_secs(4), "{page} took {:?}", begun.elapsed());
     }
-    // A request does not wait for it either: another member takes it.
+    // Requests do not block either, because another member handles them.
     let to = "/clusters/alpha/services/service:web/request";
     browser.submit("/clusters/alpha", to, &[("verb", "disable"), ("from", "overview")]).await;
     browser.wait_for("/clusters/alpha", "data-state=\"disabled\"").await;
@@ -313,7 +313,7 @@ async fn a_nodes_page_tells_how_its_failures_are_noticed() {
     for words in ["immediate", "systemd units (D-Bus)", "at the next check", "not connected yet"] {
         assert!(told.contains(words), "{words} is not told: {told}");
     }
-    // Silent, it may be noticing nothing at all.
+    // An unresponsive node may not be detecting anything.
     fake.change(|world| world.nodes.get_mut("node2").expect("node").hung = true);
     let told = part(&browser.wait_for(own, "not responding").await.text());
     assert!(told.contains("mounts (mountinfo)") && !told.contains("immediate"), "{told}");
@@ -397,7 +397,7 @@ async fn fence_passwords_are_shown_nowhere_and_kept_when_left_empty() {
         assert_eq!(answer.status, StatusCode::OK, "{page}");
         assert!(!answer.body.contains("geheim-7"), "{page} shows the password");
     }
-    // The text editor gives it back unchanged.
+    // It survives a round trip through the text editor.
     let text = browser.get("/clusters/alpha/configure/text").await;
     let edited = text
         .body
@@ -541,7 +541,7 @@ async fn an_existing_cluster_is_added_through_one_node_and_the_others_wait_for_p
 #[tokio::test]
 async fn a_node_with_another_certificate_than_the_pinned_one_is_not_believed() {
     let (luci, _fake, nodes, mut browser) = cluster().await;
-    // Somebody else answers at the address of node2.
+    // A different host responds at node2's address.
     let stranger = Fake::new();
     stranger.node("node2").await;
     let other = stranger.node("node2").await;
@@ -624,7 +624,7 @@ async fn the_api_tells_the_state_and_refuses_strangers() {
     assert_eq!(stranger.get("/api/v1/health").await.status, StatusCode::OK);
 }
 
-/// Values of an attribute on a page, as addresses.
+/// The values of an attribute on a page, as URLs.
 fn addresses(body: &str, attribute: &str) -> Vec<String> {
     let mark = format!(" {attribute}=\"");
     body.split(&mark)
@@ -674,7 +674,7 @@ async fn every_link_and_every_form_of_every_page_leads_somewhere() {
         assert!(seen.contains(page), "{page} is not linked; there are {seen:#?}");
     }
     for (action, page) in forms {
-        // Without the token a form that exists is refused; one that does not exist is not found.
+        // Without the token, an existing form is refused and an unknown one returns "not found".
         let answer = browser.post(&action, &[]).await;
         let linked = seen.iter().any(|page| page.split('?').next() == Some(action.as_str()));
         let reads = linked && answer.status == StatusCode::METHOD_NOT_ALLOWED;
@@ -710,7 +710,7 @@ async fn when_the_followed_member_loses_its_power_another_one_is_followed_within
     let begun = Instant::now();
     let other = changes.wait_for(|snapshot| followed(snapshot).is_some_and(|now| now != first));
     tokio::time::timeout(PATIENCE, other).await.expect("in time").expect("watched");
-    // Silence alone would be noticed after eleven seconds.
+    // Detection by timeout alone would take eleven seconds.
     assert!(begun.elapsed() < Duration::from_secs(9), "it took {:?}", begun.elapsed());
 }
 
@@ -758,7 +758,7 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
     assert!(text.contains("bmc3 (fence_ipmilan): exit 1, 2100 ms. Unable to connect/login"), "{text}");
     let page = browser.get("/clusters").await;
     assert!(page.text().contains("Needs attention") && page.text().contains("2 of 3"), "{}", page.text());
-    // By hand only with the name typed out.
+    // Manual confirmation requires typing the name.
     let acknowledge = "/clusters/alpha/nodes/node3/acknowledge-fence";
     let answer = browser.submit(acknowledge, acknowledge, &[("confirmed", "yes"), ("type-name", "node1")]).await;
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY);

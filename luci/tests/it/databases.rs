@@ -1,5 +1,5 @@
-//! luci on SQLite and on PostgreSQL: every function of the room `repo` does the same on both, the schemas have the same tables and
-//! columns, and a console moves from one to the other by backup and restore.
+//! luci on SQLite and on PostgreSQL: every function in `repo` behaves the same on both, the schemas have the same
+//! tables and columns, and a console moves from one to the other by backup and restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -37,8 +37,8 @@ use shared::checks;
 use shared::ids::{BootId, ConfVersion, NodeName, RequestId, ServiceName};
 use shared::status::{Command, FactKind, Subject};
 
-/// What was answered, call by call. Times are elided: they differ from run to run. Ids are counted as they come up: PostgreSQL leaves
-/// one out where a row was refused.
+/// The result of each call. Times are omitted because they vary between runs. IDs are renumbered in order of appearance
+/// because PostgreSQL skips one when it rejects a row.
 #[derive(Default)]
 struct Transcript {
     lines: Vec<String>,
@@ -64,7 +64,7 @@ impl Transcript {
                     let number = *self.ids.entry(format!("{id}{digits}")).or_insert(next);
                     plain.push_str(&number.to_string());
                 }
-                // Milliseconds since 1970 have thirteen.
+                // A Unix time in milliseconds has thirteen digits.
                 None => plain.push_str(if digits.len() == 13 { "TIME" } else { &digits }),
             }
             digits.clear();
@@ -74,7 +74,7 @@ impl Transcript {
     }
 }
 
-/// `said!(transcript, repo.call(…))`: the call with what it answered.
+/// `said!(transcript, repo.call(…))`: records the call and its result.
 macro_rules! said {
     ($transcript:ident, $repo:ident.$call:ident($($argument:expr),* $(,)?)) => {{
         let answer = $repo.$call($($argument),*).await.unwrap_or_else(|error| panic!("{}: {}", stringify!($call), shared::chain(&error)));
@@ -92,7 +92,7 @@ async fn accounts(repo: &Repo, out: &mut Transcript) -> UserId {
     assert!(said!(out, repo.use_setup_link("link", "Admin", "hash")));
     assert!(!said!(out, repo.use_setup_link("link", "Other", "hash")));
     assert!(said!(out, repo.add_user("bob", "hash", None)));
-    // Names differ by more than the case of their letters.
+    // Names are case-insensitive.
     assert!(!said!(out, repo.add_user("BOB", "hash", None)));
     assert!(said!(out, repo.add_pam_user("Carol", Some(Role::Viewer))));
     let bob = said!(out, repo.user_by_name("Bob")).expect("whatever the case").id;
@@ -256,7 +256,7 @@ async fn history(repo: &Repo, out: &mut Transcript, cluster: ClusterId, bob: Use
     for (version, accepted) in [(1, true), (2, false), (3, false)] {
         said!(out, repo.store_conf(cluster, &conf(version, accepted)));
     }
-    // Known already, and accepted: it stays so.
+    // A known entry that was accepted stays accepted.
     said!(out, repo.store_conf(cluster, &conf(1, false)));
     said!(out, repo.newest_conf(cluster));
     said!(out, repo.accept_conf(cluster, &"digest2".to_owned().into()));
@@ -311,7 +311,7 @@ async fn availability(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
     let changes = Changes { gone: vec![row(50, Some(60))], put: vec![row(30, Some(40))], ..Changes::default() };
     said!(out, repo.change_downtimes(cluster, &changes));
     assert_eq!(said!(out, repo.downtimes(cluster, 20)), [row(30, Some(40))]);
-    // What is no longer known to be down is not up.
+    // Going from down to unknown does not count as up.
     said!(out, repo.trim_downtimes(cluster, 1));
     assert_eq!(said!(out, repo.downtimes(cluster, 0)), [row(30, Some(40))]);
     assert_eq!(said!(out, repo.followed(cluster)), [followed(21)]);
@@ -381,7 +381,7 @@ async fn check_results(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
     said!(out, repo.end_check(cluster, &both, &[], 6, 90));
     assert_eq!(said!(out, repo.check_findings(cluster)), [both[1].clone(), both[0].clone()]);
     said!(out, repo.end_check(cluster, &[stored("n1", 5, Some(7))], &[], 7, 91));
-    // What was solved long ago is removed, what is still there stays.
+    // Findings resolved long ago are removed; open ones are kept.
     let later = (KEPT_DAYS + 1) * 24 * 3600 * 1000;
     said!(out, repo.end_check(cluster, &[], &[], later, later + 1));
     assert_eq!(said!(out, repo.check_findings(cluster)), [both[1].clone()]);
@@ -389,7 +389,7 @@ async fn check_results(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
     assert_eq!((schedule.due_at, schedule.ended_at), (later + 1, Some(later)));
 }
 
-/// Whom a fact is about.
+/// The subject of a fact.
 trait SubjectName {
     fn subject_name(&self) -> String;
 }
@@ -525,7 +525,7 @@ async fn devices(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: No
     assert_eq!(said!(out, repo.schema_digests(cluster, AgentClass::Fence))["fence_apc"], "two");
 }
 
-/// Everything that luci does with its database, once.
+/// Runs each of luci's database operations once.
 async fn exercise(repo: &Repo) -> Vec<String> {
     let mut transcript = Transcript::default();
     let out = &mut transcript;
@@ -563,7 +563,7 @@ async fn every_function_of_the_store_does_the_same_on_both_databases() {
         assert_eq!(left, right, "columns of {table}");
     }
 
-    // What is removed takes with it what is its own, and no trail.
+    // Deletion cascades to dependent rows, but not to the audit trail.
     for repo in [&sqlite, &postgres] {
         let cluster = repo.cluster_by_name("alpha").await.expect("answer").expect("cluster");
         let nodes = repo.nodes_of(cluster.id).await.expect("nodes");
@@ -581,7 +581,7 @@ async fn every_function_of_the_store_does_the_same_on_both_databases() {
     postgres.close().await;
 }
 
-/// Files of a folder of the tree, without those of folders in it.
+/// The files in a source directory, excluding subdirectories.
 fn files(folder: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder);
     let entries = std::fs::read_dir(&folder).expect("a folder of the tree");
@@ -645,7 +645,7 @@ async fn a_console_moves_to_postgresql_and_back_by_backup_and_restore() {
     let page = "/clusters/alpha/add-service";
     let answer = browser.submit(page, page, &[("name", "web"), ("autostart", "on"), ("recovery", "relocate")]).await;
     assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text());
-    // Numbers go on behind those that were copied.
+    // New IDs continue after the copied ones.
     assert!(moved.app.repo.add_user("later", "hash", None).await.expect("added"));
     let before = everything(&moved.app.repo).await;
     let back = folder.path().join("from-postgresql");
@@ -661,7 +661,7 @@ async fn a_console_moves_to_postgresql_and_back_by_backup_and_restore() {
     browser.wait_for("/clusters/alpha/services", "web").await;
 }
 
-/// What a console is about, in words.
+/// A text dump of the console's data.
 async fn everything(repo: &Repo) -> String {
     let cluster = repo.cluster_by_name("alpha").await.expect("answer").expect("cluster");
     let audit = repo.audit(&AuditFilter::default(), 100).await.expect("audit");

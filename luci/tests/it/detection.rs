@@ -1,4 +1,4 @@
-//! How soon a failed node is noticed, on the network page.
+//! The failure detection time on the network page.
 
 use crate::fake::{Fake, PASSWORD};
 use crate::support::TestApp;

@@ -1,5 +1,5 @@
-//! The disk of luci is full again and again while people edit a cluster. What luci accepts is recorded, what it refuses does not
-//! happen, and it needs no restart.
+//! luci's disk repeatedly fills up while users edit a cluster. Accepted changes are recorded, refused changes have no
+//! effect, and no restart is needed.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -11,13 +11,14 @@ use crate::program::{Program, User};
 use crate::stage::stage;
 
 const ROUNDS: usize = 20;
-/// Space that is left when the disk is full, so that another write fails each time.
+/// The free space varies in steps of this size, so that a different write fails each time.
 const LEFT_STEP_BYTES: u64 = 12 * 1024;
-/// Copies the state of luci to a small file system, which only this process and its children see, and starts luci there.
+/// Copies the state of luci to a small file system, which only this process and its children see, and starts luci
+/// there.
 const ON_SMALL_DISK: &str =
     "mount -t tmpfs -o size=6m,mode=700 none \"$0\" && cp -a \"$1\"/. \"$0\" && shift && exec \"$@\"";
 
-/// Fills the disk but for some bytes.
+/// Fills the disk, leaving the given number of bytes free.
 fn fill(path: &Path, left: u64) {
     let mut file = File::create(path).expect("a file");
     let block = [0; 4096];
@@ -26,7 +27,7 @@ fn fill(path: &Path, left: u64) {
     file.set_len(length.saturating_sub(left)).expect("shorter");
 }
 
-/// Whether luci accepts a new service; else what it says.
+/// Adds a service; returns luci's message if it is refused.
 async fn add_service(user: &User, name: &str) -> Result<(), String> {
     let page = "/clusters/alpha/add-service";
     let fields = [("name", name), ("autostart", "on"), ("recovery", "relocate")];
@@ -58,7 +59,7 @@ async fn a_full_disk_loses_no_audit_entry_and_needs_no_restart() {
         std::fs::remove_file(&filling).expect("space again");
         let name = format!("free{round}");
         let mut added = add_service(&user, &name).await;
-        // The first attempt may meet what the full disk has left behind.
+        // The first attempt may still fail as a result of the full disk.
         if added.is_err() {
             added = add_service(&user, &name).await;
         }

@@ -1,5 +1,5 @@
-//! Drafts over a cluster of fake nodes: several edits, reviewed once, applied once; two administrators on the same
-//! service, and neither loses anything without being told.
+//! Tests drafts against fake nodes: several edits are reviewed and applied together, and two administrators can edit
+//! one service without silently losing changes.
 
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, TestApp};
@@ -67,7 +67,7 @@ async fn several_edits_are_reviewed_once_and_applied_as_one_version() {
     for words in ["failover domain east added", "service web added", "Changes (3)"] {
         assert!(review.text().contains(words), "{words}: {}", review.text());
     }
-    // It outlives the session.
+    // The draft outlives the session.
     let luci = luci.restart().await;
     let mut anna = luci.login_again("anna").await;
     assert!(anna.get("/clusters/alpha/services").await.body.contains("review-draft"));
@@ -76,7 +76,7 @@ async fn several_edits_are_reviewed_once_and_applied_as_one_version() {
     assert_eq!(applied.location.as_deref(), Some("/clusters/alpha/configure/versions/2"));
     assert!(conf_of(&fake, "node1").contains("config_version=\"2\""));
     assert!(conf_of(&fake, "node2").contains("domain=\"east\""));
-    // The page of the version tells how far each node is.
+    // The version page shows each node's progress.
     let page = anna.wait_for("/clusters/alpha/configure/versions/2", "rollout-node2").await;
     assert!(page.text().contains("Version 2 stored"), "{}", page.text());
     assert!(!anna.get(CONFIGURE).await.body.contains("review-draft"), "the draft is done");
@@ -94,7 +94,7 @@ async fn a_change_in_between_is_told_object_by_object_and_nothing_is_lost_unseen
     let mail = "/clusters/alpha/services/service:mail";
     let fields = [("autostart", "on"), ("recovery", "relocate"), ("exclusive", "on")];
     done(&mut anna, mail, &format!("{mail}/edit"), &fields).await;
-    // Meanwhile, without a draft.
+    // A concurrent change, made without a draft.
     set_recovery(&mut bert, "restart", "3").await;
 
     let review = anna.get(DRAFT).await;
@@ -145,7 +145,7 @@ async fn the_last_step_is_taken_back_and_a_draft_is_discarded() {
 async fn errors_that_were_there_before_keep_nobody_from_changing_something_else() {
     let (luci, fake, _nodes, mut anna) = stage().await;
     add_service(&mut anna, "mail").await;
-    // As read from a node on which somebody edited the file by hand.
+    // Simulates a file that was edited by hand on a node.
     let text = conf_of(&fake, "node1")
         .replace("config_version=\"2\"", "config_version=\"3\"")
         .replace("name=\"mail\"", "name=\"mail\" domain=\"gone\"");
@@ -166,7 +166,7 @@ async fn errors_that_were_there_before_keep_nobody_from_changing_something_else(
     luci.app.repo.store_conf(alpha, &by_hand).await.expect("stored");
 
     let page = "/clusters/alpha/add-service";
-    // The nodes take what does not make it worse, and so does luci; what is still wrong is said.
+    // Like the nodes, luci accepts changes that add no errors. It reports the remaining errors.
     done(&mut anna, page, page, &[("name", "web"), ("autostart", "on"), ("recovery", "relocate")]).await;
     let told = anna.get("/clusters/alpha/configure").await.text();
     assert!(told.contains("Errors remaining from the previous version: 1;"), "{told}");
@@ -185,7 +185,7 @@ async fn errors_that_were_there_before_keep_nobody_from_changing_something_else(
     assert!(conf.contains("config_version=\"5\"") && conf.contains("name=\"news\"") && conf.contains("gone"), "{conf}");
     let mail = "/clusters/alpha/services/service:mail";
     done(&mut anna, mail, &format!("{mail}/edit"), &[("autostart", "on"), ("recovery", "relocate")]).await;
-    // Another failover domain can move a running service: its effect is looked at first.
+    // Changing the failover domain can move a running service, so the effect is previewed first.
     assert!(conf_of(&fake, "node1").contains("gone"));
     done(&mut anna, DRAFT, "/clusters/alpha/draft/apply", &[]).await;
     assert!(!conf_of(&fake, "node1").contains("gone"));
@@ -296,7 +296,7 @@ async fn an_edit_of_the_text_is_moved_onto_a_newer_version_or_says_where_it_cann
     begin(&mut anna).await;
     let mine = edited(conf_of(&fake, "node1"));
     done(&mut anna, text, text, &[("text", &mine), ("message", "mail alone")]).await;
-    // Meanwhile, elsewhere in the file.
+    // A concurrent change elsewhere in the file.
     let page = "/clusters/alpha/add-failover-domain";
     done(&mut bert, page, page, &[("name", "east"), ("node", "node1")]).await;
     done(&mut anna, DRAFT, "/clusters/alpha/draft/move", &[]).await;
@@ -304,7 +304,7 @@ async fn an_edit_of_the_text_is_moved_onto_a_newer_version_or_says_where_it_cann
     let conf = conf_of(&fake, "node1");
     assert!(conf.contains("exclusive=\"1\"") && conf.contains("name=\"east\""), "both are kept: {conf}");
 
-    // On the same line: nobody is overwritten, and it is said where.
+    // A conflict on the same line overwrites nothing, and its location is reported.
     begin(&mut anna).await;
     let mine = conf_of(&fake, "node1").replace("exclusive=\"1\"", "exclusive=\"2\"");
     done(&mut anna, text, text, &[("text", &mine), ("message", "mail alone")]).await;
@@ -347,13 +347,13 @@ async fn two_administrators_edit_the_same_service_and_neither_loses_anything_unt
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
     let conf = conf_of(&fake, "node1");
     assert!(conf.contains("max_restarts=\"3\"") && !conf.contains("recovery=\"disable\""), "bert's stands: {conf}");
-    // Anna is told whose change came first, and still has what she had entered.
+    // Anna sees whose change came first, and her input is preserved.
     assert!(refused.text().contains("by bert (properties of service:web changed)"), "{}", refused.text());
     let entered =
         refused.body.split("data-test=\"entered\"").nth(1).expect("what she entered").split("</section>").next();
     let entered = entered.expect("its end");
     assert!(entered.contains("<code>recovery</code>: disable"), "{entered}");
-    // The form now holds what bert made of the rest: sending it with her change undoes nothing.
+    // The other fields now have bert's values, so submitting her change reverts nothing.
     assert!(refused.body.contains("name=\"max_restarts\" value=\"3\""), "{}", refused.body);
     set_recovery(&mut anna, "disable", "3").await;
     let conf = conf_of(&fake, "node1");
@@ -367,7 +367,7 @@ fn text_of(page: &Answer) -> String {
     text.replace("&#60;", "<").replace("&#62;", ">").replace("&#34;", "\"").replace("&#39;", "'").replace("&#38;", "&")
 }
 
-/// Two fence devices whose passwords stand in cluster.conf, as nodes with an older ricci keep them.
+/// Adds two fence devices with inline passwords in cluster.conf, as on nodes with an older ricci.
 async fn add_devices(browser: &mut Browser, fake: &Fake) {
     let page = "/clusters/alpha/add-fence-device";
     for (name, password) in [("bmc1", "geheim-1"), ("bmc2", "geheim-2")] {

@@ -1,7 +1,7 @@
-//! A cluster of fake nodes: each speaks ricci's contract over real TLS with pinned client certificates, on loopback. The
-//! nodes share one simple world, so that what is asked through one is seen by the status stream of all.
+//! A cluster of fake nodes. Each serves ricci's API on loopback, over real TLS with pinned client certificates. The
+//! nodes share their state, so a request to one shows up in the status streams of all.
 
-#![allow(dead_code, unreachable_pub, reason = "each test uses a part of it, and an example includes it")]
+#![allow(dead_code, unreachable_pub, reason = "shared by tests and an example, each of which uses only a part")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -70,25 +70,25 @@ pub struct NodeState {
     /// Refuses to start, with this text.
     pub start_fails: Option<String>,
     pub starts: u32,
-    /// Secrets by name; `None`: an older ricci that knows none.
+    /// Secrets by name; `None`: an older ricci without support for secrets.
     pub secrets: Option<BTreeMap<String, String>>,
-    /// Of fence_xvm, base64.
+    /// The fence_xvm key, in base64.
     pub fence_key: Option<String>,
     pub keys_made: u32,
     /// Agents that are not installed here.
     pub lacks: BTreeSet<String>,
-    /// What the corosync that already runs here belongs to.
+    /// The cluster of a corosync instance that is already running here.
     pub other_cluster: Option<CorosyncCluster>,
     pub pauses: Option<Pauses>,
-    /// What is wrong with its health; `None`: nothing.
+    /// The health problem to report, if any.
     pub fault: Option<fn(&mut NodeHealth)>,
-    /// Its ricci is of the first release.
+    /// Runs the first release of ricci.
     pub is_old: bool,
     /// Overrides the default version.
     pub corosync_version: Option<String>,
 }
 
-/// A service of the world.
+/// A simulated service.
 #[derive(Debug, Clone)]
 pub struct FakeService {
     pub state: ServiceState,
@@ -99,14 +99,14 @@ pub struct FakeService {
     pub at: Time,
 }
 
-/// Calls that are kept without an answer, as if the line were cut in that moment.
+/// Calls that get no response, as if the connection had just been cut.
 #[derive(Debug, Clone)]
 pub struct Hold {
     /// Method and path, `POST /v1/pair`.
     pub call: &'static str,
-    /// The node does what it was asked; only the answer is lost.
+    /// The node executes the request; only the response is lost.
     pub after: bool,
-    /// Some call was held.
+    /// At least one call was held.
     pub reached: bool,
 }
 
@@ -122,23 +122,23 @@ pub struct World {
     pub outcomes: BTreeMap<String, Outcome>,
     pub requests: Vec<ClusterRequest>,
     pub locked: bool,
-    /// How often a node has booted anew.
+    /// Reboot count per node.
     pub boots: BTreeMap<String, u32>,
     pub standby: BTreeSet<String>,
     pub fenced: BTreeMap<String, FenceOutcome>,
-    /// What fence devices answer instead of their status.
+    /// The error that fence devices return instead of their status.
     pub fence_error: Option<String>,
-    /// What fence tests were asked for, and from which node.
+    /// The requested fence tests, each with the node that ran it.
     pub fence_tests: Vec<(String, FenceTest)>,
     /// Fence agents on every node: name, metadata.
     pub fence_agents: BTreeMap<String, String>,
     /// Resource agents on every node: name (`ocf:heartbeat:x`), metadata.
     pub resource_agents: BTreeMap<String, String>,
-    /// What an agent answers to `validate-all`: code, output. Others find nothing wrong.
+    /// Exit code and output of `validate-all` per agent. Unlisted agents succeed.
     pub agent_words: BTreeMap<String, (i32, String)>,
-    /// What agents were asked to judge.
+    /// The validation requests so far.
     pub validated: Vec<Judged>,
-    /// Nodes whose fence method was seen to work, and when.
+    /// Nodes with a proven fence method, and the time of the proof.
     pub proven: BTreeMap<String, Time>,
     pub hold: Option<Hold>,
     /// Steps that changed the storage, by node.
@@ -147,7 +147,7 @@ pub struct World {
     pub fencing: BTreeMap<String, FencingStatus>,
 }
 
-/// The world and its nodes' servers.
+/// The shared state and the nodes' servers.
 #[derive(Clone)]
 pub struct Fake {
     pub world: Arc<Mutex<World>>,
@@ -168,7 +168,7 @@ struct Server {
     name: String,
 }
 
-/// Fingerprint of the client's certificate, if it showed one.
+/// Fingerprint of the client's certificate, if it presented one.
 #[derive(Debug, Clone)]
 struct Peer(Option<String>);
 
@@ -177,7 +177,7 @@ impl Fake {
         Self { world: Arc::default(), changed: watch::Sender::new(0) }
     }
 
-    /// Changes the world and wakes the streams.
+    /// Changes the shared state and wakes the streams.
     pub fn change<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
         let result = change(&mut self.world.lock().expect("lock"));
         self.changed.send_modify(|count| *count += 1);
@@ -243,7 +243,7 @@ impl Fake {
     }
 }
 
-/// Serves a router as a node would: over TLS, with a certificate of its own, to clients that show theirs.
+/// Serves a router like a node: over TLS, with its own certificate, to clients that present one.
 pub fn serve(name: &str, address: SocketAddr, router: Router) -> FakeNode {
     let key = rcgen::generate_simple_self_signed(vec![name.to_owned()]).expect("certificate");
     let certificate = key.cert.der().clone();
@@ -278,8 +278,8 @@ impl World {
         self.facts.push(fact_of(subject, kind, text));
     }
 
-    /// node2, which had the service, loses its power: what the members tell until another one has it. It happened just now, and
-    /// after everything that was told before.
+    /// Emits the events of a failover after node2, the owner, loses power. Their timestamps are recent and later than
+    /// all earlier events.
     pub fn failover(&mut self, service: &str) {
         let node = || Subject::Node(NodeName::from("node2"));
         let name = ServiceName::parse(service);
@@ -392,7 +392,7 @@ impl World {
         }
     }
 
-    /// Why a service is where it is: every running node may have it, the others are offline.
+    /// Explains a service's placement: running nodes are eligible, the others are offline.
     pub fn explain(&self, service: &ServiceStatus, status: &ClusterStatus) -> Explanation {
         let mut rank = 0;
         let nodes = status.nodes.iter().map(|node| {
@@ -439,7 +439,7 @@ impl World {
         explained.collect()
     }
 
-    /// What losing a node would do: what it runs goes to the first other node. Of a new configuration: its new services start.
+    /// Predicts a node loss (its services move to the first other node) or a new configuration (added services start).
     pub fn predict(&self, assumption: &Assumption, status: &ClusterStatus) -> Prediction {
         let refused = |text: &str| Prediction {
             refused: Some(Refusal { code: ResultCode::Failure, text: text.into() }),
@@ -494,7 +494,7 @@ impl World {
         BootId(format!("boot-{}", self.boots.get(name).copied().unwrap_or(1)))
     }
 
-    /// The node loses its power, and has booted again in no time.
+    /// Power-cycles the node instantly.
     fn fence(&mut self, node: &str) {
         *self.boots.entry(node.to_owned()).or_insert(1) += 1;
         let how = FencedHow::Agent { by: "node2".into(), method: "power".into() };
@@ -506,7 +506,7 @@ impl World {
         self.nodes.iter().find(|(_, node)| node.running).map(|(name, _)| NodeName(name.clone()))
     }
 
-    /// Carries a command out at once.
+    /// Executes a command immediately.
     fn carry_out(&mut self, command: &Command, origin: &str) -> Result<Outcome, Refusal> {
         let done = |owner| Ok(Outcome { code: ResultCode::Success, owner, text: String::new() });
         let Some(service) = command.service() else {
@@ -595,7 +595,7 @@ async fn hang(State(server): State<Server>, request: Request, next: Next) -> Res
 }
 
 impl Server {
-    /// Waits as long as this call is held on this side of the work.
+    /// Blocks while this call is held at this stage (before or after execution).
     async fn held(&self, call: &str, after: bool) {
         loop {
             let mut changes = self.fake.changed.subscribe();
@@ -743,13 +743,13 @@ async fn health(State(server): State<Server>) -> Response {
     Json(health).into_response()
 }
 
-/// The kernel of every node has the same: one server in use, one that does not respond.
+/// Every node reports the same kernel state: one server in use, one that does not respond.
 async fn load_balancer() -> Json<KernelTable> {
     let table = "TCP  C0000250:0050 wlc  \n  -> C000020B:0050 Masq 5 12 3\n  -> C000020C:0050 Masq 0 1 0\n";
     Json(read_table(table))
 }
 
-/// node1 reaches the first server alone.
+/// node1 reaches only the first server.
 async fn test_load_balancer(
     State(server): State<Server>,
     Json(request): Json<TestBalancer>,
@@ -850,7 +850,7 @@ async fn put_secret(State(server): State<Server>, Path(name): Path<String>, Json
     })
 }
 
-/// As a ricci of an earlier release answers.
+/// The response of an older ricci.
 fn no_path(asked: &str) -> Response {
     problem(
         StatusCode::NOT_FOUND,
@@ -874,7 +874,7 @@ async fn put_fence_key(State(server): State<Server>, Json(key): Json<FenceKey>) 
     StatusCode::NO_CONTENT
 }
 
-/// Keys are told apart by the node that made them and by how often it did.
+/// Each key is identified by the generating node and a counter.
 async fn make_fence_key(State(server): State<Server>, Json(make): Json<MakeFenceKey>) -> Json<FenceKey> {
     let key_base64 = server.fake.change(|world| {
         let node = world.nodes.get_mut(&server.name).expect("node");
@@ -940,7 +940,7 @@ fn told(class: AgentClass, xml: Option<&String>) -> Response {
     }
 }
 
-/// The agent's word, as the world has it.
+/// Returns the agent's preset validation result.
 async fn validate_agent(
     State(server): State<Server>,
     Path(name): Path<String>,
@@ -1066,7 +1066,7 @@ async fn put_conf(State(server): State<Server>, Json(put): Json<PutConf>) -> Res
         for node in world.nodes.values_mut().filter(|node| node.running) {
             node.conf = Some(put.text.clone());
         }
-        // What is new and starts by itself is started.
+        // Start new services that have autostart on.
         let services = load(&put.text).conf.map(|conf| conf.services).unwrap_or_default();
         for service in services {
             if service.autostart && !world.services.contains_key(service.name.as_str()) {
@@ -1185,7 +1185,7 @@ impl<S: Send + 'static> Accept<TcpStream, S> for WithPeer {
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {
         let acceptor = self.0.clone();
         Box::pin(async move {
-            // As ricci does: the second half of an answer does not wait for the acknowledgement of the first.
+            // Like ricci, send the rest of a response without waiting for an ACK.
             stream.set_nodelay(true)?;
             let (stream, service) = acceptor.accept(stream, service).await?;
             let peer =
@@ -1195,7 +1195,7 @@ impl<S: Send + 'static> Accept<TcpStream, S> for WithPeer {
     }
 }
 
-/// Lets any client certificate in; pinning decides afterwards, as in ricci.
+/// Accepts any client certificate; pinning is checked later, as in ricci.
 #[derive(Debug)]
 struct AnyClient(Arc<rustls::crypto::CryptoProvider>);
 
@@ -1270,7 +1270,7 @@ impl Cable {
     }
 }
 
-/// Carries bytes until the cable is cut; then holds the connection and carries nothing.
+/// Forwards data until the cable is cut, then keeps the connection open without forwarding.
 async fn carry(
     mut from: impl tokio::io::AsyncRead + Unpin,
     mut to: impl tokio::io::AsyncWrite + Unpin,

@@ -1,4 +1,4 @@
-//! Fence devices in the console: forms drawn from the agents' own words.
+//! Fence devices in the console: forms generated from agent metadata.
 
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Browser, TestApp};
@@ -19,7 +19,7 @@ async fn cluster() -> (TestApp, Fake, Vec<FakeNode>, Browser) {
     cluster_after(|_| ()).await
 }
 
-/// The same of nodes to which something is done before luci meets them.
+/// Like `cluster`, but modifies the nodes before luci connects.
 async fn cluster_after(prepare: impl FnOnce(&Fake)) -> (TestApp, Fake, Vec<FakeNode>, Browser) {
     let fake = Fake::new();
     fake.change(|world| world.fence_agents.insert("fence_test".into(), METADATA.into()));
@@ -41,7 +41,7 @@ async fn the_form_of_a_device_is_drawn_from_its_agents_own_words() {
         assert!(drawn.body.contains(part), "the form lacks {part}");
     }
     assert!(!drawn.body.contains("id=\"a-plug\""), "the plug is given per node");
-    // What the agent cannot take is said at the field, and nothing is written.
+    // Invalid values are reported next to the field, and nothing is written.
     let fields = [("agent", "fence_test"), ("name", "pdu"), ("a-cipher", "three")];
     let refused = browser.submit(&form, page, &fields).await;
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", refused.text());
@@ -75,7 +75,7 @@ async fn what_a_node_gives_of_its_own_is_asked_in_a_form_of_its_own() {
     assert_eq!(changed.status, StatusCode::SEE_OTHER, "{}", changed.text());
     let conf = fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");
     assert!(conf.contains("plug=\"8\"") && !conf.contains("plug=\"7\""), "{conf}");
-    // Written by the name that the agent has for it, and never by two: the agent would choose, or fail.
+    // Only the agent's own parameter name is written. Given two aliases, the agent would pick one or fail.
     let second = |more: &[(&'static str, &'static str)]| {
         [&[("op", "add-method"), ("name", "second"), ("device", "pdu"), ("a-port", "9")], more].concat()
     };
@@ -87,7 +87,7 @@ async fn what_a_node_gives_of_its_own_is_asked_in_a_form_of_its_own() {
     assert_eq!(added.status, StatusCode::SEE_OTHER, "{}", added.text());
     let conf = fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");
     assert!(conf.contains("plug=\"9\"") && !conf.contains("port="), "{conf}");
-    // A plug of somebody else's method is not found, and not invented.
+    // A plug from another node's method is neither found nor created.
     assert_eq!(browser.get(&format!("{instance}?method=4&instance=0")).await.status, StatusCode::NOT_FOUND);
 }
 
@@ -127,7 +127,7 @@ async fn a_form_adds_its_change_to_a_draft_on_request() {
     assert!(browser.get("/clusters/alpha/draft").await.text().contains("fence device pdu added"));
 }
 
-/// All nodes keep secrets.
+/// Enables secret storage on all nodes.
 fn keep_secrets(fake: &Fake) {
     fake.change(|world| {
         for node in world.nodes.values_mut() {
@@ -156,14 +156,14 @@ async fn a_password_goes_to_the_nodes_and_only_its_name_into_the_configuration()
         let secrets = fake.change(|world| world.nodes[node].secrets.clone()).expect("secrets");
         assert_eq!(secrets.values().collect::<Vec<_>>(), ["canary-1"], "{node}");
     }
-    // Left empty, it stays the same secret.
+    // An empty field keeps the existing secret.
     let device = "/clusters/alpha/fence-devices/pdu";
     let fields = [("name", "pdu"), ("a-ip", "10.0.0.8"), ("a-password", ""), ("keep-password", "1")];
     let changed = browser.submit(device, device, &fields).await;
     assert_eq!(changed.status, StatusCode::SEE_OTHER, "{}", changed.text());
     let reference = |conf: &str| conf.split("secret:").nth(1).map(|rest| rest.split('"').next().map(str::to_owned));
     assert_eq!(reference(&self::conf(&fake)), reference(&conf));
-    // Nothing that luci keeps or shows holds it.
+    // The secret appears in nothing that luci stores or displays.
     for page in [device, "/clusters/alpha/configure/text", "/clusters/alpha/configure/compare?from=1&to=3", "/audit"] {
         assert!(!browser.get(page).await.body.contains("canary-1"), "{page}");
     }
@@ -212,7 +212,7 @@ async fn a_node_that_lacks_a_secret_gets_it_from_another_one() {
 #[tokio::test]
 async fn plain_passwords_keep_working_and_move_out_when_somebody_asks_for_it() {
     let (_luci, fake, _nodes, mut browser) = cluster().await;
-    // A node whose ricci is too old: its rgmanager would take a reference for the password.
+    // A node whose ricci is too old: its rgmanager would mistake a reference for the password.
     let page = "/clusters/alpha/add-fence-device";
     let added = browser.submit(&format!("{page}?agent=fence_test"), page, &DEVICE).await;
     assert_eq!(added.status, StatusCode::SEE_OTHER, "{}", added.text());
@@ -261,7 +261,7 @@ async fn the_key_of_fence_xvm_is_made_on_one_node_and_sent_to_all() {
     let told = browser.wait_for(device, "fence-key-node2").await;
     assert!(told.body.contains(&format!("fingerprint-of-{}", first[0])), "{}", told.text());
     assert!(!told.body.contains("keys-differ"));
-    // Sent again, it stays the same; a new one is made only when asked for, and replaces it everywhere.
+    // Resending keeps the key. A new key is generated only on request and replaces the old one everywhere.
     browser.submit(device, send, &[("device", "xvm")]).await;
     assert_eq!(keys(&fake), first);
     browser.submit(device, send, &[("device", "xvm"), ("replace", "1")]).await;
@@ -298,7 +298,8 @@ async fn a_node_that_did_not_get_the_key_is_named_and_gets_the_same_one_later() 
         assert_eq!(fake.change(|world| world.nodes[node].fence_key.clone()).as_ref(), Some(&made), "{node}");
     }
     assert!(browser.get("/audit").await.body.contains("not stored on node2"));
-    // The one node that has the key is silent: no second one is made, which would part the others from it and from the host.
+    // The only node with the key is unresponsive. No second key is generated, because it would not match that node or
+    // the host.
     fake.change(|world| world.nodes.get_mut("node2").expect("node").fence_key = None);
     browser.wait_for(page, "fence-key-node1").await;
     fake.change(|world| world.nodes.get_mut("node1").expect("node").hung = true);
@@ -307,7 +308,7 @@ async fn a_node_that_did_not_get_the_key_is_named_and_gets_the_same_one_later() 
     assert_eq!(fake.change(|world| world.nodes["node2"].fence_key.clone()), None);
 }
 
-/// node1 with a method whose plug is this one.
+/// Gives node1 a fence method with this plug.
 async fn with_method(browser: &mut Browser, plug: &str) {
     let page = "/clusters/alpha/add-fence-device";
     browser.submit(&format!("{page}?agent=fence_test"), page, &DEVICE).await;
@@ -339,7 +340,7 @@ async fn the_ladder_is_climbed_from_every_node_that_may_have_to_fence() {
     assert!(tests.iter().all(|(_, test)| test.arguments.iter().any(|(_, value)| value.starts_with("secret:pdu."))));
     let page = browser.get(LADDER).await;
     assert!(page.body.contains("nonexistent outlet is rejected") && page.body.contains("untested"), "{}", page.text());
-    // Nothing was switched, and so nothing is proven.
+    // The power was not switched, so the method is still unproven.
     assert!(fake.change(|world| world.fenced.is_empty()));
 }
 
@@ -358,7 +359,7 @@ async fn a_wrong_plug_in_the_configuration_stops_the_ladder_before_anything_is_s
         "from the page of a failed test, the device can be corrected: {}",
         failed.body
     );
-    // A new test takes the place of the failed one.
+    // A new test replaces the failed one.
     let next = browser.submit(LADDER, LADDER, &fields).await.location.expect("task");
     browser.wait_for(&next, "task-failed").await;
     let overview = browser.get("/clusters/alpha").await.body;
@@ -381,7 +382,7 @@ async fn a_power_cycle_is_asked_for_by_name_and_proves_by_the_boot_id() {
         assert!(page.body.contains(part), "{part}: {}", page.text());
     }
     assert!(!browser.get("/clusters/alpha").await.body.contains("data-test=\"unproven\""));
-    // Another plug is another method: the proof is about the old one.
+    // Changing the plug changes the method, so the old proof no longer applies.
     let instance = "/clusters/alpha/nodes/node1/fence-instance";
     let form = format!("{instance}?method=0&instance=0");
     browser.submit(&form, instance, &[("method", "0"), ("instance", "0"), ("a-plug", "2")]).await;
@@ -400,7 +401,7 @@ async fn an_agent_that_another_node_lacks_is_told_before_and_after_a_change() {
     let page = "/clusters/alpha/add-fence-device";
     let form = format!("{page}?agent=fence_test");
     browser.submit(&form, page, &DEVICE).await;
-    // luci learns the nodes' lists in the background.
+    // luci fetches the nodes' lists in the background.
     browser.wait_for("/clusters/alpha/configure", known).await;
     let device = "/clusters/alpha/fence-devices/pdu";
     browser.submit(device, &format!("{device}/delete"), &[]).await;
@@ -408,7 +409,7 @@ async fn an_agent_that_another_node_lacks_is_told_before_and_after_a_change() {
     let added = browser.submit(&form, page, &DEVICE).await;
     let told = browser.get(&added.location.expect("a page")).await;
     assert!(told.body.contains(", but fence device pdu requires fence_test,"), "{}", told.text());
-    // In a draft: on its review, before anything is applied.
+    // With a draft, this appears on the review page, before anything is applied.
     browser.submit("/clusters/alpha/configure", "/clusters/alpha/draft/begin", &[]).await;
     let fields = [("name", "pdu"), ("a-ip", "10.0.0.8"), ("a-password", ""), ("keep-password", "1")];
     browser.submit(device, device, &fields).await;

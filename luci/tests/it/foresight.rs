@@ -1,4 +1,5 @@
-//! Why and what if: the engine's words reach the pages and the API, and where nobody answers it is said.
+//! The engine's explanations and predictions appear on the pages and in the API, which also report when no node
+//! responds.
 
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, TestApp};
@@ -50,7 +51,7 @@ async fn every_state_and_every_cell_leads_to_its_reason() {
     ] {
         assert!(why.text().contains(words), "{words}: {}", why.text());
     }
-    // Nodes of before do not know the question and are asked service by service.
+    // Older nodes do not support this query and are queried per service.
     for older in [true, false] {
         fake.change(|world| {
             world.nodes.values_mut().for_each(|node| node.secrets = (!older).then(Default::default));
@@ -103,7 +104,7 @@ async fn the_review_of_a_draft_tells_what_applying_it_would_do() {
     let review = anna.get("/clusters/alpha/draft").await;
     assert!(review.body.contains("data-test=\"effect-service:mail\""), "{}", review.text());
     assert!(!review.body.contains("data-test=\"effect-service:web\""), "it is not touched: {}", review.text());
-    // Somebody else has no draft, and does not see this one.
+    // Another user has no draft, and does not see this one.
     let mut bert = luci.login("bert", Role::Administrator).await;
     assert!(!bert.get("/clusters/alpha/what-if?draft=on").await.text().contains("mail"));
 }
@@ -111,7 +112,7 @@ async fn the_review_of_a_draft_tells_what_applying_it_would_do() {
 #[tokio::test]
 async fn where_nobody_answers_the_page_says_so_and_another_member_is_asked_first() {
     let (_luci, fake, _nodes, mut anna) = stage().await;
-    // The member that fed the page hangs; another one answers.
+    // The member that supplied the page's data hangs; another member responds.
     fake.change(|world| world.nodes.get_mut("node1").expect("node1").hung = true);
     let why = anna.get(&format!("{WEB}/why")).await;
     assert!(why.body.contains("data-test=\"why-service\""), "{}", why.text());

@@ -1,8 +1,8 @@
-//! The form of every agent that this machine's packages install: each parameter has one field with a label and the widget of
-//! its type, every word of the agent is escaped, and what its own metadata makes impossible is named with the reason. The
-//! table in the output is the record of it.
+//! Tests the form of every agent installed on this machine. Each parameter has one labelled field with the right
+//! widget, and all agent text is escaped. The printed table records the results, with the reason wherever an agent's
+//! metadata is unusable.
 
-#![expect(clippy::print_stdout, reason = "the table is read")]
+#![expect(clippy::print_stdout, reason = "the test prints a table of results")]
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, AgentSchema, Given, Parameter, ParameterType, parse};
 use shared::conf::edit::Attributes;
 
-/// Metadata of an installed agent, as ricci asks for it.
+/// Metadata of an installed agent, as ricci queries it.
 fn metadata(program: &Path, argument: &[&str]) -> Option<String> {
     let mut command = Command::new(program);
     command.args(argument).stdin(Stdio::null()).env_clear();
@@ -42,10 +42,10 @@ fn file_name(path: &Path) -> String {
     path.file_name().expect("a name").to_string_lossy().into_owned()
 }
 
-/// Programs beside the fence agents that are none.
+/// Programs that are installed with the fence agents but are not agents.
 const NO_AGENTS: [&str; 4] = ["fence_ack_manual", "fence_node", "fence_tool", "fence_virtd"];
 
-/// Name and metadata of every installed agent; those that tell nothing are listed by the reason.
+/// Name and metadata of every installed agent. Agents without metadata are listed with the reason.
 fn installed() -> (BTreeMap<String, String>, BTreeMap<String, String>) {
     let (mut resource, mut fence) = (BTreeMap::new(), BTreeMap::new());
     for provider in std::fs::read_dir("/usr/lib/ocf/resource.d").expect("install resource-agents") {
@@ -85,7 +85,7 @@ impl Counts {
     }
 }
 
-/// Tags that luci's templates write. Another one came out of an agent's mouth.
+/// Tags that luci's templates use. Any other tag was injected by an agent.
 const OURS: &[&str] = &[
     "!doctype", "a", "body", "br", "button", "code", "details", "div", "em", "fieldset", "footer", "form", "h1", "h2",
     "h3", "head", "header", "html", "input", "label", "legend", "li", "link", "main", "meta", "nav", "noscript",
@@ -105,7 +105,7 @@ fn tags(page: &str) -> Vec<String> {
     names.filter(|name| !name.is_empty()).collect()
 }
 
-/// What is foreign on a page: tags that no template writes, more than one script, and handlers.
+/// Finds injected markup: unknown tags, extra scripts and event handlers.
 fn foreign(page: &str) -> Vec<String> {
     let tags = tags(page);
     let mut foreign: Vec<String> = tags.iter().filter(|tag| !OURS.contains(&tag.as_str())).cloned().collect();
@@ -122,7 +122,7 @@ fn tag_of<'p>(page: &'p str, id: &str) -> Option<&'p str> {
     Some(&page[begin..begin + page[begin..].find('>')?])
 }
 
-/// The word for a widget as the page has it.
+/// The type of a widget on the page.
 fn widget_on(page: &str, id: &str) -> Option<&'static str> {
     let tag = tag_of(page, id)?;
     Some(match tag {
@@ -143,7 +143,7 @@ fn widget_for(parameter: &Parameter) -> &'static str {
     }
 }
 
-/// One field for a parameter, with one label, of the right kind.
+/// Checks that a parameter has exactly one label and one field of the right type.
 fn check_field(agent: &str, page: &str, parameter: &Parameter, id: &str, counts: &mut Counts) {
     let count = |mark: &str| page.matches(&format!(" {mark}=\"{id}\"")).count();
     assert_eq!((count("id"), count("for"), count("name")), (1, 1, 1), "{agent} {id}: field, label and name");
@@ -170,7 +170,7 @@ fn schema_of(class: AgentClass, name: &str, text: &str, counts: &mut Counts) -> 
     }
 }
 
-/// The agents of this machine, and one that tries to break out of the page.
+/// The agents of this machine, and one that attempts HTML injection.
 fn world() -> (Fake, BTreeMap<String, String>, BTreeMap<String, String>) {
     let (mut resource, fence) = installed();
     let hostile = r#"<resource-agent name="hostile"><shortdesc lang="en">&lt;script&gt;1&lt;/script&gt;</shortdesc>
@@ -246,7 +246,7 @@ async fn every_packaged_agent_has_a_form() {
     assert_eq!(counts.drawn, counts.agents);
 }
 
-/// The types of RHEL over the packaged agents that run them today.
+/// The RHEL resource types, backed by the packaged agents that now implement them.
 #[tokio::test]
 async fn every_type_of_rhel_has_a_form_of_its_attributes() {
     let (fake, _, _) = world();
@@ -262,7 +262,7 @@ async fn every_type_of_rhel_has_a_form_of_its_attributes() {
             let id = format!("a-{}", attribute.name);
             let fields = page.body.matches(&format!(" id=\"{id}\"")).count();
             assert!(fields <= 1, "{} {id} stands twice", kind.name);
-            // What is filled in by a parent, or needed by nothing, may be left out; what is required may not.
+            // Inherited and unused parameters may be omitted; required ones may not.
             let needed = attribute.required || mapping::parameter_of(kind, attribute.name).is_some();
             assert!(fields == 1 || !needed, "{} {id} has no field", kind.name);
             counts.parameters += fields;

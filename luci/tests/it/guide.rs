@@ -1,4 +1,5 @@
-//! The way from a new cluster to one that is fenced and runs a service: each step is judged by the state of things.
+//! The setup guide, from a new cluster to working fencing and a running service. Each step's status is derived from the
+//! actual state.
 
 use crate::fake::{Fake, PASSWORD};
 use crate::support::{Browser, TestApp};
@@ -12,7 +13,7 @@ async fn done(browser: &mut Browser, page: &str, to: &str, fields: &[(&str, &str
     assert_eq!(answer.status, StatusCode::SEE_OTHER, "{to}: {}", answer.text());
 }
 
-/// Which steps the page calls done.
+/// The steps that the page shows as done.
 async fn steps(browser: &mut Browser) -> Vec<String> {
     let page = browser.get(GUIDE).await;
     assert_eq!(page.status, StatusCode::OK, "{}", page.text());
@@ -64,7 +65,7 @@ async fn every_step_is_done_when_the_cluster_says_so() {
     assert!(end.text().contains("What if node1 fails?"), "{}", end.text());
     assert!(!anna.get("/clusters/alpha").await.body.contains("data-test=\"set-up\""), "nothing is left to do");
 
-    // A node that leaves opens the first step again.
+    // The first step is incomplete again when a node leaves.
     fake.change(|world| world.nodes.get_mut("node2").expect("node2").running = false);
     anna.wait_for(GUIDE, "data-test=\"guide-members\" data-done=\"false\"").await;
 }

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-/// Routes, parameters, fields and values that the stored description has and `now` lacks, and what a request must hold since.
+/// Lists routes, parameters, fields and values that the stored description has and `now` lacks, and new requirements on
+/// requests.
 pub(crate) fn missing_since(description: &Path, now: &Value) -> Vec<String> {
     let before = std::fs::read(description).expect("fixture");
     let before: Value = serde_json::from_slice(&before).expect("JSON");
@@ -14,7 +15,7 @@ pub(crate) fn missing_since(description: &Path, now: &Value) -> Vec<String> {
     let mut found = compared.found;
     // Texts may be rewritten.
     found.retain(|place| !place.ends_with("/summary") && !place.ends_with("/description"));
-    // An answer may always hold more than it had to.
+    // A response may always gain fields.
     let requests = bodies(&now["paths"]);
     found.retain(|place| {
         let of_request = place.contains("/requestBody/") || requests.iter().any(|name| place.starts_with(name));
@@ -23,7 +24,7 @@ pub(crate) fn missing_since(description: &Path, now: &Value) -> Vec<String> {
     found
 }
 
-/// The schemas of requests, as places.
+/// The locations of the request schemas.
 fn bodies(paths: &Value) -> Vec<String> {
     let operations =
         paths.as_object().into_iter().flatten().flat_map(|(_, path)| path.as_object().into_iter().flatten());
@@ -42,7 +43,7 @@ struct Compared<'d> {
 
 impl Compared<'_> {
     fn missing(&mut self, at: &str, before: &Value, now: &Value) {
-        // The same schema by name: compared once, where it is defined.
+        // A named schema is compared once, at its definition.
         if before["$ref"].is_string() && before["$ref"] == now["$ref"] {
             return;
         }
@@ -86,7 +87,7 @@ impl Compared<'_> {
     }
 }
 
-/// A schema without its references, and with its variants as one: descriptions may say the same in different ways.
+/// Resolves a schema's references and merges its variants, so that equivalent schemas compare equal.
 fn plain(schema: &Value, document: &Value) -> Value {
     let Value::Object(parts) = schema else { return schema.clone() };
     if let Some(name) = parts.get("$ref").and_then(|reference| reference.as_str()?.rsplit('/').next()) {
@@ -108,7 +109,7 @@ fn plain(schema: &Value, document: &Value) -> Value {
     Value::Object(all)
 }
 
-/// Adds what another variant allows. Required is only what every variant requires.
+/// Merges in another variant. A field is required only if every variant requires it.
 fn join(whole: &mut Value, variant: Value, document: &Value) {
     let (Value::Object(whole), Value::Object(variant)) = (whole, variant) else { return };
     let needed =

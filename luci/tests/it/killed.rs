@@ -1,5 +1,5 @@
-//! luci killed at every step of creating a cluster, before a node has done what was asked and after: the task goes on by itself, or
-//! asks for what it does not keep, and says how to undo it.
+//! Kills luci at every step of cluster creation, before and after a node executes the request. The task must resume
+//! automatically or prompt for data that is not stored, and explain how to undo it.
 
 use crate::fake::{Fake, Hold, PASSWORD};
 use crate::support::{Answer, Browser, PATIENCE, TestApp};
@@ -16,10 +16,10 @@ const CALLS: [&str; 6] = [
     "POST /v1/cluster/start",
 ];
 
-/// What a page of a task says when it waits for somebody, or has ended.
+/// The texts of a task page when the task needs input or has finished.
 const STATES: [&str; 3] = ["\"task-done\"", "\"confirm-pairing\"", "\"task-failed\""];
 
-/// Creates a cluster of two nodes up to the confirmation of the fingerprints; the address of the task.
+/// Starts creating a two-node cluster, up to the fingerprint confirmation. Returns the task's URL.
 async fn begin(browser: &mut Browser, ports: &[String]) -> String {
     let fields = [
         ("name", "alpha"),
@@ -37,7 +37,7 @@ async fn begin(browser: &mut Browser, ports: &[String]) -> String {
     answer.location.expect("task")
 }
 
-/// Waits until the task waits for somebody or has ended, otherwise than before.
+/// Waits until the task reaches a new state in which it needs input or has finished.
 async fn next_state(
     luci: &TestApp,
     browser: &mut Browser,
@@ -51,7 +51,7 @@ async fn next_state(
             let page = browser.get(task).await;
             match STATES.into_iter().find(|state| page.body.contains(state)) {
                 Some(state) if before != Some(state) => return (state, page),
-                // The end of a task is written before it is told.
+                // A task's result is stored before it is announced.
                 _ => drop(tokio::time::timeout(std::time::Duration::from_millis(500), changes.changed()).await),
             }
         }
@@ -59,7 +59,7 @@ async fn next_state(
     tokio::time::timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("{task} stays as it is: {before:?}"))
 }
 
-/// Goes on until the task has ended, as an administrator would who reads the page; what had to be given again.
+/// Follows the page's prompts until the task finishes. Returns what had to be re-entered.
 async fn carry_to_the_end(luci: &TestApp, browser: &mut Browser, task: &str) -> Vec<&'static str> {
     let mut asked = Vec::new();
     let mut before = None;
@@ -91,7 +91,7 @@ async fn carry_to_the_end(luci: &TestApp, browser: &mut Browser, task: &str) -> 
     panic!("the task goes in circles: {asked:?}");
 }
 
-/// Kills luci while this call is under way; what had to be asked for again.
+/// Kills luci during this call. Returns what had to be re-entered.
 async fn killed_at(call: &'static str, after: bool) -> Vec<&'static str> {
     let fake = Fake::new();
     let mut ports = Vec::new();
@@ -140,8 +140,8 @@ async fn luci_killed_at_every_step_goes_on_or_asks_for_what_it_does_not_keep() {
             let asked = killed_at(call, after).await;
             let place = CALLS.iter().position(|known| *known == call).expect("it is known");
             let passwords = asked.contains(&"passwords");
-            // Until both nodes are paired their passwords are needed, and luci keeps none on disk. When one has just taken
-            // it, the other one may or may not have.
+            // The passwords are needed until both nodes are paired, and luci does not store them. When one node has
+            // just paired, the other may or may not have.
             if (place, after) != (1, true) {
                 assert_eq!(passwords, place <= 1, "{call}, {}: {asked:?}", if after { "after" } else { "before" });
             }
@@ -165,7 +165,7 @@ async fn a_creation_that_was_killed_can_be_given_up_and_leaves_nothing_in_luci()
     assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text());
     let clusters = browser.get("/clusters").await;
     assert!(clusters.body.contains("data-test=\"no-clusters\""), "{}", clusters.text());
-    // The name is free again, and the nodes take a new attempt.
+    // The name is free again, and the nodes accept a new attempt.
     let task = begin(&mut browser, &ports).await;
     browser.wait_for(&task, "confirm-pairing").await;
 }

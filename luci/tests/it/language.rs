@@ -63,7 +63,7 @@ fn every_text_of_the_templates_is_in_the_catalogue() {
 fn bare_words(template: &str) -> Vec<String> {
     let mut text = String::new();
     let mut rest = template;
-    // What the template language says is cut out first; inside it, only `"…"|say` could be a text.
+    // Strip template expressions first; the only text they can contain is `"…"|say`.
     while let Some(begin) = rest.find('{') {
         let close = match rest[begin..].chars().nth(1) {
             Some('{') => "}}",
@@ -96,7 +96,7 @@ fn bare_words(template: &str) -> Vec<String> {
 
 #[test]
 fn no_template_has_a_text_outside_of_the_catalogue() {
-    // Names, not words: they are the same in every language.
+    // Names are the same in every language.
     let names = [
         "luci",
         "· luci",
@@ -143,7 +143,7 @@ fn every_sentence_of_views_and_handlers_is_in_the_catalogue() {
     assert!(missing.is_empty(), "add these to every file in locales/:\n{}", Vec::from_iter(missing).join("\n"));
 }
 
-/// Sources of `shared` whose sentences are findings, texts or hints.
+/// Source files in `shared` that contain the texts and hints of findings.
 const FOUND: &[&str] = &[
     "/conf/addresses.rs",
     "/conf/check/",
@@ -270,7 +270,7 @@ fn findings_are_translated_as_checking_makes_them() {
     }
 }
 
-/// At least two words of letters, which names, keys and addresses are not.
+/// Requires at least two alphabetic words, which rules out names, keys and addresses.
 fn is_sentence(text: &str) -> bool {
     let word = |part: &&str| part.chars().filter(|letter| letter.is_alphabetic()).count() > 1 && !part.contains('{');
     let markup = text.contains('<') && text.contains('>')
@@ -282,18 +282,18 @@ fn is_sentence(text: &str) -> bool {
     !markup && text.split(' ').filter(word).count() > 1
 }
 
-/// Sentences of luci's code that no page shows as they are.
+/// Sentences in luci's code that no page shows verbatim.
 const NOT_SHOWN: &[&str] = &[
-    // Said with what stands before or after it, see COMPOSED.
+    // Fragments of longer texts; see COMPOSED.
     ", waiting: {}",
     "; running on {owner}",
     "{}ricci not responding since {}",
     "fencing attempt {}: {step}{method}",
     "cluster a cluster",
-    // The command in the engine's advice, and what stands in its place.
+    // The command in the engine's advice, and its replacement.
     "run: fence_ack_manual {name}",
     "confirm it",
-    // Of headers and asserts.
+    // Used in headers and assertions.
     "text/css; charset=utf-8",
     "text/javascript; charset=utf-8",
     "text/csv; charset=utf-8",
@@ -302,7 +302,7 @@ const NOT_SHOWN: &[&str] = &[
     "10 is not 0",
     "25 is not 0",
     "30 is not 0",
-    // The causes of errors; pages say what `http::error` makes of them.
+    // Error causes; pages show the message from `http::error` instead.
     "logged out",
     "no second factor",
     "wrong form token",
@@ -311,7 +311,7 @@ const NOT_SHOWN: &[&str] = &[
     "request too slow",
     "drawing a page",
     "PairSecret(not shown)",
-    // Who asked, as the cluster's log has it.
+    // The requester, as recorded in the cluster log.
     "{} via luci",
 ];
 
@@ -336,9 +336,9 @@ fn nothing_in_the_catalogue_is_unused() {
     assert!(unused.is_empty(), "nobody says these:\n{}", unused.join("\n"));
 }
 
-/// Texts that the code puts together of several literals.
+/// Texts that the code assembles from several literals.
 const COMPOSED: &[&str] = &[
-    // The first half of what is told of a loss names the incident.
+    // The first half of a node loss message is the incident's title.
     "{name} stopped responding",
     // The engine's advice, with the console's button in place of its command.
     "Add a fence method for {name}, or make sure that {name} is off and confirm it",
@@ -368,7 +368,7 @@ const COMPOSED: &[&str] = &[
     "failover domain {name} is already defined in line {}",
     "service {name} is already defined in line {}",
     "virtual machine {name} is already defined in line {}",
-    // Of the XML reader (quick-xml), as it says them.
+    // Verbatim messages of the XML parser (quick-xml).
     "expected {expected}, but {found} was found",
     "close tag {tag} does not match any open tag",
     "start tag not closed: {tag} not found before end of input",
@@ -403,7 +403,7 @@ fn no_text_stands_twice_and_every_place_is_kept() {
     }
 }
 
-/// Names of the places, those without a name by their number.
+/// The placeholder names; unnamed placeholders are numbered.
 fn places(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -418,7 +418,7 @@ fn places(text: &str) -> Vec<String> {
 
 #[test]
 fn what_is_sure_to_be_read_is_translated_in_full() {
-    // Sentences put together of several texts, as pages show them.
+    // Sentences assembled from several texts, as pages show them.
     let sentences = [
         "version 42 active on 3 of 3 nodes",
         "node2 is not responding. web is recovering.",

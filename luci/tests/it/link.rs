@@ -1,4 +1,4 @@
-//! An open page whose connection to luci fails: it says so, and recovers by itself.
+//! An open page reports a lost connection to luci and reconnects automatically.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,7 +33,7 @@ async fn shows(window: &Window, state: &str) {
     }
 }
 
-/// Passes bytes on, unless the proxy is frozen.
+/// Forwards data, unless the proxy is frozen.
 async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut frozen: watch::Receiver<bool>) {
     let mut buffer = vec![0; 16 * 1024];
     while let Ok(count @ 1..) = from.read(&mut buffer).await {
@@ -44,7 +44,7 @@ async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut frozen: wa
     }
 }
 
-/// A proxy in front of luci that keeps its connections open when it is frozen; its address.
+/// Starts a proxy in front of luci that keeps connections open while frozen. Returns its address.
 async fn proxy(base: &str, frozen: watch::Receiver<bool>) -> String {
     let target = base.trim_start_matches("https://").to_owned();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");

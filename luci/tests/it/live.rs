@@ -1,4 +1,4 @@
-//! What is pushed to a page that is open: what it does not show yet, and no more.
+//! Live updates send an open page only what has changed.
 
 use axum::body::BodyDataStream;
 use axum::response::Response;
@@ -10,7 +10,7 @@ use crate::support::PATIENCE;
 
 const HERE: &str = "/clusters/alpha";
 
-/// The stream that a page of the cluster reads; and the same one as a browser opens it that has lost its link.
+/// Opens a cluster page's event stream, both normally and as a reconnecting browser would.
 async fn pushed_to(stage: &mut Stage) -> (String, Pushed) {
     let page = stage.browser.wait_for(HERE, "data-test=\"service-service:mail\"").await;
     follow(stage, &page.body).await
@@ -34,7 +34,7 @@ impl Pushed {
         Self { data: answer.into_body().into_data_stream(), text: String::new() }
     }
 
-    /// Everything until this has been pushed.
+    /// Reads the stream until this text arrives.
     pub(crate) async fn until(&mut self, wish: &str) -> &str {
         let read = async {
             while !self.text.contains(wish) {
@@ -66,7 +66,7 @@ async fn relocate_web(stage: &mut Stage) {
 async fn a_page_is_not_sent_what_it_shows_and_of_a_service_that_moves_only_its_row() {
     let mut stage = two_services().await;
     let (_, mut pushed) = pushed_to(&mut stage).await;
-    // The menu comes last of what a page is sent at first.
+    // The menu is the last of the initial updates.
     pushed.until("panel-side").await;
     relocate_web(&mut stage).await;
     let text = pushed.until("relocate was requested by anna").await;

@@ -1,6 +1,6 @@
-//! The program under the load of strangers, with little memory and few files: it stays small, and serves its users meanwhile.
+//! Under unauthenticated load, with low memory and file limits, luci stays small and keeps serving its users.
 
-#![expect(clippy::print_stdout, reason = "the figures are a result")]
+#![expect(clippy::print_stdout, reason = "the test prints its measurements")]
 
 use std::time::{Duration, Instant};
 
@@ -15,9 +15,9 @@ use crate::support::TestApp;
 const REQUESTS: usize = 2_000;
 const AT_ONCE: usize = 200;
 const GROWTH_MAX_MIB: usize = 50;
-/// Address space and open files of the program.
+/// Limits on luci's address space and open files.
 const LIMITS: [&str; 4] = ["prlimit", "--as=2147483648", "--nofile=400", "--"];
-/// The page of a user may take so many times as long as without strangers, who share the processors with the program here.
+/// Maximum slowdown of a user's page under load. The load generators share the CPUs with luci here.
 const SLOWER_MAX: u32 = 100;
 
 /// A value of `/proc/PID/status`, in MiB.
@@ -52,7 +52,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
     times[times.len() / 2]
 }
 
-/// Everything that can be asked without a login, and what is refused at the door.
+/// All requests that need no login, and some that fail the access check.
 fn kinds() -> Vec<(Method, String)> {
     let open = routes().into_iter().filter(|route| route.rule == Rule::Open);
     let refused = ["/", "/nowhere", "/metrics", "/api/v1/clusters"].map(|path| (Method::GET, path.to_owned()));
@@ -71,7 +71,7 @@ async fn strangers_cost_little_memory_and_users_are_served_meanwhile() {
         idle.push(time_of_page(&anna).await);
     }
 
-    // The peak counts from now on.
+    // Reset the peak.
     std::fs::write(format!("/proc/{}/clear_refs", luci.child.id()), "5").expect("reset");
     let (before, kinds) = (memory_mib(&luci, "VmRSS"), kinds());
     let requests = (0..REQUESTS).map(|number| {

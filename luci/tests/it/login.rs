@@ -1,5 +1,5 @@
-//! Proving who one is: passwords, the second factor, PAM; what is slowed down, what ends, and that reading changes nothing. PAM is the
-//! machine's own, with service files that the test makes under names of its own (root).
+//! Authentication: passwords, the second factor, PAM, rate limits, session termination, and reads without side effects.
+//! Uses the machine's real PAM with uniquely named service files (needs root).
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -20,8 +20,8 @@ use totp_rs::{Builder, Secret};
 
 const PASSWORD: &str = "correct horse";
 
-/// The code that an authenticator shows now, or so many steps of 30 s later. Later ones are good for a test: a step that begins
-/// meanwhile makes them younger, never too old.
+/// The authenticator code for now, or for the given number of 30 s steps ahead. Future codes suit tests because they do
+/// not expire when the next step begins.
 fn code(secret: &str, steps_later: u64) -> String {
     let secret = Secret::try_from_base32(secret.replace(' ', "")).expect("base32");
     let totp = Builder::new().with_secret(secret).build().expect("a secret");
@@ -34,7 +34,7 @@ fn between<'a>(answer: &'a Answer, start: &str) -> &'a str {
     after.split('<').next().expect("an end")
 }
 
-/// Switches the second factor on; the secret and the recovery codes.
+/// Enables the second factor. Returns the secret and the recovery codes.
 async fn enrol(browser: &mut Browser) -> (String, Vec<String>) {
     let page = "/account/second-factor";
     let begun = browser.submit(page, "/account/second-factor/begin", &[("factor-password", PASSWORD)]).await;
@@ -48,7 +48,7 @@ async fn enrol(browser: &mut Browser) -> (String, Vec<String>) {
     (secret, codes)
 }
 
-/// Gives name and password in a browser in which nobody is logged in.
+/// Submits name and password in a logged-out browser.
 async fn give_password(luci: &TestApp, name: &str, password: &str) -> (Browser, Answer) {
     let mut browser = luci.browser();
     let token = browser.get("/login").await.hidden("csrf").expect("token");
@@ -56,7 +56,7 @@ async fn give_password(luci: &TestApp, name: &str, password: &str) -> (Browser, 
     (browser, answer)
 }
 
-/// Gives the code on the page that asks for it.
+/// Submits the code at the prompt.
 async fn give_code(browser: &mut Browser, page: &Answer, code: &str) -> Answer {
     let token = page.hidden("csrf").expect("token");
     browser.post("/login/code", &[("csrf", &token), ("code", code)]).await
@@ -215,7 +215,7 @@ async fn the_page_with_the_secret_needs_nothing_that_the_policy_forbids() {
 async fn a_password_hashed_more_weakly_is_hashed_anew_at_the_next_login() {
     let luci = TestApp::new().await;
     luci.login("alice", Role::Viewer).await;
-    // argon2id of "correct horse" with one pass and 8 KiB, as no release of luci makes it.
+    // argon2id of "correct horse" with one pass and 8 KiB, parameters that no release of luci uses.
     let weak = weak_hash();
     let user = luci.app.account("alice").await.expect("account");
     luci.app.repo.rehash_password(user.id, &weak).await.expect("stored");
@@ -238,7 +238,7 @@ fn weak_hash() -> String {
 async fn guessing_many_names_from_one_address_is_slowed_down_and_the_right_password_waits_too() {
     let luci = TestApp::new().await;
     luci.login("alice", Role::Viewer).await;
-    // Longer than any password, hence refused without the work of hashing: guesses must come faster than places are given back.
+    // Overlong passwords are refused without hashing. Guesses must arrive faster than the rate limit refills.
     let wrong = "x".repeat(2000);
     let mut refused = false;
     for round in 0..20 {
@@ -250,7 +250,7 @@ async fn guessing_many_names_from_one_address_is_slowed_down_and_the_right_passw
             }
         }
         assert_eq!(last, StatusCode::TOO_MANY_REQUESTS);
-        // A place may have been given back just now; then it is guessed again.
+        // The rate limit may have just refilled; if so, guess again.
         refused = give_password(&luci, "alice", PASSWORD).await.1.status == StatusCode::TOO_MANY_REQUESTS;
         if refused {
             break;
@@ -278,7 +278,7 @@ async fn a_session_is_over_when_it_was_not_used_for_long_or_is_old() {
 async fn no_page_and_no_answer_of_the_api_changes_anything_by_being_read() {
     let luci = TestApp::new().await;
     let mut admin = luci.login("admin", Role::Administrator).await;
-    // Nobody watches this cluster, so nothing but the requests below could write.
+    // This cluster is not monitored, so only the requests below could write.
     let id = luci.app.repo.add_cluster("alpha", ClusterState::Managed).await.expect("added").expect("new");
     let text = include_str!("../../../tests/fixtures/conf/three-node-nested.conf").to_owned();
     let conf = StoredConf {
@@ -299,7 +299,7 @@ async fn no_page_and_no_answer_of_the_api_changes_anything_by_being_read() {
         let path = filled(route.path);
         let before = writes(&mut witness).await;
         admin.head(&path).await;
-        // Who took a secret away stands in the audit, and readiness is tried with a write; nothing else is written.
+        // The only writes are the audit entry for downloading a secret and the readiness probe.
         let writes_once = path.ends_with("/fence-key/file") || path.ends_with("/ready");
         assert_eq!(writes(&mut witness).await, before + i64::from(writes_once), "GET {path} has written");
         read += 1;
@@ -322,7 +322,8 @@ fn filled(route: &str) -> String {
     path
 }
 
-/// A service of PAM in which a script decides: it gets the name in `PAM_USER` and the password on standard input. Gone when dropped.
+/// A PAM service backed by a script, which gets the name in `PAM_USER` and the password on standard input. Removed when
+/// dropped.
 struct Service {
     name: String,
     path: PathBuf,
@@ -337,7 +338,7 @@ impl Service {
         fs::set_permissions(&decide, fs::Permissions::from_mode(0o755)).expect("executable");
         let name = format!("luci-test-{}-{name}", std::process::id());
         let path = PathBuf::from("/etc/pam.d").join(&name);
-        // As Debian's own stacks do it: the next line refuses, and is jumped over when the script agrees.
+        // As in Debian's stacks, the next line denies access and is skipped if the script succeeds.
         let stack = format!(
             "auth [success=1 default=ignore] pam_exec.so quiet expose_authtok {}\nauth requisite pam_deny.so\n\
              auth required pam_permit.so\naccount required pam_permit.so\n",
@@ -373,10 +374,10 @@ async fn an_account_of_the_system_logs_in_by_pam_with_the_roles_that_luci_gives_
     assert_eq!(carol.get("/users").await.status, StatusCode::FORBIDDEN, "an operator");
     let (_, answer) = give_password(&luci, "carol", "wrong").await;
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY);
-    // A right password of the system is nothing without an account of luci.
+    // A valid system password is not enough without a luci account.
     let (_, answer) = give_password(&luci, "mallory", "of the system").await;
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY);
-    // And an account of luci's own does not log in by PAM.
+    // A local luci account cannot log in through PAM.
     let (_, answer) = give_password(&luci, "admin", "of the system").await;
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY);
     let page = carol.get("/account").await;
@@ -396,7 +397,7 @@ async fn a_pam_that_hangs_delays_nobody_else() {
     for pipe in [&gate, &reached] {
         assert!(std::process::Command::new("mkfifo").arg(pipe).status().expect("mkfifo").success());
     }
-    // Pipes wait for their other end.
+    // Opening a pipe blocks until its other end is open.
     let script = format!("echo > {}; read -r line < {}; exit 1", reached.display(), gate.display());
     let service = Service::new("hangs", &script);
     let mut luci = TestApp::new().await;
@@ -416,7 +417,7 @@ async fn a_pam_that_hangs_delays_nobody_else() {
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", answer.text());
 }
 
-/// Whether an address leads to the page of the second factor.
+/// Whether a URL redirects to the second factor page.
 fn leads_to_factor(answer: &Answer) -> bool {
     answer.status == StatusCode::SEE_OTHER && answer.location.as_deref() == Some("/account/second-factor")
 }
@@ -433,7 +434,7 @@ async fn whose_role_demands_a_second_factor_does_nothing_else_before_it_is_on() 
     let mut viewer = luci.login("vera", Role::Viewer).await;
     let mut operator = luci.login_with("oscar", None).await;
     let oscar = luci.app.repo.user_by_name("oscar").await.expect("database").expect("oscar").id;
-    // On one cluster only, which counts as well.
+    // A role on a single cluster counts too.
     let roles = [(cluster, Role::Operator)].into();
     luci.app.repo.set_roles(oscar, None, &roles).await.expect("database");
     let fields = [("token-name", "nightly"), ("token-role", "operator"), ("token-cluster", "")];
@@ -445,7 +446,7 @@ async fn whose_role_demands_a_second_factor_does_nothing_else_before_it_is_on() 
     assert_eq!(settled.status, StatusCode::SEE_OTHER, "{}", settled.text());
     let page = admin.get("/users").await;
     assert_eq!(page.body.matches("required, not set up").count(), 1, "of oscar alone: {}", page.text());
-    // What was open already ends, too.
+    // Open streams are closed too.
     let rest = tokio::time::timeout(crate::support::PATIENCE, axum::body::to_bytes(open.into_body(), 1 << 20));
     rest.await.expect("the stream ends").expect("whole");
     for path in ["/clusters", "/clusters/alpha", "/account", "/audit"] {
@@ -461,7 +462,7 @@ async fn whose_role_demands_a_second_factor_does_nothing_else_before_it_is_on() 
     assert!(!admin.get("/users").await.body.contains("required, not set up"));
     assert!(admin.get("/audit").await.text().contains("demand-second-factor"));
 
-    // And of nobody again.
+    // Remove the requirement again.
     let lifted = admin.submit("/users", "/users-second-factor", &[("from", "")]).await;
     assert_eq!(lifted.status, StatusCode::SEE_OTHER, "{}", lifted.text());
     assert_eq!(luci.app.repo.factor_demanded_from().await.expect("database"), None);

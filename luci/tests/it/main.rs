@@ -1,5 +1,5 @@
 //! Integration tests of luci. They are one program, because each test program links the whole console.
-#![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod actions;
 mod api;

@@ -1,4 +1,4 @@
-//! The manual page of luci and what packages ship for shells follow its command line; `UPDATE_EXPECT=1` writes them.
+//! Checks that luci's manual page and shell completions match its command line. `UPDATE_EXPECT=1` regenerates them.
 
 use clap::CommandFactory as _;
 use luci::settings::Cli;

@@ -1,4 +1,4 @@
-//! Notifications, taken by a mail server and a web server of the test's own, on this machine.
+//! Tests notifications against a local mail server and web server that the test starts.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _,
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_rustls::TlsAcceptor;
 
-/// Speaks SMTP until the client begins TLS, or quits; whether it begins TLS.
+/// Handles SMTP until the client starts TLS or quits. Returns whether it starts TLS.
 async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut BufReader<S>,
     is_secure: bool,
@@ -58,7 +58,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// A mail server that requires STARTTLS and a login; its port, its certificate, and the mails that it took.
+/// A mail server that requires STARTTLS and a login. Returns its port, its certificate and the received mail.
 async fn mail_server(luci: &TestApp) -> (u16, String, UnboundedReceiver<String>) {
     let identity = tls::load_or_make(luci.dir.path(), "mail", "localhost", Purpose::Server).expect("certificate");
     let certificate = std::fs::read_to_string(luci.dir.path().join("mail.crt")).expect("certificate");
@@ -83,7 +83,7 @@ async fn mail_server(luci: &TestApp) -> (u16, String, UnboundedReceiver<String>)
     (port, certificate, taken)
 }
 
-/// A web server that takes messages from whoever knows the token.
+/// A web server that accepts messages with the right token.
 async fn web_server() -> (String, UnboundedReceiver<Value>) {
     async fn take(
         State(messages): State<UnboundedSender<Value>>,
@@ -146,7 +146,7 @@ async fn incident_causes_one_mail_and_one_call_of_a_webhook() {
     let call = next(&mut calls).await;
     assert_eq!((&call["kind"], &call["cluster"]), (&"over".into(), &"alpha".into()), "{call}");
 
-    // The next failover is another incident, and the first one is not told again.
+    // The next failover is a new incident; the first is not reported again.
     stage.fake.change(|world| {
         // Failures that overlap are one incident.
         let mut later = world.facts.last().expect("facts").clone();
@@ -187,7 +187,7 @@ async fn test_message_says_why_it_was_not_sent() {
         stage.done("/notifications", &format!("/notifications/{id}/test"), &[]).await;
         stage.browser.wait_for("/notifications", reason).await;
     }
-    // Corrected, without entering everything again.
+    // The settings can be corrected without re-entering everything.
     let corrected = fields("password", &port, "westos", &certificate);
     stage.done("/notifications/2", "/notifications/2", &corrected).await;
     stage.done("/notifications", "/notifications/2/test", &[]).await;

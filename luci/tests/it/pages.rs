@@ -1,7 +1,7 @@
-//! Every page in a true browser: every route that draws one, at two widths, in both themes, in all languages, with and
-//! without script; `cargo xtask test --all` opens them in every combination. Nothing may be untranslated, wider than the window,
-//! or a serious obstacle by the rules of WCAG (axe-core). The list of pages is the table of routes: a new page without an address
-//! here fails. Pictures of all pages are written to `target/screenshots/pages`.
+//! Opens every page in a real browser at two widths, in both themes, in all languages, with and without JavaScript;
+//! `cargo xtask test --all` covers every combination. Fails on untranslated text, horizontal overflow or a serious WCAG
+//! violation (axe-core). The pages come from the route table, so a new page without a URL here fails. Screenshots go to
+//! `target/screenshots/pages`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use luci::http::{Route, routes};
 use luci::language::Language;
 use luci::repo::users::Role;
 
-/// Addresses of pages whose route alone does not say which; `""` is the bare route.
+/// URLs of pages that the route alone does not identify; `""` is the bare route.
 const MORE: &[(&str, &[&str])] = &[
     ("/clusters/{cluster}/nodes/{node}/{order}", &["fence", "leave", "reboot", "acknowledge-fence"]),
     ("/clusters/{cluster}/add-fence-device", &["", "?agent=fence_ipmilan", "?agent=fence_unheard"]),
@@ -30,10 +30,10 @@ const MORE: &[(&str, &[&str])] = &[
     ("/clusters/{cluster}/nodes/{node}/fence-instance", &["?method=0&instance=0"]),
 ];
 
-/// The form of an agent of which luci knows what the agent says.
+/// The form of an agent that luci knows only from its metadata.
 const UNSEEN: &str = "?kind=ocf&agent=ocf:acme:website";
 
-/// Its words, long and with marks of their own; a parameter of each type.
+/// That agent's metadata: long descriptions with markup, and a parameter of each type.
 const WEBSITE: &str = r#"<resource-agent name="website"><shortdesc lang="en">Serves a web site</shortdesc>
 <longdesc lang="en">Serves a web site &lt;as fast as it can&gt;. It needs a directory, a port and a good deal of patience; the rest it finds out by itself, if it is given time.
 
@@ -55,7 +55,7 @@ It is not made by the agent.</longdesc></parameter>
 <action name="monitor" timeout="30s" interval="10s" depth="0"/><action name="monitor" timeout="45s" interval="30s" depth="10"/>
 <action name="validate-all" timeout="5s"/></actions></resource-agent>"#;
 
-/// Routes that answer with no page of their own.
+/// Routes that render no page.
 const NO_PAGE: &[&str] = &[
     "/static/{*path}",
     "/favicon.ico",
@@ -68,7 +68,7 @@ const NO_PAGE: &[&str] = &[
     "/clusters/{cluster}/availability/file",
 ];
 
-/// Where things of the stage are.
+/// Route parameter values for the fixture's objects.
 fn values(route: &str, task: &str) -> Vec<(&'static str, String)> {
     let named = match route {
         path if path.contains("fence-devices") => "apc",
@@ -93,7 +93,7 @@ fn values(route: &str, task: &str) -> Vec<(&'static str, String)> {
     .into()
 }
 
-/// The addresses of a route's page.
+/// The URLs of a route's page.
 fn addresses(route: &Route, task: &str) -> Vec<String> {
     let more = MORE.iter().find(|(path, _)| *path == route.path).map_or(&[""][..], |(_, more)| more);
     let mut all = Vec::new();
@@ -145,8 +145,8 @@ async fn stage(luci: &TestApp, fake: &Fake) -> String {
     task
 }
 
-/// The serious findings of axe-core, of all its rules or of those that are named. Where the page may not run scripts no timer
-/// fires, and axe-core waits for timers that it sets to let a page breathe: there they are done at once.
+/// Returns the serious findings of axe-core, for all rules or the named ones. axe-core yields through timers, which
+/// never fire with JavaScript disabled, so in that case their callbacks run immediately.
 const AXE: &str = r#"((rules, timers) => {
   if (!timers) window.setTimeout = (work) => { Promise.resolve().then(work); return 0; };
   return axe.run(document, {resultTypes: ["violations"], rules: {"target-size": {enabled: true}, ...(rules.off || {})}, ...(rules.only ? {runOnly: rules.only} : {})}).then((r) => r.violations
@@ -156,18 +156,19 @@ const AXE: &str = r#"((rules, timers) => {
 
 /// All rules of axe-core.
 const ALL: &str = "{}";
-/// All that do not look at colours.
+/// Rules that do not depend on colours.
 const WORDS: &str = "{off: {'color-contrast': {enabled: false}, 'link-in-text-block': {enabled: false}}}";
-/// Those whose answer a theme can change.
+/// Rules that depend on the theme.
 const COLOURS: &str = "{only: ['color-contrast', 'link-in-text-block']}";
-/// Those whose answer a theme or the width of the window can change.
+/// Rules that depend on the theme or the window width.
 const LOOKED_AT: &str =
     "{only: ['target-size', 'scrollable-region-focusable', 'meta-viewport', 'color-contrast', 'link-in-text-block']}";
 
-/// The looks of a page that was opened once, and which rules of axe-core judge each. Words and width are judged in all.
+/// The widths and themes to test on a loaded page, each with its axe-core rules. Translation and overflow are always
+/// checked.
 type Looks = &'static [(Look, Option<&'static str>)];
 
-/// How all pages are opened: with script or without, in one language for every other page and in another for the rest.
+/// One pass over all pages, with or without JavaScript, alternating between two languages.
 struct Round {
     script: bool,
     languages: [Language; 2],
@@ -183,8 +184,8 @@ const IN_ENGLISH: Looks = &[(WIDE, Some(ALL)), (NARROW_DARK, Some(LOOKED_AT))];
 const IN_BOTH_WIDTHS: Looks = &[(WIDE, None), (NARROW, None)];
 const IN_EVERY_WAY: Looks = &[(WIDE, Some(ALL)), (WIDE_DARK, Some(ALL)), (NARROW_DARK, Some(ALL)), (NARROW, Some(ALL))];
 
-/// Every page in every language, both widths, both themes, with script and without. Every rule of axe-core judges every page, and
-/// those that a width or a theme can change judge it in both.
+/// Covers every page in every language, both widths and both themes, with and without JavaScript. Every axe-core rule
+/// runs on every page; rules that depend on width or theme run in both variants.
 const COVERING: &[Round] = &[
     Round { script: true, languages: [Language::English; 2], looks: IN_ENGLISH },
     Round { script: true, languages: [Language::Simplified, Language::Traditional], looks: IN_BOTH_WIDTHS },
@@ -205,18 +206,18 @@ const COMPLETE: &[Round] = &[
     Round { script: false, languages: [Language::Traditional; 2], looks: IN_EVERY_WAY },
 ];
 
-/// Windows that look at pages at the same time.
+/// Number of browser windows that run in parallel.
 const WINDOWS: usize = 2;
 
-/// A page's name in the name of a picture.
+/// The screenshot file name of a page.
 fn file_name(page: &str) -> String {
     let plain = |letter: char| if letter.is_ascii_alphanumeric() || letter == '-' { letter } else { '_' };
-    // A task has another name in every run.
+    // Task names differ between runs.
     let page = if page.starts_with("/tasks/") { "/tasks/one" } else { page };
     page.trim_start_matches('/').chars().map(plain).collect()
 }
 
-/// What was found, told once per page and finding.
+/// The findings, each reported once per page.
 #[derive(Default)]
 struct Complaints(BTreeSet<String>);
 
@@ -226,8 +227,8 @@ impl Complaints {
     }
 }
 
-/// Checks the open page in one language: its words and width in every look, and the rules of axe-core. With script, it also
-/// takes pictures.
+/// Checks the open page in one language: translation and overflow in every width and theme, and the axe-core rules.
+/// Also takes screenshots if JavaScript is enabled.
 async fn inspect(
     window: &Window,
     page: &str,
@@ -254,7 +255,7 @@ async fn inspect(
     }
 }
 
-/// Checks an open English page that has no address of its own, and saves pictures of it.
+/// Checks an open English page that has no URL of its own, and saves screenshots of it.
 pub(crate) async fn assert_complete(window: &Window, name: &str) {
     let (axe, mut complaints) = (format!("{}; undefined", axe_core()), Complaints::default());
     inspect(window, name, (Language::English, true), IN_ENGLISH, &axe, &mut complaints).await;
@@ -315,7 +316,7 @@ async fn every_page_is_complete(rounds: &[Round]) {
     assert!(told.is_empty(), "{} findings on {} pages:\n{}", told.len(), pages.len(), told.join("\n"));
 }
 
-/// The pages that only a form leads to: the secret with its picture, the recovery codes, and the second step of the login.
+/// Pages reachable only through a form: the secret with its QR code, the recovery codes, and the second login step.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_pages_of_a_second_factor_are_complete_in_every_language_width_and_theme() {
     let luci = TestApp::new().await;

@@ -1,4 +1,4 @@
-//! A PostgreSQL of the test's own: a folder, a socket in it, no port, and nothing left behind.
+//! A temporary PostgreSQL server that listens only on a socket in its directory and leaves nothing behind.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -7,14 +7,14 @@ use std::process::{Command, Stdio};
 use sqlx::{Connection as _, PgConnection};
 use tempfile::TempDir;
 
-/// A running server; it ends when dropped.
+/// A running server; stops when dropped.
 pub(crate) struct Postgres {
     dir: TempDir,
     programs: PathBuf,
 }
 
 impl Postgres {
-    /// Makes a server and starts it. Debian's package `postgresql` must be installed (`cargo xtask setup`).
+    /// Creates and starts a server. Debian's package `postgresql` must be installed (`cargo xtask setup`).
     pub(crate) fn start() -> Self {
         let dir = tempfile::tempdir().expect("folder");
         // PostgreSQL refuses to run as root; its own user must reach the folder.
@@ -43,7 +43,7 @@ impl Postgres {
         } else {
             Command::new(path)
         };
-        // pg_ctl leaves the server behind, which would keep a pipe of its own open.
+        // The server outlives pg_ctl and would keep an inherited pipe open.
         let status = command.args(words).current_dir("/").stdout(Stdio::null()).stderr(Stdio::null()).status();
         let status = status.expect("a program of PostgreSQL starts");
         assert!(status.success(), "{program} ended with {status}; its log is {}", self.log());
@@ -53,7 +53,7 @@ impl Postgres {
         std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
     }
 
-    /// Makes an empty database; its address.
+    /// Creates an empty database and returns its URL.
     pub(crate) async fn database(&self, name: &'static str) -> String {
         let mut connection = PgConnection::connect(&self.url("postgres")).await.expect("connection");
         let statement = sqlx::AssertSqlSafe(format!("CREATE DATABASE {name}"));
@@ -80,7 +80,7 @@ fn is_root() -> bool {
     me.stdout == b"0\n"
 }
 
-/// Debian keeps the programs of each release in a folder of its own.
+/// Debian keeps the programs of each release in a separate directory.
 fn newest_programs() -> PathBuf {
     let releases = std::fs::read_dir("/usr/lib/postgresql").expect("Debian's package postgresql is installed");
     let number = |path: &PathBuf| path.file_name().and_then(|name| name.to_str()?.parse::<u32>().ok());

@@ -1,4 +1,4 @@
-//! The built program as a process of its own, on 127.0.0.1, and a browser that talks to it over the network.
+//! Runs the luci binary as a separate process on 127.0.0.1, with a client that connects over the network.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -9,14 +9,14 @@ use reqwest::{Client, ClientBuilder, Response};
 
 use crate::support::PATIENCE;
 
-/// A running luci; it ends when dropped.
+/// A running luci; stops when dropped.
 pub(crate) struct Program {
     pub(crate) child: Child,
     address: SocketAddr,
 }
 
 impl Program {
-    /// Starts luci on a state folder. `before` stands before the command, for example `prlimit --nofile=400 --`.
+    /// Starts luci on a state directory. `before` is a command prefix, for example `prlimit --nofile=400 --`.
     pub(crate) async fn start(before: &[&str], state_dir: &Path) -> Self {
         let free = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = free.local_addr().expect("address");
@@ -43,7 +43,7 @@ impl Program {
         format!("https://{}{path}", self.address)
     }
 
-    /// A file as the program sees it, which can have mounts of its own.
+    /// The path of a file as seen by the program, which may have private mounts.
     pub(crate) fn file(&self, path: &Path) -> PathBuf {
         Path::new(&format!("/proc/{}/root", self.child.id())).join(path.strip_prefix("/").expect("a whole path"))
     }
@@ -82,7 +82,7 @@ impl User {
         (answer.status().as_u16(), answer.text().await.expect("whole"))
     }
 
-    /// Opens a page and sends its form.
+    /// Opens a page and submits its form.
     pub(crate) async fn submit(&self, page: &str, to: &str, fields: &[(&str, &str)]) -> Response {
         let (_, page) = self.get(page).await;
         let hidden = |name: &str| {

@@ -1,5 +1,5 @@
-//! The list of routes in `docs/reference/api.md` is the table of routes. `UPDATE_EXPECT=1` rewrites the list; the text above it is
-//! written by hand.
+//! The list of routes in `docs/reference/api.md` must match the route table. `UPDATE_EXPECT=1` rewrites the list; the
+//! text above it is written by hand.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

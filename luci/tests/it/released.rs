@@ -1,4 +1,4 @@
-//! What luci of the first release stored and offered: today's luci opens its backup whole and still has every route and field of its
+//! Compatibility with the first release: luci restores its backup completely and still has every route and field of its
 //! API.
 
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::kept_api::missing_since;
 use crate::support::TestApp;
 
-/// Of the administrator in the backup.
+/// The administrator's password in the backup.
 const PASSWORD: &str = "admin-of-the-demo";
 
 fn fixture(name: &str) -> PathBuf {

@@ -1,5 +1,5 @@
-//! Who may enter which route: every route of the router, every role, by session and by token. The table is written by
-//! hand from what each role is for; a route that is missing here, or that the router does not have, fails the test.
+//! Access control for every route and role, by session and by token. The table is written by hand from the purpose of
+//! each role. A route that is missing from the table or from the router fails the test.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use luci::repo::access::NewApiToken;
 use luci::repo::users::Role;
 use luci::tokens;
 
-/// Method, path, the least that is needed: `open`, `account`, `owner` (an account, or its token without limits), a role on the cluster (`viewer`, `operator`,
-/// `administrator`), or `luci` for an administrator of luci itself.
+/// Method, path, minimum access level: `open`, `account`, `owner` (an account, or its token without limits), a role on
+/// the cluster (`viewer`, `operator`, `administrator`), or `luci` for an administrator of luci itself.
 const TABLE: &str = include_str!("roles.txt");
 
-/// The needs of all routes, by method and path.
+/// The access level of each route, by method and path.
 fn table() -> BTreeMap<(String, String), String> {
     let mut found = BTreeMap::new();
     for line in TABLE.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#')) {
@@ -29,7 +29,7 @@ fn table() -> BTreeMap<(String, String), String> {
     found
 }
 
-/// A cluster with a service, and a task of it.
+/// A cluster with a service and a task.
 async fn stage(luci: &TestApp, fake: &Fake) -> (Vec<FakeNode>, String) {
     let nodes = vec![fake.node("node1").await];
     let mut browser = luci.login("founder", Role::Administrator).await;
@@ -47,7 +47,7 @@ async fn stage(luci: &TestApp, fake: &Fake) -> (Vec<FakeNode>, String) {
     (nodes, task.trim_start_matches("/tasks/").to_owned())
 }
 
-/// An address for a route.
+/// A concrete URL for a route.
 fn filled(route: &Route, task: &str) -> String {
     let values = [
         ("{*path}", "luci.css"),
@@ -55,7 +55,7 @@ fn filled(route: &Route, task: &str) -> String {
         ("{task}", task),
         ("{node}", "node1"),
         ("{order}", "fence"),
-        // None that exists: behind the door nothing is to be done.
+        // Use a nonexistent object, so that an authorized request has no effect.
         ("{action}", "none"),
         ("{service}", "service:web"),
         ("{place}", "0"),
@@ -76,19 +76,19 @@ fn filled(route: &Route, task: &str) -> String {
     path
 }
 
-/// What the door said.
+/// The result of the access check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Said {
-    /// Let in; whatever the handler then made of an empty form.
+    /// Access granted, regardless of how the handler treated the empty form.
     In,
-    /// Who are you?
+    /// Login required.
     Login,
-    /// Not with this role, or: there is no such thing for you.
+    /// Forbidden for this role, or hidden from this user.
     Refused,
 }
 
-/// What an answer means. A handler that was entered also answers 403 to a form without its token, and 404 when the node
-/// or service does not exist: these are told apart by their words.
+/// Classifies a response. Handlers also return 403 for a form without its token and 404 for an unknown node or service,
+/// so the message is used to distinguish those cases.
 fn said(answer: &Answer) -> Said {
     let text = answer.text();
     let to_login = answer.location.as_deref().is_some_and(|to| to == "/login" || to.starts_with("/login?next="));
@@ -102,7 +102,7 @@ fn said(answer: &Answer) -> Said {
     if refused || unseen { Said::Refused } else { Said::In }
 }
 
-/// Somebody who asks.
+/// A user who sends requests.
 struct Person {
     name: &'static str,
     /// The role on the cluster.
@@ -114,7 +114,7 @@ struct Person {
 }
 
 impl Person {
-    /// What the door must say.
+    /// The expected result of the access check.
     fn expected(&self, needs: &str, api: bool) -> Said {
         let known = !self.browser.is_stranger() || (api && self.token.is_some());
         let least = match needs {
@@ -150,7 +150,7 @@ async fn person(luci: &TestApp, name: &'static str, everywhere: Option<Role>, on
     Person { name, role: everywhere.max(on_alpha), everywhere, browser, token: None }
 }
 
-/// A token of the founder, who may everything.
+/// A token of the first administrator, who has full access.
 async fn token(luci: &TestApp, name: &'static str, role: Role, cluster: Option<ClusterId>) -> Person {
     let founder = luci.app.account("founder").await.expect("founder");
     let alpha = luci.app.cluster("alpha").await.expect("alpha").id;
@@ -212,7 +212,7 @@ async fn every_role_enters_what_is_its_own_and_nothing_else() {
         let needs = &table[&(route.method.to_string(), route.path.to_owned())];
         let api = route.path.starts_with("/api/") || route.path == "/metrics";
         for person in &mut people {
-            // Forms are sent without their token and bodies empty, so that nothing is carried out; the door is before.
+            // Forms have no token and bodies are empty, so nothing is executed. The access check runs first.
             let answer = person.ask(&route.method, &filled(&route, &task)).await;
             let (said, expected) = (said(&answer), person.expected(needs, api));
             asked += 1;

@@ -12,8 +12,8 @@ use crate::fake::{Fake, PASSWORD};
 use crate::support::{Browser, TestApp};
 use crate::window::Window;
 
-/// A running cluster `alpha` of three nodes with fencing, a failover domain, shared resources and two services, of which `web`
-/// runs. Returns the session of its administrator and the task that created it.
+/// A running cluster `alpha` of three nodes with fencing, a failover domain, shared resources and two services, of
+/// which `web` runs. Returns the session of its administrator and the task that created it.
 pub(crate) async fn cluster(luci: &TestApp, fake: &Fake) -> (Browser, String) {
     let mut browser = luci.login("admin", Role::Administrator).await;
     let mut nodes = Vec::new();
@@ -57,7 +57,7 @@ async fn write_conf(browser: &mut Browser) {
     assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text());
 }
 
-/// luci for the browser, on a port of its own.
+/// Serves luci to the browser on a dedicated port.
 pub(crate) async fn serve(luci: &TestApp) -> String {
     serve_by(luci, luci::http::router(luci.app.clone())).await
 }
@@ -75,7 +75,7 @@ pub(crate) async fn serve_by(luci: &TestApp, router: axum::Router) -> String {
     base
 }
 
-/// Logs in by the form of the window.
+/// Logs in through the login form.
 pub(crate) async fn log_in(window: &Window, base: &str) {
     window.visit(&format!("{base}/login")).await;
     let fill =
@@ -93,14 +93,14 @@ async fn press(window: &Window, fill: &str, button: &str, mark: &'static str) {
     window.driver.query(thirtyfour::By::Css(mark)).first().await.expect(mark);
 }
 
-/// Shows the secret of a new second factor of the account that the window is logged in with.
+/// Displays a new second factor secret for the logged-in account.
 pub(crate) async fn begin_factor(window: &Window, base: &str) {
     window.visit(&format!("{base}/account/second-factor")).await;
     let fill = "document.getElementById('factor-password').value = 'correct horse'";
     press(window, fill, "begin-factor", "[data-test=qr]").await;
 }
 
-/// Confirms the secret that the window shows, as an authenticator would; the recovery codes.
+/// Confirms the displayed secret with an authenticator code. Returns the recovery codes.
 pub(crate) async fn confirm_factor(window: &Window) -> Vec<String> {
     let secret = window.ask("document.getElementById('factor-secret').textContent").await;
     let secret = secret.as_str().expect("a secret").replace(' ', "");
@@ -112,7 +112,7 @@ pub(crate) async fn confirm_factor(window: &Window) -> Vec<String> {
     codes.as_str().expect("codes").split_whitespace().map(str::to_owned).collect()
 }
 
-/// Switches a second factor on; the recovery codes.
+/// Enables a second factor. Returns the recovery codes.
 pub(crate) async fn switch_factor_on(window: &Window, base: &str) -> Vec<String> {
     begin_factor(window, base).await;
     confirm_factor(window).await

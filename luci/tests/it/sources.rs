@@ -1,14 +1,14 @@
-//! Reads luci's own sources: which texts stand in them.
+//! Extracts the texts from luci's source files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The folder of the whole workspace.
+/// The workspace root.
 pub(crate) fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
-/// All files below a folder with this ending.
+/// All files with this extension under a directory.
 pub(crate) fn files(folder: &str, ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     collect(&root().join(folder), ending, &mut found);
@@ -28,7 +28,7 @@ fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The string literals of a source, without those of its tests, its log lines and its attributes but `#[error]`.
+/// The string literals of a source file, excluding tests, log lines, and attributes other than `#[error]`.
 pub(crate) fn literals(source: &str) -> Vec<String> {
     let source = source.split("#[cfg(test)]").next().unwrap_or_default();
     let mut found = Vec::new();
@@ -51,7 +51,7 @@ pub(crate) fn literals(source: &str) -> Vec<String> {
             }
             rest = after;
         } else {
-            // A letter in single quotes may be a double quote.
+            // A character literal may contain a double quote.
             rest = ["'\"'", "'\\\"'"].iter().find_map(|quote| at.strip_prefix(quote)).unwrap_or(&at[1..]);
         }
     }
@@ -63,7 +63,7 @@ fn is_raw(before: &str) -> bool {
     !letters.next().is_some_and(|letter| letter.is_alphanumeric() || letter == '_')
 }
 
-/// The text of a literal whose first quote has been read, and what comes after it.
+/// Parses a literal after its opening quote. Returns its text and the remaining input.
 fn literal(source: &str) -> (String, &str) {
     let mut text = String::new();
     let mut letters = source.char_indices().peekable();
@@ -72,7 +72,7 @@ fn literal(source: &str) -> (String, &str) {
             '"' => return (text, &source[place + 1..]),
             '\\' => match letters.next().map(|(_, next)| next) {
                 Some('n') => text.push('\n'),
-                // A line that goes on: the break and the indentation are no part of the text.
+                // Line continuation: skip the newline and the indentation.
                 Some('\n') => while letters.next_if(|(_, next)| next.is_whitespace()).is_some() {},
                 Some(other) => text.push(other),
                 None => break,

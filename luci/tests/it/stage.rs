@@ -12,7 +12,7 @@ pub(crate) struct Stage {
     pub(crate) browser: Browser,
 }
 
-/// The cluster `alpha` of these nodes, running.
+/// Creates a running cluster `alpha` from these nodes.
 pub(crate) async fn stage(fake: Fake, names: &[&str]) -> Stage {
     let mut nodes = Vec::new();
     for name in names {
@@ -26,7 +26,7 @@ pub(crate) async fn stage(fake: Fake, names: &[&str]) -> Stage {
 }
 
 impl Stage {
-    /// Sends a form that must be taken.
+    /// Submits a form and expects success.
     pub(crate) async fn done(&mut self, page: &str, to: &str, fields: &[(&str, &str)]) -> Answer {
         let answer = self.browser.submit(page, to, fields).await;
         assert_eq!(answer.status, StatusCode::SEE_OTHER, "{to}: {}", answer.text());
@@ -43,7 +43,7 @@ impl Stage {
         self.done("/clusters/alpha/draft", "/clusters/alpha/draft/apply", &[]).await;
     }
 
-    /// What a node has.
+    /// The configuration on a node.
     pub(crate) fn conf(&self, node: &str) -> String {
         self.fake.change(|world| world.nodes[node].conf.clone().expect("conf"))
     }

@@ -1,5 +1,5 @@
-//! The page "Storage" and its API: what speaks against a plan is shown with its remedy, the rest becomes a task that each node carries
-//! out and that ends in the configuration.
+//! The Storage page and its API. Problems with a plan are shown with their remedies. A valid plan becomes a task that
+//! runs on each node and then updates the configuration.
 
 use std::time::{Duration, Instant};
 

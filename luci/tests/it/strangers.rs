@@ -1,4 +1,4 @@
-//! Who has no account costs luci little and keeps nobody out: connections, forms without a login, wrong passwords.
+//! Unauthenticated clients use few resources and cannot lock users out through connections, forms or wrong passwords.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use crate::program::client;
 use crate::support::{PATIENCE, TestApp};
 
-/// Most memory that this process has used so far.
+/// Peak memory usage of this process.
 fn peak_mib() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").expect("status");
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("VmHWM");
@@ -63,7 +63,7 @@ async fn wrong_passwords_from_elsewhere_do_not_lock_out_who_has_logged_in_before
         luci.app.login("alice", password.to_owned(), from).await
     };
     assert!(matches!(login("10.0.0.1", "correct horse").await, Ok(Login::Open(_))));
-    // Longer than any password, hence refused without the work of hashing.
+    // Overlong passwords are refused without hashing.
     let wrong = "x".repeat(2000);
     let mut refused = 0;
     for number in 0..20 {
@@ -76,7 +76,7 @@ async fn wrong_passwords_from_elsewhere_do_not_lock_out_who_has_logged_in_before
     assert_ne!(changed.status, StatusCode::TOO_MANY_REQUESTS, "who is logged in proves it with a password of her own");
 }
 
-/// luci on a port of its own, with few places.
+/// Serves luci on a dedicated port with a low connection limit.
 async fn serve(luci: &TestApp) -> SocketAddr {
     let identity = tls::load_or_make(luci.dir.path(), "server", "localhost", Purpose::Server).expect("certificate");
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -111,14 +111,14 @@ async fn clients_of_a_trusted_proxy_have_limits_of_their_own() {
     let address = serve(&luci).await;
     let client = client().build().expect("client");
     let log_in = async |client_address: &str, name: &str| {
-        // Longer than any password, hence refused without the work of hashing.
+        // Overlong passwords are refused without hashing.
         let fields = [("csrf", "x"), ("name", name), ("password", &"x".repeat(2000))];
         let request = client.post(format!("https://{address}/login")).header("x-forwarded-for", client_address);
         let request = request.header("origin", format!("https://{address}")).header("cookie", "__Host-luci-entry=x");
         request.form(&fields).send().await.expect("an answer").status().as_u16()
     };
     let mut answers = Vec::new();
-    // Each name once: only the address has too many attempts.
+    // Use each name once, so that only the per-address limit is hit.
     for number in 0..35 {
         answers.push(log_in("192.0.2.1", &format!("user{number}")).await);
     }

@@ -1,5 +1,5 @@
-//! luci in one process with the test: the true router, database and certificates in a folder of its own, and a browser
-//! that keeps cookies and reads form tokens.
+//! Runs luci inside the test process with the real router, database and certificates in a temporary directory. Includes
+//! a client that keeps cookies and reads form tokens.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,18 +16,18 @@ use luci::{http, server};
 use tempfile::TempDir;
 use tower::ServiceExt as _;
 
-/// Longest wait for anything that must happen.
+/// Timeout for any expected event.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// luci with its state folder.
 pub(crate) struct TestApp {
     pub(crate) app: App,
     pub(crate) dir: TempDir,
-    /// Built once, because it takes longer than most answers.
+    /// Built once, because building it takes longer than most requests.
     router: Router,
 }
 
-/// A page as the browser got it.
+/// A response as the browser received it.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
@@ -43,7 +43,7 @@ impl Answer {
         Some(after.split('"').next()?.to_owned())
     }
 
-    /// The text of the page without its marks.
+    /// The text of the page without markup.
     pub(crate) fn text(&self) -> String {
         let mut text = String::new();
         let mut inside = false;
@@ -65,12 +65,12 @@ impl TestApp {
         Self::open(dir).await
     }
 
-    /// On a state folder that is there already.
+    /// Starts luci on an existing state directory.
     pub(crate) async fn on(dir: TempDir) -> Self {
         Self::open(dir).await
     }
 
-    /// On a state folder with a database elsewhere.
+    /// Starts luci on a state directory with an external database.
     pub(crate) async fn on_store(dir: TempDir, store: luci::settings::Store) -> Self {
         let app = server::open(store, "luci.test").await.expect("luci opens");
         server::resume(&app).await.expect("luci resumes");
@@ -82,13 +82,13 @@ impl TestApp {
         Self { app, dir, router }
     }
 
-    /// Lets accounts log in by this service of PAM; for browsers made from now on.
+    /// Enables login through this PAM service for browsers created afterwards.
     pub(crate) fn log_in_by_pam(&mut self, service: &str) {
         self.app.log_in_by_pam(service);
         self.router = http::router(self.app.clone());
     }
 
-    /// The cookies of another browser, sent to this luci.
+    /// A browser for this luci with another browser's cookies.
     pub(crate) fn browser_with(&self, other: &Browser) -> Browser {
         Browser { app: self.app.clone(), router: self.router.clone(), cookies: other.cookies.clone() }
     }
@@ -99,7 +99,7 @@ impl TestApp {
         Self::of(app, dir)
     }
 
-    /// Ends luci as `kill -9` would, and starts it anew on the same state.
+    /// Stops luci as `kill -9` would, and restarts it with the same state.
     pub(crate) async fn restart(self) -> Self {
         self.app.background.stop().await;
         self.app.repo.close().await;
@@ -110,7 +110,7 @@ impl TestApp {
         self.dir.path().to_owned()
     }
 
-    /// A browser with nobody logged in.
+    /// A logged-out browser.
     pub(crate) fn browser(&self) -> Browser {
         Browser { app: self.app.clone(), router: self.router.clone(), cookies: BTreeMap::new() }
     }
@@ -120,14 +120,14 @@ impl TestApp {
         self.login_with(name, Some(role)).await
     }
 
-    /// The same; without a role everywhere.
+    /// Like `login`, but the global role is optional.
     pub(crate) async fn login_with(&self, name: &str, everywhere: Option<Role>) -> Browser {
         let hash = login::hash_password("correct horse".into()).await.expect("hash");
         self.app.repo.add_user(name, &hash, everywhere).await.expect("user");
         self.login_again(name).await
     }
 
-    /// A browser in which an account that exists is logged in.
+    /// A browser logged in to an existing account.
     pub(crate) async fn login_again(&self, name: &str) -> Browser {
         let mut browser = self.browser();
         let form = browser.get("/login").await;
@@ -139,7 +139,7 @@ impl TestApp {
 }
 
 impl TestApp {
-    /// Tries a statement on the database, as a bug in luci might; the database's words if it refuses.
+    /// Runs a raw SQL statement, as a bug in luci might. Returns the database's error message on failure.
     pub(crate) async fn execute(&self, statement: &'static str) -> Result<(), String> {
         let path = self.dir.path().join("luci.db");
         let pool = sqlx::SqlitePool::connect(&format!("sqlite://{}", path.display())).await.expect("database");
@@ -197,18 +197,18 @@ impl Browser {
         self.send(request).await
     }
 
-    /// The same with another browser's name.
+    /// Like `get`, with a different user agent.
     pub(crate) async fn get_as(&mut self, path: &str, agent: &str) -> Answer {
         let request = self.request("GET", path).header(header::USER_AGENT, agent);
         self.send(request.body(Body::empty()).expect("request")).await
     }
 
-    /// Whether nobody is logged in.
+    /// Whether the browser is logged out.
     pub(crate) fn is_stranger(&self) -> bool {
         !self.cookies.contains_key(http::SESSION_COOKIE)
     }
 
-    /// The first part of an answer, and its head: an event stream has no end.
+    /// Reads only the headers and first chunk of a response, because event streams never end.
     async fn begin(&mut self, request: Request<Body>) -> Answer {
         let stream = self.raw(request).await;
         let kind = stream.headers().get(header::CONTENT_TYPE);
@@ -224,14 +224,14 @@ impl Browser {
         }
     }
 
-    /// Opens a page or a stream, without following what it sets.
+    /// Opens a page or a stream, ignoring any cookies that it sets.
     pub(crate) async fn head(&mut self, path: &str) -> Answer {
         let request = self.request("GET", path).body(Body::empty()).expect("request");
         self.begin(request).await
     }
 
-    /// Sends nothing to an address that expects something. On the API the request carries a key that is refused behind
-    /// the door, so that nothing is carried out.
+    /// Sends an empty body to a route that expects one. API requests carry a key that is rejected after the access
+    /// check, so that nothing is executed.
     pub(crate) async fn send_empty(&mut self, method: &str, path: &str) -> Answer {
         let kind = if path.starts_with("/api/") { "application/json" } else { "application/x-www-form-urlencoded" };
         let request = self.request(method, path).header(header::ORIGIN, "https://luci.test");
@@ -240,7 +240,7 @@ impl Browser {
         self.begin(request).await
     }
 
-    /// The same, by a script with a token.
+    /// Like `send_empty`, with an API token.
     pub(crate) async fn head_with_token(&mut self, method: &str, path: &str, token: &str) -> Answer {
         let kind = if path.starts_with("/api/") { "application/json" } else { "application/x-www-form-urlencoded" };
         let request = self.request(method, path).header(header::AUTHORIZATION, format!("Bearer {token}"));
@@ -249,12 +249,12 @@ impl Browser {
         self.begin(request).await
     }
 
-    /// Reads with a token.
+    /// Sends a GET request with a token.
     pub(crate) async fn get_with_token(&mut self, path: &str, token: &str) -> Answer {
         self.head_with_token("GET", path, token).await
     }
 
-    /// Sends JSON with a token, and headers of one's own.
+    /// Sends JSON with a token and custom headers.
     pub(crate) async fn json(
         &mut self,
         method: &str,
@@ -282,18 +282,18 @@ impl Browser {
         self.raw(self.request("GET", path).body(Body::empty()).expect("request")).await
     }
 
-    /// Opens a stream as a browser does that has lost it after this event.
+    /// Opens a stream like a browser that reconnects after this event.
     pub(crate) async fn stream_after(&self, path: &str, last: &str) -> Response {
         let request = self.request("GET", path).header("last-event-id", last);
         self.raw(request.body(Body::empty()).expect("request")).await
     }
 
-    /// Sends a form as it is.
+    /// Posts exactly these form fields.
     pub(crate) async fn post(&mut self, path: &str, fields: &[(&str, &str)]) -> Answer {
         self.post_from(path, fields, "https://luci.test").await
     }
 
-    /// The same with another browser's name.
+    /// Like `post`, with a different user agent.
     pub(crate) async fn post_as(&mut self, path: &str, fields: &[(&str, &str)], agent: &str) -> Answer {
         let request = self.request("POST", path).header(header::USER_AGENT, agent);
         let request = request.header(header::ORIGIN, "https://luci.test");
@@ -311,7 +311,8 @@ impl Browser {
         self.send(request).await
     }
 
-    /// Makes the cluster `alpha` of these nodes by luci's forms, fingerprints confirmed, and waits until it is done; the task's page.
+    /// Creates the cluster `alpha` from these nodes through luci's forms, confirms the fingerprints and waits for
+    /// completion. Returns the task's page.
     pub(crate) async fn create_cluster<'a>(
         &mut self,
         nodes: impl IntoIterator<Item = (&'a str, SocketAddr)>,
@@ -333,7 +334,7 @@ impl Browser {
         (task, done)
     }
 
-    /// Opens a page, and sends its form with the token and base version that the page has.
+    /// Opens a page and submits its form with the page's token and base version.
     pub(crate) async fn submit(&mut self, page: &str, to: &str, fields: &[(&str, &str)]) -> Answer {
         let form = self.get(page).await;
         assert_eq!(form.status, StatusCode::OK, "{page}: {}", form.text());
@@ -347,7 +348,7 @@ impl Browser {
         self.post(to, &all).await
     }
 
-    /// Waits until a page says something.
+    /// Waits until a page contains a text.
     pub(crate) async fn wait_for(&mut self, page: &str, wish: &str) -> Answer {
         let mut changes = self.app.watchers.subscribe_any();
         let wait = async {
@@ -357,7 +358,7 @@ impl Browser {
                 if answer.body.contains(wish) {
                     return answer;
                 }
-                // The end of a task is written before it is told.
+                // A task's result is stored before it is announced.
                 let _ = tokio::time::timeout(Duration::from_millis(500), changes.changed()).await;
             }
         };

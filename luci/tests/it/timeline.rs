@@ -1,4 +1,4 @@
-//! The timeline is read by what one is looking for, and taken along as a file; the list of clusters is searched.
+//! Filtering and exporting the timeline, and searching the cluster list.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,7 +14,7 @@ use crate::stage::{Stage, stage};
 
 const EVENTS: &str = "/clusters/alpha/events";
 
-/// A cluster in which something happened to a node and to a service.
+/// A cluster with events for a node and a service.
 async fn eventful() -> Stage {
     let mut stage = stage(Fake::new(), &["node1", "node2"]).await;
     stage.add_service("web").await;
@@ -53,7 +53,7 @@ async fn events_are_chosen_by_what_they_are_about_and_by_their_kind() {
     for mark in ["value=\"node:node2\" selected", "value=\"fencing\" selected", "data-test=\"all-events\""] {
         assert!(chosen.body.contains(mark), "{mark}: {}", chosen.body);
     }
-    // Not everything, which would look as if it were the answer.
+    // An unfiltered list would be mistaken for the result.
     for query in ["?about=host:web", "?group=weather"] {
         let refused = stage.browser.get(&format!("{EVENTS}{query}")).await;
         assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY, "{query}");
@@ -95,7 +95,7 @@ async fn what_was_chosen_is_taken_along_as_csv_and_as_json() {
     let lines: Vec<&str> = csv.body.split_terminator("\r\n").collect();
     assert_eq!(lines[0], "at,severity,kind,about_kind,about,text,reason");
     assert_eq!(lines.len(), 2, "{}", csv.body);
-    // A spreadsheet computes nothing of it.
+    // A spreadsheet must not evaluate any cell as a formula.
     let (at, rest) = lines[1].split_once("Z\",").expect("a time");
     assert_eq!(at.len(), "\"2026-11-21T01:52:09.123".len(), "{at}");
     assert!(rest.ends_with(r#""fence-failed","node","node2","'=fencing node2 ""failed"", twice","""#), "{rest}");
@@ -105,7 +105,7 @@ async fn what_was_chosen_is_taken_along_as_csv_and_as_json() {
     assert!(told.iter().all(|event| event["kind"] != "fence-failed"), "{}", json.body);
 }
 
-/// `FenceFailed` as the database has it.
+/// Converts a name such as `FenceFailed` to its database form.
 fn kebab(name: &str) -> String {
     let mut word = String::new();
     for letter in name.chars() {
@@ -147,7 +147,7 @@ async fn the_list_of_clusters_is_searched_in_everything_that_the_reader_may_see(
     let nothing = stage.browser.get("/clusters?q=no-such-thing").await;
     assert!(nothing.body.contains("data-test=\"nothing-found\""), "{}", nothing.text());
     assert!(!nothing.body.contains("data-test=\"cluster-alpha\"") && !nothing.body.contains("no-clusters"));
-    // A cluster that one may not see has nothing to find.
+    // Search skips clusters that the user cannot access.
     let mut stranger = stage.luci.login_with("stranger", None).await;
     let blind = stranger.get("/clusters?q=node2").await;
     assert!(!blind.body.contains("data-test=\"hits\""), "{}", blind.text());

@@ -1,5 +1,5 @@
-//! The editor of a service's tree over fake nodes: an agent that nobody has seen is offered, filled in and applied; resources
-//! are moved, nested, detached and removed; everything is a draft until it is applied, and no secret is told.
+//! Tests the resource tree editor against fake nodes. An unknown agent is offered, configured and applied; resources
+//! are moved, nested, detached and removed. Changes stay in a draft until applied, and no secret is revealed.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use luci::repo::users::Role;
 const SERVICE: &str = "/clusters/alpha/services/service:web";
 const ADD: &str = "/clusters/alpha/services/service:web/add-resource";
 
-/// An agent of the test alone, with one parameter of each type, a secret that only its metadata tells, and a parameter whose
-/// name is that of the resource.
+/// A test agent with one parameter of each type, a secret that only its metadata identifies, and a parameter whose name
+/// is that of the resource.
 const WIDGET: &str = r#"<resource-agent name="widget"><shortdesc lang="en">Spins widgets</shortdesc>
 <longdesc lang="en">Spins &lt;many&gt; widgets &amp; more.</longdesc><parameters>
 <parameter name="name" required="1"><content type="string"/><shortdesc lang="en">Widget name</shortdesc></parameter>
@@ -41,7 +41,7 @@ async fn with_service() -> Stage {
     stage
 }
 
-/// The part of a page between two marks.
+/// The part of a page between two markers.
 fn between<'p>(page: &'p str, from: &str, to: &str) -> &'p str {
     let (_, rest) = page.split_once(from).unwrap_or_else(|| panic!("no {from} in {page}"));
     rest.split_once(to).map_or(rest, |(part, _)| part)
@@ -112,7 +112,7 @@ async fn an_agent_that_nobody_has_seen_is_offered_filled_in_and_applied() {
         assert!(conf.contains(part), "{part}: {conf}");
     }
     assert!(!conf.contains("4711-0815") && !conf.contains("geheim"), "{conf}");
-    // The secrets lie on the nodes, and the form says no more than that there are some.
+    // The secrets are stored on the nodes; the form shows only that they are set.
     let kept = stage.fake.change(|world| world.nodes["node1"].secrets.clone().expect("secrets"));
     assert!(kept.values().any(|value| value == "4711-0815"), "{:?}", kept.keys());
     let form = stage.browser.get(&format!("{SERVICE}/resources/0")).await;
@@ -126,7 +126,7 @@ async fn the_agents_own_words_are_heard_before_anything_is_written() {
     stage.browser.wait_for(ADD, "agent-ocf:acme:widget").await;
     let mut fields = CHOSEN.to_vec();
     fields.extend([("a-OCF_RESKEY_name", "big"), ("a-speed", "3"), ("a-token", "4711-0815"), ("check", "on")]);
-    // A mistake that the schema knows keeps the agent from being asked at all.
+    // If schema validation fails, the agent is not called.
     let mut wrong = fields.clone();
     wrong[6] = ("a-speed", "30");
     let answer = stage.browser.submit(FORM, ADD, &wrong).await;
@@ -149,7 +149,7 @@ async fn the_agents_own_words_are_heard_before_anything_is_written() {
     let answer = stage.browser.submit(FORM, ADD, &fields).await;
     assert!(answer.text().contains("The agent found no problems."), "{}", answer.text());
 
-    // The worst answer counts, and a node that does not respond keeps the settings from being valid.
+    // The worst result counts, and the settings are not valid if a node does not respond.
     stage.fake.change(|world| {
         world
             .agent_words
@@ -330,7 +330,7 @@ async fn resources_are_moved_in_and_out_and_removed_with_or_without_their_childr
 async fn a_page_from_before_another_change_changes_nothing_else() {
     let mut stage = with_tree().await;
     stage.done(SERVICE, &format!("{SERVICE}/resources/0.0/remove"), &[("expected", "ip 10.0.0.9/24")]).await;
-    // The same button of another window, opened before: something else stands there now.
+    // The same button in a stale window now points at a different resource.
     let remove = format!("{SERVICE}/resources/0.0/remove");
     let again = stage.browser.submit(SERVICE, &remove, &[("expected", "ip 10.0.0.9/24")]).await;
     assert_eq!(again.status, StatusCode::CONFLICT, "{}", again.text());
@@ -401,8 +401,8 @@ async fn a_shared_resource_in_use_is_changed_and_deleted_in_a_draft_with_its_use
     assert_eq!(shape(&conf), "fs( ip script )");
 }
 
-/// Two administrators change the resources of one service at once: what one of them has applied is told to the other by the
-/// name of what it is about, and each way of deciding keeps what it says.
+/// Two administrators edit the resources of one service concurrently. The second sees the names of the resources that
+/// the first changed, and each way of resolving the conflict does what its label says.
 #[tokio::test]
 async fn a_tree_that_two_change_at_once_is_told_by_its_service_and_decided_by_a_person() {
     for (keep, anna_wins) in [("theirs", false), ("mine", true)] {
@@ -470,12 +470,12 @@ async fn a_resource_of_a_draft_says_that_it_is_not_applied_and_a_running_service
     assert!(state.contains("not applied yet"), "{state}");
     stage.done(SERVICE, &request, &[("verb", "disable")]).await;
     stage.browser.wait_for(SERVICE, "Not running").await;
-    // It is still of the draft alone, whatever the service does.
+    // It still exists only in the draft, regardless of the service's state.
     let page = stage.browser.get(SERVICE).await;
     assert!(between(&page.body, "id=\"state-script:one\">", "</li>").contains("not applied yet"));
 }
 
-/// Lines that luci does not know stay as they are.
+/// Lines that luci does not recognize are preserved.
 #[tokio::test]
 async fn real_servers_of_a_load_balancer_are_drained_and_taken_out_of_use() {
     let mut stage = with_service().await;

@@ -12,7 +12,7 @@ use thirtyfour::prelude::*;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-/// A browser window; it ends with its driver when dropped.
+/// A browser window; closes along with its driver when dropped.
 pub(crate) struct Window {
     pub(crate) driver: WebDriver,
     last_look: Mutex<Option<Look>>,
@@ -73,7 +73,7 @@ impl Window {
         self.tell("Emulation.setTimezoneOverride", json!({"timezoneId": zone})).await;
     }
 
-    /// Whether pages may run scripts from now on.
+    /// Enables or disables JavaScript.
     pub(crate) async fn allow_script(&self, allowed: bool) {
         self.tell("Emulation.setScriptExecutionDisabled", json!({"value": !allowed})).await;
     }
@@ -110,7 +110,7 @@ impl Window {
         said(&self.ask(&format!("{INSPECT}('{}', {script})", language.tag())).await)
     }
 
-    /// A picture of the whole page.
+    /// Takes a full-page screenshot.
     pub(crate) async fn picture(&self, to: &Path) {
         let params = json!({"format": "png", "captureBeyondViewport": true, "optimizeForSpeed": true});
         let said = self.tell("Page.captureScreenshot", params).await;
@@ -168,7 +168,7 @@ async fn driver(folder: &Path) -> (Child, u16) {
     panic!("chromedriver ended {STARTS} times without a word of its port");
 }
 
-/// The port that the driver chose; `None`: it has ended.
+/// The port that the driver chose; `None`: it has exited.
 async fn port_of(chromedriver: &mut Child) -> Option<u16> {
     let mut lines = BufReader::new(chromedriver.stdout.take().expect("piped")).lines();
     while let Some(line) = lines.next_line().await.expect("text") {
