@@ -10,17 +10,17 @@ use lab::{Forward, Lab, Place, Running, wait_for};
 use tempfile::TempDir;
 use thirtyfour::prelude::*;
 
-/// chromedriver's port in the client's place.
+/// chromedriver's port in the client's namespace.
 const DRIVER_PORT: u16 = 9515;
 
-/// Whether the browser runs the scripts of pages.
+/// Whether JavaScript is enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Script {
     On,
     Off,
 }
 
-/// A Chromium with its driver in the client's place; ends when dropped.
+/// A Chromium with its driver in the client's namespace; stops when dropped.
 pub struct Chromium {
     pub driver: WebDriver,
     _chromedriver: Running,
@@ -93,7 +93,7 @@ impl Chromium {
     }
 }
 
-/// Whether chromedriver listens in the client's place.
+/// Whether chromedriver listens in the client's namespace.
 trait ReachesDriver {
     fn reaches_driver(&self, port: u16) -> bool;
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// How long a task of luci may take.
+/// Timeout for a luci task.
 const TASK: Duration = Duration::from_secs(120);
 
 /// A console session.
@@ -31,7 +31,7 @@ impl Page {
 }
 
 impl Console {
-    /// A browser that has luci open. The certificate is luci's own and not checked here.
+    /// Opens a session with luci, without verifying its certificate.
     pub fn open(base: &str) -> Result<Self> {
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let http = reqwest::Client::builder()
@@ -48,8 +48,8 @@ impl Console {
         page_of(response).await
     }
 
-    /// Fills in the form of `form_path` (its hidden fields are kept) and sends it to `action`. A page with an error
-    /// message of the form is an error here.
+    /// Fills in the form of `form_path` (its hidden fields are kept) and sends it to `action`. Fails if the response
+    /// shows a form error.
     pub async fn submit(&self, form_path: &str, action: &str, fields: &[(&str, &str)]) -> Result<Page> {
         let form = self.page(form_path).await?;
         if form.status >= 400 {

@@ -1,6 +1,6 @@
-//! The whole suite on a lab: hosts with ricci, luci in a place of its own, and clients of luci's pages. Used by the
-//! browser tests and by `cargo xtask demo`. Everything a person would do goes through luci's pages; nothing is written
-//! to disk directly.
+//! The whole suite on a lab: hosts with ricci, luci on a separate machine, and clients of luci's pages. Used by the
+//! browser tests and by `cargo xtask demo`. All user actions go through luci's pages; nothing is written to disk
+//! directly.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod chromium;

@@ -1,5 +1,5 @@
-//! What the browser tests stand on: the suite on a lab with a browser in it, questions to hosts, and what is printed when a
-//! story goes wrong. Stories run one after another, since each needs most of the machine.
+//! The fixture of the browser tests: the suite and a browser on a lab, host queries, and failure diagnostics. Tests run
+//! sequentially because each needs most of the machine.
 
 use std::future::Future;
 use std::net::{IpAddr, SocketAddrV4};
@@ -24,7 +24,7 @@ pub const PASSWORD: &str = "admin-of-the-story";
 pub const CLUSTER: &str = "story";
 /// The clustered service.
 pub const SERVICE: &str = "service:web";
-/// From a fault until the cluster has dealt with it, on a busy machine.
+/// Timeout for recovery from a fault on a busy machine.
 pub const FAILOVER: Duration = Duration::from_secs(120);
 
 /// ricci runs every installed agent once for its metadata, which costs more processor time than most tests. Tests that
@@ -41,7 +41,7 @@ pub struct Stage {
     _alone: MutexGuard<'static, ()>,
 }
 
-/// What `clustat -x` says of a service.
+/// A service's status from `clustat -x`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
     pub state: String,
@@ -49,7 +49,7 @@ pub struct Told {
 }
 
 impl Stage {
-    /// Freshly installed hosts, a luci that nobody has opened yet, a window.
+    /// Freshly installed hosts, an unconfigured luci and a browser window.
     pub async fn empty(hosts: usize) -> Result<Self> {
         Self::empty_and(LabOptions::hosts(hosts), Script::On).await
     }
@@ -62,18 +62,18 @@ impl Stage {
         Ok(Self { browser, suite, _alone: alone })
     }
 
-    /// A cluster of three with fencing and the service `web`, made through luci's pages but without the window; the person is
-    /// logged in and has the cluster's page open.
+    /// A three-node cluster with fencing and the service `web`, created through luci's pages without the browser. The
+    /// user is logged in and on the cluster's page.
     pub async fn with_service(change: impl FnOnce(&mut ClusterOptions)) -> Result<Self> {
         Self::with_service_and(Script::On, change).await
     }
 
-    /// The same in a window that runs scripts or does not.
+    /// Like `with_service`, with JavaScript enabled or disabled.
     pub async fn with_service_and(script: Script, change: impl FnOnce(&mut ClusterOptions)) -> Result<Self> {
         Self::with_service_on(LabOptions::hosts(3), script, change).await
     }
 
-    /// The same on other hosts.
+    /// Like `with_service`, on custom hosts.
     pub async fn with_service_on(
         hosts: LabOptions,
         script: Script,
@@ -101,7 +101,7 @@ impl Stage {
     pub async fn give_service(&self, change: impl FnOnce(&mut ClusterOptions)) -> Result<()> {
         let mut wanted = ClusterOptions::web(self.suite.lab.hosts());
         change(&mut wanted);
-        // Spelt as luci's own form of a fence device spells it.
+        // Use the same spelling as luci's fence device form.
         let conf = |text: &str| {
             wanted
                 .conf(version(text) + 1)
@@ -118,12 +118,12 @@ impl Stage {
         Ok(())
     }
 
-    /// A client of luci's pages that is not the window.
+    /// A client of luci's pages that is independent of the browser.
     pub fn console(&self) -> Result<Console> {
         Console::open(&self.suite.url())
     }
 
-    /// Logs in by typing.
+    /// Logs in through the login form.
     pub async fn log_in(&self) -> Result<()> {
         let browser = &self.browser;
         browser.visit(&format!("{}/login", Suite::inner_url())).await?;
@@ -132,7 +132,7 @@ impl Stage {
         browser.go("[data-test=login]").await
     }
 
-    /// Fills the form of a new fence device `bmcN` for the BMC of a host; does not send it.
+    /// Fills in the form of a new fence device `bmcN` for the BMC of a host; does not submit it.
     pub async fn fill_fence_device(&self, host: usize) -> Result<()> {
         let window = &self.browser;
         window.go("[data-test=tab-fence-devices]").await?;
@@ -148,12 +148,12 @@ impl Stage {
         window.fill("#a-power_wait", "0").await
     }
 
-    /// Address of a page of the cluster, as the window sees it.
+    /// The URL of a cluster page, as seen from the browser.
     pub fn cluster_url(&self, path: &str) -> String {
         format!("{}/clusters/{CLUSTER}{path}", Suite::inner_url())
     }
 
-    /// The line of the service in the matrix that is open in the window.
+    /// The service's row in the displayed matrix.
     pub async fn matrix(&self) -> Option<Told> {
         let row = format!("[data-test=matrix] [data-test=\"service-{SERVICE}\"]");
         let element = self.browser.wait_within(&row, Duration::ZERO).await.ok()?;
@@ -162,13 +162,13 @@ impl Stage {
         Some(Told { state, owner })
     }
 
-    /// Waits until the matrix says something.
+    /// Waits until the matrix shows a text.
     pub async fn wait_matrix(&self, what: &str, wanted: impl Fn(&Told) -> bool) -> Result<Told> {
         let what = format!("the matrix to say that {what}");
         until(&what, FAILOVER, async || self.matrix().await.filter(|row| wanted(row))).await
     }
 
-    /// The same for a page that does not change by itself: it is loaded anew until it says so.
+    /// Like `wait_matrix`, but keeps reloading a page that has no live updates.
     pub async fn wait_matrix_anew(&self, what: &str, wanted: impl Fn(&Told) -> bool) -> Result<Told> {
         let what = format!("the matrix, loaded anew, to say that {what}");
         until(&what, FAILOVER, async || {
@@ -181,13 +181,13 @@ impl Stage {
         .await
     }
 
-    /// What the matrix says of a node.
+    /// A node's status in the matrix.
     pub async fn node_badge(&self, host: usize) -> Option<String> {
         let css = format!("[data-test=matrix] [data-test=\"node-{}\"] .badge", host_name(host));
         self.browser.text_at(&css).await
     }
 
-    /// Waits until the matrix says this of a node.
+    /// Waits until the matrix shows this status for a node.
     pub async fn wait_badge(&self, host: usize, badge: &str) -> Result<()> {
         let what = format!("the matrix to say that {} is {badge:?}", host_name(host));
         until(&what, FAILOVER, async || (self.node_badge(host).await? == badge).then_some(())).await
@@ -227,18 +227,18 @@ impl Stage {
         )
     }
 
-    /// A watch of who holds the service's address.
+    /// Monitors which host holds the service's address.
     pub fn watch_address(&self) -> HolderWatch {
         self.suite.lab.watch_address(service_address())
     }
 
-    /// A client that asks the service for its page, again and again.
+    /// Starts a client that polls the service's page.
     pub fn poll_service(&self) -> Result<HttpPoller> {
         let IpAddr::V4(address) = service_address() else { bail!("the service has no IPv4 address") };
         self.suite.lab.poll_http(SocketAddrV4::new(address, 80), "/")
     }
 
-    /// Everything one wants to see when a story went wrong.
+    /// Diagnostics for a failed test.
     async fn story_so_far(&self) -> String {
         let mut text = format!("── page {}\n", self.browser.path().await.unwrap_or_default());
         text += &self.browser.page_text().await;
@@ -250,7 +250,7 @@ impl Stage {
     }
 }
 
-/// Tells a story on a stage; when it goes wrong, everything known is printed.
+/// Runs a test on the fixture and prints diagnostics if it fails.
 pub async fn tell<S: Future<Output = Result<Stage>>>(
     stage: S,
     story: impl AsyncFnOnce(&mut Stage) -> Result<()>,
@@ -276,7 +276,7 @@ pub fn host_of(name: &str) -> Result<usize> {
     (1..=3).find(|host| host_name(*host) == name).with_context(|| format!("there is no host {name:?}"))
 }
 
-/// The other two.
+/// The other two hosts.
 pub fn others(host: usize) -> [usize; 2] {
     match host {
         1 => [2, 3],
@@ -289,7 +289,7 @@ fn service_address() -> IpAddr {
     SERVICE_ADDRESS.parse().expect("the lab's service address is an address")
 }
 
-/// Where pictures go: beside the build.
+/// The screenshot directory, next to the build output.
 pub fn screenshots() -> Result<PathBuf> {
     let programs = built_programs()?;
     Ok(programs.parent().context("the programs lie nowhere")?.join("screenshots"))

@@ -23,7 +23,7 @@ pub struct Suite {
 }
 
 impl Suite {
-    /// Brings up hosts and luci. `port` on 127.0.0.1 leads to luci; 0 picks a free one.
+    /// Brings up hosts and luci. `port` on 127.0.0.1 is forwarded to luci; 0 picks a free one.
     pub fn start(hosts: usize, port: u16) -> Result<Self> {
         Self::booting_within(hosts, port, Duration::ZERO)
     }
@@ -55,12 +55,12 @@ impl Suite {
         Ok(Self { lab, forward, setup_link })
     }
 
-    /// Where luci is, seen from the machine.
+    /// luci's URL from the machine.
     pub fn url(&self) -> String {
         format!("https://{}", self.forward.local())
     }
 
-    /// Where luci is, seen from inside the lab.
+    /// luci's URL from inside the lab.
     pub fn inner_url() -> String {
         format!("https://{}:{LUCI_PORT}", Place::Luci.address())
     }

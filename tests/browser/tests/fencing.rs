@@ -1,7 +1,7 @@
 //! Fencing and secrets with the whole suite on lab hosts, without a browser: the last step of the fence test with its
 //! result card, and a search for leaked secrets.
 
-#![expect(clippy::print_stdout, reason = "the counts are what is looked for in the output")]
+#![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ const SOON: Duration = Duration::from_secs(120);
 /// Long enough for the other nodes to detect a loss before the node is back.
 const BOOT: Duration = Duration::from_secs(4);
 
-/// A cluster of the first `hosts` hosts that luci made, with nothing in it.
+/// Creates an empty cluster of the first `hosts` hosts through luci.
 async fn cluster(hosts: usize) -> Result<(Suite, Console)> {
     let suite = Suite::booting_within(hosts, 0, BOOT)?;
     let console = Console::open(&suite.url())?;
@@ -38,7 +38,7 @@ async fn cluster(hosts: usize) -> Result<(Suite, Console)> {
     Ok((suite, console))
 }
 
-/// The whole cluster.conf of these options, imported as text through the page for experts.
+/// Imports the cluster.conf for these options through the expert page.
 async fn import(console: &Console, options: &ClusterOptions) -> Result<()> {
     let named = format!("name=\"{CLUSTER}\"");
     let conf = |text: &str| options.conf(browser::stage::version(text) + 1).replace("name=\"lab\"", &named);
@@ -283,7 +283,7 @@ fn api_answers() -> Vec<String> {
 fn leaks(suite: &Suite, canary: &str) -> Vec<PathBuf> {
     let must = |path: &Path| {
         let text = path.to_string_lossy();
-        // The nodes' secrets, the device itself, and what the test handed to the lab.
+        // Skip the nodes' secret files, the device itself, and the test's input to the lab.
         text.contains("/disk/etc/cluster/secrets/") || text.contains("/bmc/") || text.ends_with("/lab.json")
     };
     let mut found: Vec<PathBuf> =

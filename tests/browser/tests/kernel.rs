@@ -27,7 +27,7 @@ async fn storage_walkthrough_leads_from_iscsi_to_gfs2() -> Result<()> {
     .await
 }
 
-/// Opens the page Storage and waits for an element.
+/// Opens the Storage page and waits for an element.
 async fn open(stage: &Stage, element: &str) -> Result<()> {
     stage.browser.visit(&stage.cluster_url("/storage")).await?;
     stage.browser.wait_within(&test(element), SLOW).await.map(drop)

@@ -1,4 +1,4 @@
-//! Debian's Prometheus scrapes luci and the nodes as the manual says, with the rules that come with luci.
+//! Debian's Prometheus scrapes luci and the nodes as documented in the manual, with the rules that come with luci.
 
 use std::fs;
 use std::path::Path;
@@ -27,7 +27,7 @@ scrape_configs:
 const CERTIFICATE: &str = "openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=prometheus \
     -keyout FOLDER/ricci.key -out FOLDER/ricci.crt 2>&1";
 
-/// Starts Prometheus in the client's place, with a token and a certificate of its own.
+/// Starts Prometheus in the client's namespace with its own token and certificate.
 async fn start(stage: &Stage, folder: &Path) -> Result<Running> {
     let lab = &stage.suite.lab;
     let place = folder.to_str().context("a folder with a plain name")?;

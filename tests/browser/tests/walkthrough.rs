@@ -194,7 +194,7 @@ async fn the_active_node_crashes(stage: &Stage) -> Result<()> {
     ensure!(answer.ok());
     stage.wait_matrix("web runs on node1", |row| row.state == "started" && row.owner == "node1").await?;
     picture(stage, "11-taken-over").await?;
-    // It fences by a reboot, as fence_xvm did: the crashed node comes back, and with "no failback" nothing moves again.
+    // Fencing reboots the node, as fence_xvm did. The node rejoins, and "no failback" keeps the service in place.
     if !stage.suite.lab.is_up(2) {
         stage.suite.lab.power_on(2)?;
     }
@@ -204,7 +204,7 @@ async fn the_active_node_crashes(stage: &Stage) -> Result<()> {
     picture(stage, "12-events").await
 }
 
-/// `clustat` says the same on both nodes.
+/// `clustat` agrees on both nodes.
 async fn agree(stage: &Stage, owner: &str) -> Result<()> {
     let wanted = Told { state: "started".to_owned(), owner: owner.to_owned() };
     for host in 1..=2 {

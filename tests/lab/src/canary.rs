@@ -39,9 +39,9 @@ pub fn files_with(folder: &Path, needle: &str) -> Vec<PathBuf> {
 /// Where a process had the secret.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Seen {
-    /// In its arguments, which everybody on the machine can read: the program's name.
+    /// In the arguments of the named program, which all users can read.
     Arguments(String),
-    /// In its environment, which root can read: the program's name.
+    /// In the environment of the named program, which root can read.
     Environment(String),
 }
 

@@ -1,6 +1,6 @@
 //! Control groups (version 2) of a lab: one per host and place, to freeze and to kill all its processes at once.
 //!
-//! No resource controllers are used. A host sees its own group as the root of its hierarchy and may make groups below.
+//! No resource controllers are used. A host sees its own group as the root of its hierarchy and may create subgroups.
 
 use std::fs;
 use std::io;
@@ -79,7 +79,7 @@ pub(crate) fn remove(group: &Path) -> Result<()> {
     }
 }
 
-/// Removes the groups that a host made below its own.
+/// Removes the subgroups that a host created.
 pub(crate) fn remove_below(group: &Path) -> Result<()> {
     let Ok(entries) = fs::read_dir(group) else { return Ok(()) };
     for entry in entries.flatten() {

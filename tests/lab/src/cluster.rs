@@ -1,5 +1,5 @@
-//! Our suite on a lab: hosts with corosync, rgmanager and a cluster.conf laid on their disks, as an administrator would lay them
-//! by hand. For tests and measurements that need no console; ricci and luci are not in the path.
+//! Runs the suite on a lab by writing the setup for corosync and rgmanager, including cluster.conf, directly to the
+//! hosts' disks. For tests and benchmarks that need no console; ricci and luci are not involved.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
@@ -20,21 +20,21 @@ pub const SERVICE_ADDRESS: &str = "10.77.0.100";
 /// Drop-in of rgmanager's unit on every host.
 pub const FIRST_DAEMON: &str = "/etc/systemd/system/rgmanager.service.d/lab.conf";
 
-/// A cluster forms within seconds; a machine under load gets more.
+/// A cluster forms within seconds; the margin is for loaded machines.
 const FORMING: Duration = Duration::from_secs(120);
-/// For an answer on the control socket.
+/// Response timeout on the control socket.
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 
-/// What the cluster shall be.
+/// Cluster settings.
 pub struct ClusterOptions {
     pub hosts: usize,
-    /// Nodes of cluster.conf that no host stands for: without votes, and away for ever.
+    /// Nodes in cluster.conf that have no host. They have no votes and never join.
     pub absent: usize,
-    /// Long enough that a busy machine is not taken for a dead host.
+    /// Long enough that a busy machine is not mistaken for a dead host.
     pub token_ms: u64,
     /// Two links per node.
     pub two_links: bool,
-    /// What stands inside `<rm>`.
+    /// The content of `<rm>`.
     pub rm: String,
     /// Attributes of the fence device instance of a host, e.g. ` delay="2"`.
     pub fence_extra: Vec<String>,
@@ -42,11 +42,11 @@ pub struct ClusterOptions {
     pub fence_password: String,
     /// Attributes of `<fence_daemon>`.
     pub fence_daemon: String,
-    /// Further files on every host's disk: path, content, mode.
+    /// Additional files on every host's disk: path, content, mode.
     pub files: Vec<(String, String, u32)>,
     /// Arguments of the daemon that the unit starts, until [`FIRST_DAEMON`] is removed.
     pub daemon_arguments: String,
-    /// What rgmanager logs, as in its `RGMANAGER_LOG`.
+    /// rgmanager's log level, in `RGMANAGER_LOG` format.
     pub log_level: String,
 }
 
@@ -110,7 +110,7 @@ impl ClusterOptions {
     }
 }
 
-/// The service `web`: an address, then a web server. `attributes` of the service, each with a blank before it.
+/// The service `web`: an address, then a web server. Each of the service's `attributes` needs a leading space.
 pub fn web_service(attributes: &str) -> String {
     format!(
         "    <service name=\"web\"{attributes}>\n      <ip address=\"{SERVICE_ADDRESS}/24\"/>\n      \
@@ -124,7 +124,7 @@ pub struct Cluster {
     pub options: ClusterOptions,
 }
 
-/// Where the programs of this build lie: beside the test or program that asks.
+/// The directory of this build's binaries, next to the calling test or program.
 pub fn built_programs() -> Result<PathBuf> {
     let me = std::env::current_exe().context("the path of this program is not known")?;
     let found = me.ancestors().skip(1).find(|folder| folder.join("rgmanager").is_file());
@@ -132,7 +132,7 @@ pub fn built_programs() -> Result<PathBuf> {
 }
 
 impl Cluster {
-    /// Lays everything on the hosts' disks and powers them on. Does not wait for the cluster.
+    /// Prepares the hosts' disks and powers them on. Does not wait for the cluster.
     pub fn boot(options: ClusterOptions) -> Result<Self> {
         Self::boot_named(options, LabOptions::hosts)
     }
@@ -165,10 +165,10 @@ impl Cluster {
         Ok(Self { lab, options })
     }
 
-    /// Asks the daemon of a host by its control socket, as root.
+    /// Sends a request to a host's daemon over its control socket, as root.
     pub fn ask(&self, host: usize, ask: &Ask) -> Result<Reply> {
         let init = self.lab.init(host).with_context(|| format!("{} has no power", host_name(host)))?;
-        // A socket with a path is found by its path alone, whatever the network it was made in.
+        // A socket with a path is reachable from any network namespace.
         let path = format!("/proc/{init}/root{SOCKET_PATH}");
         let mut stream = UnixStream::connect(&path).with_context(|| format!("cannot connect to {path}"))?;
         stream.set_read_timeout(Some(ANSWER_LIMIT))?;
@@ -180,7 +180,7 @@ impl Cluster {
         serde_json::from_str(&answer).with_context(|| format!("not an answer: {answer:?}"))
     }
 
-    /// Puts the options as they are now, as this version, into force through the daemon of a host.
+    /// Activates the current options as this configuration version through a host's daemon.
     pub fn put_conf(&self, host: usize, version: u64) -> Result<()> {
         let ask = Ask::PutConf { text: self.options.conf(version), origin: "the lab".into(), despite_agents: false };
         match self.ask(host, &ask)? {
@@ -189,7 +189,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until every host is a member in everybody's eyes and `web` is started; its owner.
+    /// Waits until all hosts see each other as members and `web` is started. Returns its owner.
     pub fn formed(&self) -> Result<usize> {
         let all: Vec<usize> = (1..=self.options.hosts).collect();
         all.iter().try_for_each(|&host| self.wait_members(host, &all, FORMING))?;
@@ -197,7 +197,7 @@ impl Cluster {
         self.owner(1, "web").context("a started service has an owner")
     }
 
-    /// The hosts that are not `of`.
+    /// All hosts except `of`.
     pub fn others(&self, of: usize) -> Vec<usize> {
         (1..=self.options.hosts).filter(|&host| host != of).collect()
     }
@@ -213,13 +213,13 @@ impl Cluster {
         seen.with_context(|| format!("node{host} says:\n{}\n{}", self.clustat(host), self.log(host)))
     }
 
-    /// Power commands that BMCs got so far: somebody fenced.
+    /// The power commands that the BMCs have received, which indicate fencing.
     pub fn fencings(&self) -> Result<Vec<String>> {
         let events = self.lab.events()?;
         Ok(events.lines().filter(|line| line.contains("bmc: set power")).map(str::to_owned).collect())
     }
 
-    /// What a host's `clustat` says, as data; `None` while it does not answer.
+    /// The parsed `clustat` output of a host; `None` if it does not respond.
     pub fn status(&self, host: usize) -> Option<ClusterStatus> {
         let said = self.lab.exec(Place::Host(host), &["clustat", "-o", "json"]).ok()?;
         serde_json::from_str(&said.stdout).ok()
@@ -230,7 +230,7 @@ impl Cluster {
         self.status(host)?.service(&ServiceName::parse(name)).cloned()
     }
 
-    /// Waits until `host` says that the service is in a state, and says who owns it.
+    /// Waits until `host` reports the service in a state. Returns the owner.
     pub fn wait_state(
         &self,
         host: usize,
@@ -246,7 +246,7 @@ impl Cluster {
         seen.with_context(|| format!("node{host} says:\n{}", self.clustat(host)))
     }
 
-    /// Waits until `host` says that exactly these hosts are members.
+    /// Waits until `host` reports exactly these hosts as members.
     pub fn wait_members(&self, host: usize, members: &[usize], limit: Duration) -> Result<()> {
         let wanted: Vec<NodeName> = members.iter().map(|&host| NodeName(host_name(host))).collect();
         let seen = wait_for(&format!("the members {members:?}"), limit, || {
@@ -276,7 +276,7 @@ impl Cluster {
         }
     }
 
-    /// rgmanager's journal of a host.
+    /// The rgmanager journal of a host.
     pub fn log(&self, host: usize) -> String {
         self.lab.journal(Place::Host(host), "rgmanager").unwrap_or_else(|error| format!("no log: {error:#}"))
     }

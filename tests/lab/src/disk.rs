@@ -1,7 +1,8 @@
 //! Host disks: creating them, and writing and reading files with the host on or off.
 //!
-//! The disk of a host is the upper side of its overlay. While the host has power, files go through the host's own root,
-//! as changes below a mounted overlay are undefined; paths are always resolved inside that root, never on the machine.
+//! The disk of a host is the upper layer of its overlay. While the host has power, files go through the host's own
+//! root, as changes below a mounted overlay are undefined; paths are always resolved inside that root, never on the
+//! machine.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -52,7 +53,7 @@ pub(crate) fn lay_out(folder: &Path, host: usize) -> Result<()> {
     Ok(())
 }
 
-/// The disk of a host without power.
+/// The disk of a powered-off host.
 pub(crate) struct Disk {
     pub(crate) upper: PathBuf,
     pub(crate) layers: Vec<PathBuf>,

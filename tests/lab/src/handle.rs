@@ -39,11 +39,11 @@ pub struct Lab {
     /// The `lab` binary as the keeper runs it, even if the file was replaced meanwhile.
     binary: File,
     hosts: usize,
-    /// luci has a machine of its own.
+    /// luci runs on a separate machine.
     console: bool,
     /// Layers of the system that the hosts boot.
     image: Vec<PathBuf>,
-    /// The hosts have kernels of their own.
+    /// The hosts run their own kernels.
     has_kernels: bool,
     /// The keeper, whose input this handle keeps open, if the handle owns the lab.
     owned: Option<Child>,
@@ -72,12 +72,12 @@ impl Lab {
         Lab::start(options, true)
     }
 
-    /// Makes a lab that lives until [`Lab::down`] or `lab down`.
+    /// Creates a lab that runs until [`Lab::down`] or `lab down`.
     pub fn create_detached(options: LabOptions) -> Result<Lab> {
         Lab::start(options, false)
     }
 
-    /// A handle of a running lab, without owning it.
+    /// Attaches to a running lab without taking ownership.
     pub fn attach(name: &str) -> Result<Lab> {
         let folder = sweep::base_folder().join(name);
         let Some(keeper) = sweep::keeper_of(&folder) else {
@@ -116,7 +116,7 @@ impl Lab {
         self.folder.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
-    /// Folder of the lab, gone when the lab ends.
+    /// The lab's directory, removed at shutdown.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
@@ -135,7 +135,7 @@ impl Lab {
         PathBuf::from(format!("/proc/self/fd/{}", self.binary.as_raw_fd()))
     }
 
-    /// Process id, on the machine, of a host's pid 1; `None` without power.
+    /// Process id, on the machine, of a host's pid 1; `None` if it is off.
     pub fn init(&self, host: usize) -> Option<u32> {
         fs::read_to_string(self.place(host).join("init")).ok()?.parse().ok()
     }
@@ -256,7 +256,7 @@ impl Lab {
         self.act(&Request::Restore { host })
     }
 
-    /// Gives a host without power a fresh disk.
+    /// Resets the disk of a powered-off host.
     pub fn wipe(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Wipe { host })
     }
@@ -305,7 +305,7 @@ impl Lab {
         Disk { upper: self.place(host).join("disk"), layers: self.image.clone() }
     }
 
-    /// Writes a file in a host, with or without power.
+    /// Writes a file on a host, whether it is on or off.
     pub fn put(&self, host: usize, path: impl AsRef<Path>, content: impl AsRef<[u8]>, mode: u32) -> Result<()> {
         match self.init(host) {
             Some(_) if self.is_emulated(host) => self.put_in_guest(host, path.as_ref(), content.as_ref(), mode),
@@ -314,7 +314,7 @@ impl Lab {
         }
     }
 
-    /// Reads a file of a host, with or without power.
+    /// Reads a file from a host, whether it is on or off.
     pub fn get(&self, host: usize, path: impl AsRef<Path>) -> Result<String> {
         let content = match self.init(host) {
             Some(_) if self.is_emulated(host) => {
@@ -338,7 +338,7 @@ impl Lab {
         Ok(())
     }
 
-    /// Boot id that a host shows now.
+    /// The current boot ID of a host.
     pub fn boot_id(&self, host: usize) -> Result<String> {
         if self.is_emulated(host) {
             return Ok(self.get(host, "/proc/sys/kernel/random/boot_id")?.trim().to_owned());
@@ -352,7 +352,7 @@ impl Lab {
         self.folder.join("hosts").join(place.name()).join("disk")
     }
 
-    /// The journal of a unit, over all boots, with or without power.
+    /// The journal of a unit across all boots, whether the host is on or off.
     pub fn journal(&self, place: Place, unit: &str) -> Result<String> {
         let host = self.machine(place).with_context(|| format!("{} has no journal", place.name()))?;
         let words = ["journalctl", "--no-pager", "--output=short-precise", "--unit", unit];
@@ -425,7 +425,7 @@ fn check(options: &LabOptions) -> Result<()> {
     Ok(())
 }
 
-/// Makes the folder of a new lab.
+/// Creates the directory of a new lab.
 fn make_folder(name: &str) -> Result<PathBuf> {
     let base = sweep::base_folder();
     // Retry, because another lab that is shutting down may remove the empty base directory.

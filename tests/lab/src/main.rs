@@ -25,16 +25,16 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Make a lab of N powered hosts, node1 to nodeN, each with a BMC; it lives until `lab down`.
+    /// Create a lab of N running hosts, node1 to nodeN, each with a BMC; it runs until `lab down`.
     Up {
         hosts: usize,
-        /// One more machine, `luci`, for the console.
+        /// Add a machine, `luci`, for the console.
         #[arg(long)]
         console: bool,
-        /// Give each host a kernel of its own, in QEMU.
+        /// Run each host in QEMU with its own kernel.
         #[arg(long)]
         kernel: bool,
-        /// Stay in the foreground; the lab ends with this process, however it ends.
+        /// Stay in the foreground; the lab shuts down when this process exits or is killed.
         #[arg(long)]
         foreground: bool,
     },
@@ -162,7 +162,7 @@ fn run(arguments: Arguments) -> Result<i32> {
     Ok(0)
 }
 
-/// Until a signal ends the process.
+/// Blocks until a signal terminates the process.
 fn wait_for_ever() -> ! {
     loop {
         std::thread::park();

@@ -12,16 +12,13 @@ use anyhow::{Context, Result, anyhow, bail};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags};
 
 /// Moves the calling thread into new namespaces.
-#[expect(
-    deprecated,
-    reason = "the successor is unsafe only for the shared file table, which is never among the flags here"
-)]
+#[expect(deprecated, reason = "the replacement is unsafe only when unsharing the file table, which is never done here")]
 pub(crate) fn unshare(flags: UnshareFlags) -> Result<()> {
     assert!(!flags.contains(UnshareFlags::FILES), "the file table stays shared");
     rustix::thread::unshare(flags).with_context(|| format!("cannot make namespaces {flags:?}"))
 }
 
-/// Makes a network namespace with its loopback up.
+/// Creates a network namespace with its loopback up.
 pub(crate) fn create() -> Result<File> {
     let file = std::thread::spawn(|| -> Result<File> {
         unshare(UnshareFlags::NEWNET)?;
@@ -33,7 +30,7 @@ pub(crate) fn create() -> Result<File> {
     Ok(file)
 }
 
-/// Puts the calling thread into a network namespace for good.
+/// Moves the calling thread into a network namespace permanently.
 pub(crate) fn enter(namespace: impl AsFd) -> Result<()> {
     rustix::thread::move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
         .context("cannot enter a network namespace")

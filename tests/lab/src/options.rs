@@ -1,6 +1,6 @@
-//! What a lab is made from: options given by the caller, and the same as stored for the keeper.
+//! Lab options, as given by the caller and as stored for the keeper.
 //!
-//! `LabOptions` is filled by whoever creates a lab and read once; the keeper finds it as `lab.json` in the folder.
+//! The creator of a lab fills in `LabOptions`. The keeper reads them once from `lab.json` in the lab's directory.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::image;
 use crate::plan::CONSOLE;
 
-/// What a new lab shall be. `LabOptions::hosts(3)` and the methods below.
+/// Options for a new lab. Start with `LabOptions::hosts(3)` and chain the methods below.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LabOptions {
     /// Name, unique among the running labs of the machine; `None` picks one.
@@ -22,23 +22,23 @@ pub struct LabOptions {
     pub powered: bool,
     /// Start a BMC per host.
     pub bmcs: bool,
-    /// One more machine, for luci: [`crate::Place::Luci`] is then a booted host and not only a place in the network.
+    /// Add a machine for luci: [`crate::Place::Luci`] is then a booted host and not only a place in the network.
     pub console: bool,
-    /// Layers of the Debian system that the hosts boot, the uppermost first; found by itself if empty.
+    /// Layers of the Debian system that the hosts boot, the uppermost first; detected automatically if empty.
     pub image: Vec<PathBuf>,
     /// Folder with the kernel of the hosts; without one they share the machine's.
     pub kernel: Option<PathBuf>,
     /// Only for hosts with a kernel of their own.
     pub disks: Vec<DiskOptions>,
-    /// Further folders or files of the machine, seen read-only by the hosts at the second path.
+    /// Additional directories or files of the machine, mounted read-only on the hosts at the second path.
     pub binds: Vec<(PathBuf, PathBuf)>,
-    /// Units that every host starts at boot, beside those that their packages enable.
+    /// Units that every host starts at boot, in addition to those that their packages enable.
     pub enabled: Vec<String>,
-    /// Units that no host starts, whatever their packages want.
+    /// Units that no host starts, even if their packages enable them.
     pub masked: Vec<String>,
-    /// Files laid on every host's disk before the first boot: path, content, mode.
+    /// Files written to every host's disk before the first boot: path, content, mode.
     pub files: Vec<(PathBuf, String, u32)>,
-    /// Time between power on and the start of systemd: what real firmware and a real kernel would take.
+    /// Delay between power-on and the start of systemd, to simulate firmware and kernel startup.
     pub boot_delay: Duration,
 }
 
@@ -95,7 +95,7 @@ impl LabOptions {
         self
     }
 
-    /// Gives each host a kernel of its own, in QEMU. `cargo xtask lab --kernel` makes what is needed.
+    /// Runs each host in QEMU with its own kernel. `cargo xtask lab --kernel` builds the prerequisites.
     pub fn with_kernels(mut self) -> Result<LabOptions> {
         let kernel = image::find_kernel()?;
         self.image = image::find()?;
@@ -104,7 +104,7 @@ impl LabOptions {
         Ok(self)
     }
 
-    /// Adds a disk that all hosts with kernels of their own reach.
+    /// Adds a disk shared by all hosts that run their own kernel.
     pub fn disk(mut self, serial: impl Into<String>, size_mb: u64) -> LabOptions {
         self.disks.push(DiskOptions { serial: serial.into(), size_mb, host: None });
         self
@@ -117,7 +117,7 @@ impl LabOptions {
         self
     }
 
-    /// Shows a folder or file of the machine to the hosts, read-only.
+    /// Bind-mounts a directory or file of the machine on the hosts, read-only.
     pub fn bind(mut self, from: impl Into<PathBuf>, to: impl Into<PathBuf>) -> LabOptions {
         self.binds.push((from.into(), to.into()));
         self

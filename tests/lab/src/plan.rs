@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-/// Host numbers run from 1 to this; more would run into the BMCs' addresses.
+/// The highest host number; higher ones would collide with the BMC addresses.
 pub const MAX_HOSTS: usize = 64;
 
 /// Number of luci's machine in a lab that has one; its addresses are those of [`Place::Luci`]. It has no BMC.

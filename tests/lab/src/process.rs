@@ -8,7 +8,7 @@ use std::path::Path;
 /// Start time of a live process in clock ticks since boot; `None` when it is gone or a zombie.
 fn started(pid: u32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The command name may hold blanks and brackets; the fields after its closing bracket are plain.
+    // The command name may contain spaces and parentheses, so parse from its closing parenthesis.
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     if matches!(fields.next()?, "Z" | "X") {
         return None;

@@ -33,7 +33,7 @@ const AGREED: [&str; 15] = [
     include_str!("inside/switch.rs"),
 ];
 
-/// Tells builds apart whose keepers behave differently.
+/// Distinguishes builds whose keepers behave differently.
 pub(crate) fn fingerprint() -> String {
     let mut hasher = DefaultHasher::new();
     AGREED.hash(&mut hasher);
@@ -104,7 +104,7 @@ pub(crate) enum Reply {
 pub struct HostState {
     /// Number of the host.
     pub host: usize,
-    /// Has power.
+    /// Powered on.
     pub on: bool,
     /// Process id of its pid 1, as the machine sees it.
     pub init: Option<u32>,

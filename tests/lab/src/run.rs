@@ -26,7 +26,7 @@ const RUN_LIMIT: Duration = Duration::from_secs(60);
 /// The process in the host enforces the limit; if it is frozen, the caller does, this much later.
 const FROZEN_GRACE: Duration = Duration::from_secs(1);
 
-/// A command that has ended.
+/// A finished command.
 #[derive(Clone, Debug)]
 pub struct Finished {
     /// Exit code; 128 + signal when a signal ended it, 124 on timeout, 127 when it could not be started.
@@ -51,7 +51,7 @@ impl Finished {
     }
 }
 
-/// A long-running command; ended when dropped.
+/// A long-running command; killed when dropped.
 #[derive(Debug)]
 pub struct Running {
     child: Child,
@@ -131,12 +131,12 @@ impl Lab {
         Ok(command)
     }
 
-    /// Runs a command to its end, for at most a minute.
+    /// Runs a command with a one-minute timeout.
     pub fn exec<S: AsRef<OsStr>>(&self, place: Place, words: &[S]) -> Result<Finished> {
         self.exec_within(RUN_LIMIT, place, words)
     }
 
-    /// Runs a shell script to its end, for at most a minute.
+    /// Runs a shell script with a one-minute timeout.
     pub fn sh(&self, place: Place, script: &str) -> Result<Finished> {
         self.exec(place, &["sh", "-c", script])
     }
@@ -199,7 +199,7 @@ fn text(file: &mut File) -> Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Waits for the end of a child for at most `limit`.
+/// Waits up to `limit` for a child to exit.
 pub(crate) fn ended_within(child: &Child, limit: Duration) -> Result<bool> {
     let pid = Pid::from_raw(child.id().try_into()?).context("a process id is not 0")?;
     let pidfd = rustix::process::pidfd_open(pid, PidfdFlags::empty())?;

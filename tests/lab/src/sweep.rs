@@ -19,7 +19,7 @@ pub fn base_folder() -> PathBuf {
     std::env::var_os("LAB_DIR").map_or_else(|| std::env::temp_dir().join("cluster-lab"), PathBuf::from)
 }
 
-/// The keeper of the lab in a folder, if it lives.
+/// The keeper of the lab in a folder, if it is running.
 pub(crate) fn keeper_of(folder: &Path) -> Option<u32> {
     process::read_identity(&folder.join("keeper"))
 }

@@ -1,6 +1,6 @@
 //! A short run of random faults; `cargo xtask chaos` does longer ones.
 
-#![expect(clippy::print_stderr, reason = "what happened is shown when the test fails")]
+#![expect(clippy::print_stderr, reason = "the output helps to diagnose a failure")]
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Everyday commands on lab hosts: their exact output, and the exit codes that scripts check.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ impl Day {
         (code.parse().unwrap(), out.to_owned(), done.stderr)
     }
 
-    /// Exactly this on standard output, nothing on standard error.
+    /// Expects exactly this on standard output and nothing on standard error.
     fn says(&self, host: usize, line: &str, code: i32, out: &str) {
         let told = self.run(host, line);
         assert_eq!(told, (code, out.to_owned(), String::new()), "{line} on host {host}\n{}", self.cluster.log(host));

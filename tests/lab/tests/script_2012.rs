@@ -1,5 +1,5 @@
 //! A script that an administrator wrote for RHEL 6, parsing what the commands print and trusting their exit codes, runs
-//! unchanged on today's cluster.
+//! unchanged on this cluster.
 
 use lab::Place;
 use lab::cluster::{Cluster, ClusterOptions};
@@ -16,7 +16,8 @@ fn a_script_of_2012_runs_unchanged() {
     for host in 1..=3 {
         cluster.lab.sh_ok(Place::Host(host), &format!("echo 'ricci:{PASSWORD}' | chpasswd")).unwrap();
     }
-    // By hand, and by cron: no terminal, and hardly any environment. The PATH is that of RHEL's /etc/crontab.
+    // Run it manually and as cron would, with no terminal and a minimal environment. The PATH comes from RHEL's
+    // /etc/crontab.
     let cron = "env -i HOME=/root LOGNAME=root SHELL=/bin/sh PATH=/sbin:/bin:/usr/sbin:/usr/bin";
     for environment in ["HOME=/root", cron] {
         let typed = format!("{environment} /root/exercise.sh node1 {PASSWORD}");

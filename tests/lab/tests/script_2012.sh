@@ -1,6 +1,7 @@
 #!/bin/sh
-# Monthly exercise: moves the web service to another node, adds a service and takes it away again, and checks at every step
-# what the cluster says. Written for RHEL 6. Usage: exercise.sh NODE PASSWORD (NODE runs ricci; password of its user ricci)
+# Monthly exercise: moves the web service to another node, adds and removes a service, and checks the cluster status at
+# every step. Written for RHEL 6.
+# Usage: exercise.sh NODE PASSWORD (NODE runs ricci; password of its user ricci)
 NODE=$1
 PASS=$2
 PATH=$PATH:/usr/sbin:/sbin
@@ -11,7 +12,7 @@ die() {
     exit 1
 }
 
-# attribute GROUP NAME: of a service in the XML of clustat
+# attribute GROUP NAME: prints an attribute of a service from clustat's XML
 attribute() {
     clustat -x | grep "<group name=\"$1\"" | sed -e "s/.* $2=\"\([^\"]*\)\".*/\1/"
 }
@@ -20,7 +21,7 @@ clustat -Q || die "no quorum"
 clustat -fx | grep -q '<quorum quorate="1" groupmember="1"/>' || die "this node is no member of the group"
 clustat | grep -q '^Member Status: Quorate$' || die "clustat does not say that there is quorum"
 
-# What everybody does before touching anything.
+# The usual checks before making changes.
 ccs -h "$NODE" -p "$PASS" --getconf > /root/cluster.conf.saved || die "--getconf"
 grep -q '</cluster>' /root/cluster.conf.saved || die "--getconf is not whole"
 configured=$(ccs -h "$NODE" --lsnodes | cut -d: -f1 | sort | xargs)
@@ -30,7 +31,7 @@ configured=$(ccs -h "$NODE" --lsnodes | cut -d: -f1 | sort | xargs)
 [ "$(cman_tool nodes | awk '$2 == "M" { print $6 }' | wc -w)" -eq "$(clustat -x | grep '<node ' | grep -c 'state="1"')" ] ||
     die "cman_tool nodes"
 
-# The check of the monitoring: whatever is started is on a node that is online, and nothing has failed.
+# Monitoring check: every started service is on an online node, and none has failed.
 clustat | awk '$1 ~ /^(service|vm):/ { print $1, $2, $3 }' > /tmp/services
 [ -s /tmp/services ] || die "no services"
 while read -r svc node state; do
@@ -40,7 +41,7 @@ while read -r svc node state; do
     esac
 done < /tmp/services
 
-# Where does it run, where else could it?
+# Find the current owner and another eligible node.
 owner=$(attribute service:web owner)
 [ "$(attribute service:web state)" = 112 ] || die "service:web is not started"
 target=$(clustat -x | grep '<node ' | grep 'state="1"' | grep 'rgmanager="1"' |
@@ -60,7 +61,7 @@ rc=$?
 [ "$(attribute service:web last_owner)" = "$owner" ] || die "the last owner is wrong"
 clustat -s web > /dev/null || die "clustat -s web gave $?"
 
-# A new service, by hand.
+# Add a service manually.
 before=$(cman_tool version | awk '{ print $3 }')
 ccs -h "$NODE" -p "$PASS" --addservice backup autostart=0 recovery=relocate || die "--addservice"
 ccs -h "$NODE" -p "$PASS" --addsubservice backup ip address=10.77.0.101/24 || die "--addsubservice"
@@ -72,7 +73,7 @@ after=$(cman_tool version | awk '{ print $3 }')
 grep -q "config_version=\"$after\"" /etc/cluster/cluster.conf || die "cluster.conf has not version $after"
 ccs -h "$NODE" --lsservices | grep -q '^service: .*name=backup' || die "--lsservices does not list it"
 
-# Its nodes take the change one after another.
+# The nodes apply the change one after another.
 i=0
 until clustat -s backup > /dev/null 2>&1 || [ $? -eq 119 ] || [ $i -ge 60 ]; do
     i=$((i + 1))
@@ -83,10 +84,10 @@ if clusvcadm -e backup -m "$owner" > /dev/null; then
 else
     die "clusvcadm -e gave $?"
 fi
-# Enabling what runs already is no failure.
+# Enabling a running service is not an error.
 clusvcadm -e backup > /dev/null || die "clusvcadm -e of a started service gave $?"
 [ "$(attribute service:backup owner)" = "$owner" ] || die "service:backup is not on $owner"
-# Hands off during the night's work: frozen, looked at, thawed.
+# Nightly maintenance: freeze, check, unfreeze.
 clusvcadm -Z backup > /dev/null || die "clusvcadm -Z gave $?"
 [ "$(clustat | awk '$1 == "service:backup" { print $4 }')" = "[Z]" ] || die "clustat does not show that it is frozen"
 clusvcadm -r backup > /dev/null
@@ -108,7 +109,7 @@ online=$(clustat -x | grep '<node ' | grep -c 'state="1"')
 [ "$(fence_tool ls | awk '/^victim count/ { print $3 }')" -eq 0 ] || die "somebody is being fenced"
 
 ccs -h "$NODE" --rmservice backup || die "--rmservice"
-# The other nodes take the change a moment later than NODE.
+# The other nodes apply the change a moment later than NODE.
 for i in 1 2 3 4 5 6 7 8 9 10; do
     clustat -s backup > /dev/null 2>&1
     rc=$?

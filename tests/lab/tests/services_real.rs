@@ -2,11 +2,7 @@
 //! databases are on file systems that all hosts reach (loop devices, as a shared disk is), and a client keeps writing
 //! until the power is cut: no row that was committed may be missing afterwards.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test stops where it cannot look, and tells what it counted"
-)]
+#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the test prints its counts")]
 
 use std::process::Command;
 use std::sync::Arc;
@@ -57,7 +53,7 @@ fn run(command: &mut Command) -> String {
     said
 }
 
-/// Makes both databases on the shared disks, with the programs and users of the hosts.
+/// Creates both databases on the shared disks, with the programs and users of the hosts.
 const MAKE_DATABASES: &str = r#"
 set -eu
 mount "$1" /srv/maria

@@ -1,6 +1,6 @@
 //! The daemon is killed or exits on lab hosts: no accepted request is lost, and services keep running.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
@@ -25,7 +25,7 @@ fn daemon(cluster: &Cluster, host: usize) -> Option<String> {
     found.ok().then(|| found.stdout.trim().to_owned())
 }
 
-/// `kill -9`, and waits until the daemon that was started after it answers as a member.
+/// Sends `kill -9` and waits until the replacement daemon responds as a member.
 fn kill(cluster: &Cluster, host: usize) -> SystemTime {
     let before = daemon(cluster, host).expect("a daemon runs");
     let at = SystemTime::now();
@@ -76,7 +76,7 @@ fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fai
     for round in 0..2 {
         for host in 1..=cluster.options.hosts {
             let before = daemon(&cluster, host).expect("a daemon runs");
-            // The unit as it is packaged, from here on.
+            // From here on, use the packaged unit.
             let reload = format!("rm -f {FIRST_DAEMON}; systemctl daemon-reload; systemctl reload rgmanager");
             cluster.lab.sh_ok(Place::Host(host), &reload).unwrap();
             let now = wait_for("another daemon", SOON, || daemon(&cluster, host).filter(|pid| *pid != before)).unwrap();

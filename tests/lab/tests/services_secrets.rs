@@ -1,7 +1,7 @@
 //! Tests for leaked secrets on lab hosts. After a fencing and a start that use them, secrets appear only in the nodes'
 //! secret files, in the device itself and in an agent's environment.
 
-#![expect(clippy::print_stdout, reason = "the counts are what is looked for in the output")]
+#![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -58,7 +58,7 @@ esac
 fn leaks(folder: &Path, needle: &str) -> Vec<PathBuf> {
     let must = |path: &Path| {
         let text = path.to_string_lossy();
-        // The nodes' secrets, the device itself, and what the test handed to the lab.
+        // Skip the nodes' secret files, the device itself, and the test's input to the lab.
         text.contains("/disk/etc/cluster/secrets/") || text.contains("/bmc/") || text.ends_with("/lab.json")
     };
     files_with(folder, needle).into_iter().filter(|path| !must(path)).collect()

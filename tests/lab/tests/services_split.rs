@@ -1,6 +1,6 @@
-//! Two hosts that do not hear each other, while both can fence: one of them lives, and never do both serve.
+//! Two hosts lose contact while both can fence: one survives, and they never run the service at the same time.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use lab::Nic;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 
 const SOON: Duration = Duration::from_secs(120);
-/// How often they lose each other; `LAB_ROUNDS=20` for another number.
+/// Number of splits; override with `LAB_ROUNDS=20`.
 const ROUNDS: usize = 5;
 
 fn rounds() -> usize {
@@ -25,7 +25,7 @@ fn two_hosts_that_lose_each_other_never_both_serve_and_never_both_die() {
     cluster.formed().unwrap();
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        // Somebody must have power at every moment.
+        // At least one host must be powered on at all times.
         let dark = scope.spawn(|| {
             while !over.load(Ordering::SeqCst) {
                 if (1..=2).all(|host| !cluster.lab.is_up(host)) {
@@ -61,7 +61,7 @@ fn one_round(cluster: &Cluster, round: usize) {
     });
     let boots = || cluster.lab.state().unwrap().hosts.iter().map(|host| host.boots).collect::<Vec<_>>();
     let before = boots();
-    // The service network and the ring are cut; the BMCs' network lives.
+    // The service network and the ring are cut; the BMC network stays up.
     cluster.lab.partition(&[&[1], &[2]], &[Nic::Ring0, Nic::Ring1]).unwrap();
     let fenced = lab::wait_for("one of them to be fenced", SOON, || (boots() != before).then(boots));
     let after = fenced.unwrap_or_else(|error| {

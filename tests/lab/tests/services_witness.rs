@@ -1,8 +1,8 @@
 //! False fencing success on lab hosts: the BMC accepts the command and reports the power as off, but does nothing. With
 //! `require_witness` that report starts no recovery, and the node disproves it when it reconnects.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
-#![expect(clippy::print_stdout, reason = "the counts are what is looked for in the output")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+#![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
 use std::time::Duration;
 

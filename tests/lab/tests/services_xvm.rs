@@ -1,7 +1,7 @@
 //! fence_xvm end to end: the packaged agent on hosts of the lab, the packaged fence_virtd on another machine of their
 //! network, and libvirt's built-in test driver for the virtual machines (fencing.md#fence_xvm).
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::path::Path;
 use std::time::Duration;
@@ -82,7 +82,7 @@ fn machines_are_fenced_over_multicast_by_the_packaged_programs() {
     assert!(run("fence_node -S node2").stderr.contains("success off"), "the machine is off, and that is no failure");
     assert!(run("fence_xvm -o on -H vm2").ok());
 
-    // A machine that the host does not have cannot be fenced; its status says "off", which therefore proves nothing.
+    // A machine unknown to the host cannot be fenced but is reported as "off", so that status proves nothing.
     lab.put(1, "/etc/cluster/cluster.conf", conf("vm9"), 0o600).unwrap();
     assert!(run("fence_node -S node2").stderr.contains("success off"));
     let wrong = run("fence_node node2");

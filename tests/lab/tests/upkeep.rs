@@ -1,8 +1,8 @@
 //! Measures the service outage of each maintenance operation: the table in `docs/operating/maintenance.md`.
 //! `UPDATE_EXPECT=1` writes it with the seconds measured.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
-#![expect(clippy::print_stderr, reason = "what was measured is shown when the test fails")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+#![expect(clippy::print_stderr, reason = "the measurements help to diagnose a failure")]
 
 use std::fs;
 use std::net::SocketAddrV4;

@@ -2,7 +2,7 @@
 //! Ctrl-C (or SIGTERM) and leaves nothing behind.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
-#![expect(clippy::print_stdout, reason = "the demo talks to the person who started it")]
+#![expect(clippy::print_stdout, reason = "the demo prints to the terminal")]
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const PASSWORD: &str = "admin-of-the-demo";
 
 #[derive(Parser)]
 struct Arguments {
-    /// How many hosts.
+    /// Number of hosts.
     #[arg(long, default_value_t = 3)]
     hosts: usize,
     /// Port of luci on 127.0.0.1.
@@ -65,7 +65,7 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-/// The cluster.conf that luci made, with the fencing and the service of the sample in it.
+/// The cluster.conf that luci generated, plus the sample's fencing and service.
 fn with_services(text: &str, wanted: &ClusterOptions) -> String {
     let version = text
         .split_once("config_version=\"")

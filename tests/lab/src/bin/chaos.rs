@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 //! Injects random faults on three hosts and reports the results. Run by `cargo xtask chaos`.
 
-#![expect(clippy::print_stdout, reason = "the story goes to the person who asked for it")]
+#![expect(clippy::print_stdout, reason = "the program prints its report to the terminal")]
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -60,7 +60,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// How many faults there were.
+    /// Total number of faults.
     pub fn total(&self) -> u32 {
         self.faults.values().sum()
     }

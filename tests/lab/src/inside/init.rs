@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 //! pid 1 of a host until it becomes systemd: mounts the host's root, moves into it and runs /sbin/init.
 //!
-//! Started by the maker of the host in fresh namespaces. The root is an overlay: the Debian image below, the host's
+//! Started by the host's maker process in fresh namespaces. The root is an overlay: the Debian image below, the host's
 //! disk above. What is written there survives a power cut; /run, /tmp, /dev, /mnt and /media do not.
 
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -20,7 +20,7 @@ use crate::options::LabOptions;
 use crate::plan;
 use crate::run::SYSTEM_PATH;
 
-/// Where a host keeps the boot id that it shows as the kernel's.
+/// The file that backs a host's simulated kernel boot ID.
 pub(crate) const BOOT_ID: &str = "/run/.boot_id";
 
 /// The socket to which systemd reports the end of the boot, as a host and as the machine sees it.
@@ -82,7 +82,7 @@ fn mount_volatile(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A /dev of its own: no disks, no watchdog, no kvm; own terminals, shared memory and message queues.
+/// Creates a private /dev with terminals, shared memory and message queues, but no disks, watchdog or kvm.
 fn make_devices(root: &Path) -> Result<()> {
     let dev = root.join("dev");
     for (name, major, minor) in
@@ -116,7 +116,7 @@ fn mount_kernel(root: &Path) -> Result<()> {
     mount("proc", &proc, "proc", safe, "")?;
     mount("sysfs", &sys, "sysfs", safe | MountFlags::RDONLY, "")?;
     mount("cgroup2", &sys.join("fs/cgroup"), "cgroup2", safe, "")?;
-    // Only the settings of the network belong to the host.
+    // Only the network settings are private to the host.
     let (settings, network) = (proc.join("sys"), proc.join("sys/net"));
     bind(&settings, &settings, false)?;
     bind(&network, &network, false)?;

@@ -1,5 +1,4 @@
-//! The keeper of a lab: holds its namespaces, switches its hosts, answers requests, and takes everything down in the
-//! end.
+//! The keeper of a lab: holds its namespaces, controls host power, serves requests, and cleans up at shutdown.
 //!
 //! Started by the handle that creates a lab. An owned keeper reads its standard input, which nobody writes to: EOF
 //! means that the owner has exited or was killed. Every process of the lab dies with the keeper, and with them the
@@ -33,7 +32,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// A line in events.log.
+    /// Appends a line to events.log.
     pub(super) fn event(&self, what: &str) {
         let mut events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
         let _ = writeln!(events, "{:.4} {what}", epoch_s(SystemTime::now()));
@@ -43,7 +42,7 @@ impl Shared {
 struct Keeper {
     name: String,
     boot_delay: Duration,
-    /// Open as long as the lab lives.
+    /// Kept open for the lifetime of the lab.
     _image: Vec<File>,
     shared: Arc<Shared>,
     hosts: Vec<Arc<Power>>,

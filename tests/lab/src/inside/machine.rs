@@ -1,8 +1,8 @@
-//! A host with a kernel of its own: QEMU takes the place of the process that becomes systemd.
+//! A host that runs its own kernel: QEMU replaces the process that would execute systemd.
 //!
-//! The maker of the host calls [`boot`] and waits for the end of QEMU. The disk is that of every host, an overlay on the machine,
-//! which the guest sees by 9p; cables, power and BMC are the same, too. Commands come in over TCP, on an address that reaches the
-//! guest from its own network namespace only, so that they work while its cables are cut.
+//! The host's maker process calls [`boot`] and waits for QEMU to exit. As on other hosts, the disk is an overlay on the
+//! machine; the guest mounts it over 9p. Cables, power and BMC also work the same way. Commands arrive over TCP at an
+//! address that is reachable only from the host's own network namespace, so they still work when its cables are cut.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv6Addr, Shutdown, SocketAddrV6, TcpStream};
@@ -22,17 +22,17 @@ use crate::plan::{self, Nic};
 
 /// Where `/lab/run` listens.
 const PORT: u16 = 514;
-/// Index of the bridge to the management interface; an address that belongs to a link is used with it.
+/// Index of the bridge to the management interface, used as the scope of the link-local address.
 const BRIDGE: u32 = 102;
 /// Exit code of timeout(1) when it had to kill the command.
 const KILLED: i32 = 137;
-/// Between two attempts to reach a host that boots.
+/// Delay between connection attempts while a host boots.
 const PAUSE: Duration = Duration::from_millis(200);
-/// For a command without a limit.
+/// The timeout for commands that specify none.
 const LONG_S: u64 = 24 * 3600;
 
 const MEMORY_MB: &str = "768";
-/// A plain processor: without KVM every feature costs time.
+/// Use a basic CPU model, because every feature slows down emulation without KVM.
 const ARGUMENTS: &str = "-nodefaults -no-user-config -display none -machine q35,usb=off,sata=off,smbus=off,vmport=off,hpet=off \
     -accel tcg,thread=multi,tb-size=256 -cpu Nehalem,+rdrand -smp 1 -device i6300esb";
 /// With `norandmaps`, QEMU reuses translated code when a program runs again, which halves the time of agents.
@@ -91,7 +91,7 @@ pub(super) fn report_boot(folder: &Path, host: usize) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command and hands on what it prints; the caller is in the network namespace of the host.
+/// Runs a command and forwards its output; the caller is in the network namespace of the host.
 pub(super) fn run_command(host: usize, limit: Duration, words: &[String]) -> Result<i32> {
     let words: Vec<String> = words.iter().map(|word| format!("'{}'", word.replace('\'', r"'\''"))).collect();
     let (code, stdout, stderr) = run(host, limit, &format!("exec {}", words.join(" ")))?;
@@ -119,12 +119,12 @@ fn run(host: usize, limit: Duration, script: &str) -> Result<(i32, Vec<u8>, Vec<
     Ok((code.parse()?, stdout, stderr))
 }
 
-/// The guest's own hardware address: a bridge keeps frames to those of its ports.
+/// The guest needs its own MAC address, because a bridge does not forward frames addressed to its ports.
 fn guest_address(host: usize, nic: Nic) -> String {
     format!("52:54:00:50:{:02x}:{host:02x}", nic.index())
 }
 
-/// The address that the kernel makes from the hardware address of the management interface.
+/// The link-local address that the kernel derives from the management interface's MAC address.
 fn link_address(host: usize) -> Ipv6Addr {
     let last = u16::try_from(Nic::Management.index() << 8 | host).unwrap_or(u16::MAX);
     Ipv6Addr::new(0xfe80, 0, 0, 0, 0x5054, 0x00ff, 0xfe50, last)

@@ -51,7 +51,7 @@ struct State {
     running: bool,
     /// The host should be on. If it exits while this is set, check for reboot(2).
     wanted: bool,
-    /// Switched on while it was going down by itself.
+    /// Power-on was requested while the host was shutting itself down.
     pressed: bool,
     init: Option<u32>,
     /// systemd has finished booting.
@@ -109,7 +109,7 @@ impl Power {
         Ok(())
     }
 
-    /// Waits until a host that has power has booted.
+    /// Waits until a powered-on host has booted.
     pub(super) fn wait_booted(&self, delay: Duration) -> Result<f64> {
         let name = plan::host_name(self.host);
         let start = Instant::now();
@@ -278,7 +278,7 @@ impl Power {
     }
 }
 
-/// Waits until systemd reports that the boot is over; false if the host ended before.
+/// Waits until systemd reports that booting is complete; false if the host exits first.
 fn is_booted(output: &BufReader<ChildStdout>, notices: &UnixDatagram) -> bool {
     let mut notice = [0; 4096];
     loop {

@@ -1,5 +1,5 @@
-//! The process between keeper and host: makes the host's namespaces, waits for its cables, starts its pid 1, waits for
-//! its end.
+//! The maker process between keeper and host: creates the host's namespaces, waits for its cables, starts its pid 1 and
+//! waits for it to exit.
 //!
 //! Started by the keeper's power thread and killed with it. It exits with the host: a signal that ended pid 1 (which is
 //! how the kernel reports reboot(2)) is passed on as exit code 128 + signal.

@@ -35,7 +35,7 @@ struct Faults {
 }
 
 impl Switch {
-    /// Makes bridges and places, with the BMCs' addresses of `hosts` hosts. luci's place stays empty when it has a
+    /// Creates bridges and places, with the BMCs' addresses of `hosts` hosts. luci's place stays empty when it has a
     /// machine.
     pub(super) fn create(hosts: usize, console: bool) -> Result<Switch> {
         let made = Switch {
@@ -83,7 +83,7 @@ impl Switch {
         Ok(made)
     }
 
-    /// Plugs a host in whose namespaces belong to process `pid`. Cut cables stay cut.
+    /// Connects the host whose namespaces belong to process `pid`. Cut cables stay cut.
     pub(super) fn plug(&self, host: usize, pid: u32) -> Result<()> {
         let faults = self.faults();
         let mut lines = Vec::new();
@@ -228,7 +228,7 @@ fn ruleset(faults: &Faults) -> String {
             }
         }
     }
-    // The table is declared before it is deleted, since deleting one that is absent would refuse the whole ruleset.
+    // Declare the table first, because deleting a missing table would fail the whole ruleset.
     format!(
         "table bridge lab {{ }}\ndelete table bridge lab\ntable bridge lab {{\n chain forward {{\n  type filter hook forward \
          priority 0; policy accept;\n  {}\n }}\n}}\n",

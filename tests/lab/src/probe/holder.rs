@@ -21,9 +21,9 @@ use crate::wait::wait_for;
 pub struct Span {
     /// The holder.
     pub host: usize,
-    /// First round that saw it.
+    /// The first poll that found the resource.
     pub from: SystemTime,
-    /// First round that no longer saw it; `None` while it holds.
+    /// The first poll that no longer found it; `None` while it is held.
     pub until: Option<SystemTime>,
 }
 
@@ -41,11 +41,11 @@ struct Record {
     spans: Vec<Span>,
     overlaps: Vec<Overlap>,
     rounds: u64,
-    /// Longest pause between two rounds: how much the watch can have missed.
+    /// The longest gap between polls, which bounds what may have been missed.
     blind: Duration,
 }
 
-/// A running watch of one holding; ends when dropped.
+/// Monitors one resource; stops when dropped.
 #[derive(Debug)]
 pub struct HolderWatch {
     holding: Holding,
@@ -61,12 +61,12 @@ impl std::fmt::Debug for Record {
 }
 
 impl Lab {
-    /// Starts to watch which host holds an address.
+    /// Starts monitoring which host holds an address.
     pub fn watch_address(&self, address: IpAddr) -> HolderWatch {
         self.watch(Holding::Address(address))
     }
 
-    /// Starts to watch which host holds something.
+    /// Starts monitoring which host holds a resource.
     pub fn watch(&self, holding: Holding) -> HolderWatch {
         let record = Arc::new(Mutex::new(Record::default()));
         let (stop, stopped) = mpsc::channel();
@@ -100,7 +100,7 @@ impl HolderWatch {
         lock(&self.record).spans.clone()
     }
 
-    /// What is watched.
+    /// The monitored resource.
     pub fn holding(&self) -> &Holding {
         &self.holding
     }
@@ -131,7 +131,7 @@ impl HolderWatch {
         Ok(())
     }
 
-    /// Ends the watch; an error if two hosts ever held it at once.
+    /// Stops monitoring. Fails if two hosts ever held the resource at once.
     pub fn finish(mut self) -> Result<Vec<Span>> {
         self.end();
         if let Some(first) = self.overlaps().first() {

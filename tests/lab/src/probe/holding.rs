@@ -5,7 +5,7 @@ use std::fs;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Something that one host at most may hold.
+/// A resource that at most one host may hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holding {
     /// A local address.
@@ -50,7 +50,7 @@ impl Holding {
     }
 }
 
-/// Whether the network of a process has an address, by the kernel's table.
+/// Whether the kernel lists an address in a process's network namespace.
 fn holds(init: u32, address: IpAddr) -> bool {
     match address {
         IpAddr::V4(v4) => {

@@ -1,7 +1,7 @@
 //! An HTTP client on the service network: one independent GET per interval, each recorded.
 //!
 //! All requests run on one thread inside the client's network, without blocking, so that a request that hangs does not
-//! delay the next. A request counts as answered when it got a whole answer with status 200.
+//! delay the next. A request counts as answered when it receives a complete response with status 200.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, SocketAddrV4};
@@ -32,7 +32,7 @@ pub enum Outcome {
     Page(String),
     /// Another status.
     Status(u16),
-    /// No answer, and why.
+    /// No response, with the reason.
     Nothing(String),
 }
 
@@ -62,7 +62,7 @@ impl Answer {
     }
 }
 
-/// A running poller; ends when dropped.
+/// A running poller; stops when dropped.
 #[derive(Debug)]
 pub struct HttpPoller {
     shared: Arc<Shared>,
@@ -73,10 +73,10 @@ pub struct HttpPoller {
 struct Shared {
     /// Request timeout.
     patience: Duration,
-    /// Only one request is under way at a time.
+    /// Only one request is in flight at a time.
     one_by_one: bool,
     answers: Mutex<Vec<Answer>>,
-    /// When the oldest request that is still under way was sent.
+    /// When the oldest pending request was sent.
     oldest: Mutex<Option<SystemTime>>,
     grown: Condvar,
     ended: Condvar,
@@ -113,7 +113,7 @@ impl Lab {
 }
 
 impl HttpPoller {
-    /// All requests that have ended, in the order in which they ended.
+    /// All completed requests, in order of completion.
     pub fn answers(&self) -> Vec<Answer> {
         self.shared.answers().clone()
     }
@@ -202,7 +202,7 @@ fn outage(mut answers: Vec<Answer>) -> Option<(SystemTime, SystemTime)> {
     outages.into_iter().max_by_key(|(from, until)| until.duration_since(*from).unwrap_or_default())
 }
 
-/// One request under way.
+/// A request in flight.
 struct Request {
     socket: OwnedFd,
     sent: SystemTime,

@@ -1,7 +1,7 @@
 //! Helpers for the lab's own tests: short waits, addresses, and the check that nothing is left of a lab.
 
-#![allow(dead_code, reason = "each test file uses its part of it, and one of them all")]
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![allow(dead_code, reason = "all test files but one use only some of the helpers")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::fs;
 use std::net::IpAddr;
@@ -39,7 +39,7 @@ pub(crate) fn deaf(lab: &Lab, from: usize, to: usize) -> bool {
     !lab.reaches(Place::Host(from), ring0(to), SILENCE).expect("asking is possible")
 }
 
-/// What to look for when a lab is gone.
+/// The possible leftovers of a lab.
 pub(crate) struct Traces {
     folder: PathBuf,
     group: PathBuf,
@@ -64,7 +64,7 @@ impl Traces {
         }
     }
 
-    /// What is left of the lab, in words; empty when it is gone.
+    /// Describes the lab's leftovers; empty if there are none.
     pub(crate) fn left(&self) -> Vec<String> {
         let mut left = Vec::new();
         for path in [&self.folder, &self.group] {
