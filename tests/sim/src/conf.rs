@@ -8,7 +8,7 @@ use shared::ids::{ConfVersion, ServiceName};
 
 use crate::rng::Rng;
 
-/// A cluster.conf before it is written.
+/// The model from which a cluster.conf is generated.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Spec {
     pub version: u64,

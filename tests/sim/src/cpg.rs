@@ -11,7 +11,7 @@ use std::sync::Arc;
 use engine::{GroupMember, LeftReason, Message};
 use shared::ids::NodeId;
 
-/// Names one ring. Two sides of a split may have rings with the same number, formed by different nodes.
+/// Identifies a ring. Two sides of a split may have rings with the same number, formed by different nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingId {
     pub seq: u64,

@@ -153,7 +153,7 @@ impl Sim {
                 }
             }
             Blow::Isolate => {
-                // Alone, or with some others.
+                // The node alone, or together with some others.
                 let mut sides: BTreeMap<NodeId, u32> = self.nodes.keys().map(|&id| (id, 0)).collect();
                 let company = self.rng.chance(300);
                 for (&id, side) in &mut sides {

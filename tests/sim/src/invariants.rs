@@ -271,7 +271,7 @@ impl Sim {
         }
     }
 
-    /// After a group event: nodes at the same position of the same branch must have the same state.
+    /// After a group event, nodes at the same position of the same branch must have the same state.
     pub(crate) fn check_state(&mut self, id: NodeId) {
         let Some(daemon) = self.daemon(id) else { return };
         let (Some(state), Some(position)) = (daemon.engine.replicated(), daemon.position) else { return };

@@ -106,7 +106,7 @@ impl<'a> Talk<'a> {
         }
     }
 
-    /// The state that the member waits for, if it waits for one.
+    /// The snapshot that the member is waiting for, if any.
     pub fn state_for_it(&self) -> Option<Message> {
         let (to, nonce, view) = (self.listener.me, self.nonce, self.view);
         let state = Box::new(self.listener.group.clone()?);

@@ -31,7 +31,7 @@ pub struct Verdict {
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
     pub law: LawCheck,
-    /// Wrong messages that a member sends.
+    /// Invalid messages that a member sends.
     pub rogue: Option<Rogue>,
     pub trace: bool,
     /// Fence agents falsely report success half of the time.
@@ -135,7 +135,7 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, options: Options) {
     let ids: Vec<NodeId> = sim.nodes.keys().copied().collect();
     let together = sim.rng.chance(700);
     for id in ids {
-        // Now and then a node is missing at first.
+        // Occasionally a node is missing at startup.
         if sim.rng.chance(930) {
             let delay = if together { sim.rng.below(300) } else { sim.rng.below(12_000) };
             sim.later(delay, Task::Boot(id));

@@ -39,7 +39,7 @@ impl Rng {
         if bound == 0 { 0 } else { self.draw() % bound }
     }
 
-    /// A number of `low..=high`.
+    /// A number in `low..=high`.
     pub fn between(&mut self, (low, high): (u64, u64)) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }

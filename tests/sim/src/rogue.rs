@@ -9,7 +9,7 @@ use shared::text::ServiceState;
 
 use crate::sim::Sim;
 
-/// Which rule the wrong messages would break; `None`: any.
+/// Which rule the invalid messages would break; `None`: any.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rogue(pub Option<u8>);
 

@@ -18,7 +18,7 @@ use crate::quorum::is_quorate;
 use crate::rng::Rng;
 use crate::targets::{TargetMoves, View};
 
-/// When every simulation begins.
+/// The start time of every simulation.
 pub const EPOCH_MS: u64 = 1_000_000_000;
 
 /// A scheduled event. `pid` ties it to one daemon process.
@@ -44,7 +44,7 @@ pub enum Task {
     Timer(NodeId, u32, u64),
     /// An agent's operation takes effect.
     RunEffect(NodeId, u64),
-    /// An agent ends.
+    /// An agent exits.
     RunEnd(NodeId, u64),
     /// A fence agent reaches the power switch.
     FenceEffect {
@@ -61,7 +61,7 @@ pub enum Task {
         /// The devices that were tried, and whether each succeeded.
         devices: Vec<(String, bool)>,
     },
-    /// `fence_node` on a node ends.
+    /// `fence_node` on a node exits.
     ByHandEnd {
         by: NodeId,
         pid: u32,
@@ -136,8 +136,7 @@ pub struct Disk {
     pub history: Option<History>,
 }
 
-/// Names one history of the cluster: its number, and when it was founded. Two halves may found one with the same
-/// number.
+/// Identifies a cluster history by its number and founding time. Two partitions may use the same number.
 pub type History = (u64, Time);
 
 /// A service that an operator has disabled.
@@ -159,7 +158,7 @@ pub struct Daemon {
     pub joined: bool,
     /// The last quorum state reported to it.
     pub quorate_told: bool,
-    /// Place of the last event it took from its group.
+    /// Position of the last group event that it read.
     pub position: Option<Position>,
     pub in_force: ConfVersion,
 }
@@ -203,7 +202,7 @@ pub enum Behaviour {
     FailsAfterEffect,
     /// Succeeds after a few seconds.
     Slow,
-    /// Does not end before its timeout.
+    /// Runs until it times out.
     Hangs,
 }
 
@@ -278,13 +277,13 @@ pub struct Trace {
     pub lines: Vec<(u64, String)>,
     /// Include every message and agent run, not only facts and faults.
     pub detailed: bool,
-    /// With the starts and stops of agents.
+    /// Include agent starts and stops.
     pub agents: bool,
     seen: BTreeSet<String>,
 }
 
 impl Trace {
-    /// With every message and agent.
+    /// A trace that includes every message and agent run.
     pub fn detailed() -> Self {
         Self { detailed: true, ..Self::default() }
     }
@@ -717,7 +716,7 @@ impl Sim {
 
     // Starting and stopping processes.
 
-    /// A node gets power and boots.
+    /// Powers a node on and boots it.
     pub fn boot(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id) else { return };
         if node.power {
@@ -795,7 +794,7 @@ impl Sim {
         }
     }
 
-    /// Everything on the node is gone.
+    /// Cuts the power, which stops everything on the node.
     pub fn power_off(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.power) else { return };
         node.power = false;

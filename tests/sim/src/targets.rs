@@ -15,7 +15,7 @@ const LOST_AFTER_MS: u64 = 10_000;
 const BACK_AFTER_MS: u64 = 4_000;
 /// Delay until a driver reports that no target responds.
 const SILENT_AFTER_MS: u64 = 4_000;
-/// The first answer after the start of a daemon.
+/// Delay from daemon startup to the first response.
 const FIRST_MS: u64 = 1_000;
 /// A node must have been reported as better within this time before a service moves there; reports can arrive late.
 const MEMORY_MS: u64 = 60_000;
@@ -56,7 +56,7 @@ impl Sim {
         self.plan_look(id, if reached { BACK_AFTER_MS } else { LOST_AFTER_MS });
     }
 
-    /// Every node reaches everything.
+    /// Makes all targets reachable from all nodes.
     pub(crate) fn heal_targets(&mut self) {
         let lost =
             self.nodes.iter().flat_map(|(&id, node)| node.view.really.keys().map(move |name| (id, name.clone())));

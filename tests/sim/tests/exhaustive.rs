@@ -1,5 +1,5 @@
-//! Every order of events that a small cluster allows, up to a bound of time: three nodes, one service, one request, two
-//! faults. The states are those of the same simulation that the random runs step.
+//! Explores every event order in a small cluster, within a time limit: three nodes, one service, one request, two
+//! faults. Uses the same simulation as the random runs.
 
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash, Hasher};

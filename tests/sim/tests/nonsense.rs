@@ -2,7 +2,7 @@
 //! `fuzz/corpus/message` has a sample of every message kind. This test delivers the samples and their mutations to
 //! members on stable Rust; `cargo fuzz` does the same indefinitely on nightly.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::path::PathBuf;
 use std::sync::LazyLock;

@@ -14,7 +14,7 @@ use sim::params::Params;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
 
-/// Long enough for every delay of fencing that a drawn configuration can have, and for restarts of services.
+/// Long enough for any fencing delay in a generated configuration, and for service restarts.
 const COURSE_MS: u64 = 200_000;
 
 type Places = BTreeMap<ServiceName, (ServiceState, Option<NodeId>)>;

@@ -76,7 +76,7 @@ fn cluster_survives_flapping_connectivity_targets() {
     }
 }
 
-/// Only one node has an address, also while the rest of its service runs on two.
+/// Only one node has an address, even while the rest of its service runs on two.
 #[test]
 fn cluster_survives_overlapping_moves() {
     if let Some(verdict) = first_violation(0..300, Options { moves: true, ..Options::default() }) {

@@ -2,7 +2,7 @@
 //! services refer to, references below references, several notations of one address or device, and changes while
 //! everything runs. Checked against what agents have started, not against the engines' state.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -20,7 +20,7 @@ const NODES: u32 = 3;
 /// Simulated time of one run.
 const LIFE_MS: u64 = 120_000;
 
-/// Three things that only one node may have, with the notations of each.
+/// Three resources that only one node may hold, each in its different notations.
 const EXCLUSIVE: [&[&str]; 6] = [
     &["<ip address='10.0.0.5'", "<ip address='10.0.0.5/24'", "<ip address='::ffff:10.0.0.5'"],
     &["<ip address='2001:db8::5'", "<ip address='2001:DB8:0::0005/64'"],

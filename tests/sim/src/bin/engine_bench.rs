@@ -18,11 +18,11 @@ use sim::sim::{Sim, Task};
 /// Simulated time within which a cluster has to form, or to recover.
 const PATIENCE_MS: u64 = 600_000;
 
-/// Median of one event.
+/// Limit on the median time per event.
 const EVENT_MAX: Duration = Duration::from_micros(100);
-/// From the loss of a node to the last decision, on the node that decides.
+/// Time limit from a node loss to the last decision, on the deciding node.
 const LOSS_MAX: Duration = Duration::from_millis(50);
-/// All engines together, from the start of the nodes until a lost one has been recovered from.
+/// Time limit for all engines combined, from startup through recovery from a node loss.
 const ALL_MAX: Duration = Duration::from_secs(60);
 /// Maximum cost factor when the number of services doubles.
 const DOUBLING_MAX: f64 = 2.2;
@@ -58,9 +58,9 @@ struct Figures {
     events: usize,
     event: [Duration; 3],
     loss: [Duration; 3],
-    /// All engines, until the first lost node has been recovered from.
+    /// Total time of all engines through recovery from the first node loss.
     all: Duration,
-    /// Of the whole process, divided by the nodes.
+    /// Process memory divided by the number of nodes.
     memory_mib: f64,
 }
 

@@ -13,7 +13,7 @@ use shared::text::ServiceState;
 
 use crate::rng::Rng;
 
-/// A node that no cluster.conf has.
+/// A node that is not in any cluster.conf.
 pub(super) const STRANGER: NodeId = NodeId(77);
 
 /// More than a joiner accepts.
@@ -291,7 +291,7 @@ impl Fitting<'_> {
                 let stored_by = state.members.keys().copied().collect();
                 state.offer = Some(Offer { conf: state.conf.clone(), origin: "nobody".into(), stored_by });
             }
-            // A node that cluster.conf does not have is to be fenced.
+            // Fencing of a node that is not in cluster.conf.
             4 => {
                 let lost = Lost {
                     boot: None,

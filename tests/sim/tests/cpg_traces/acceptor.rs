@@ -284,7 +284,7 @@ impl Run {
         })
     }
 
-    /// The ring is formed, in each way in which the old ones may have ended.
+    /// Forms the ring once for each way in which the old rings could have ended.
     fn form(&self, plan: &Plan<'_>, ring: &Ring) -> Vec<Self> {
         let mut before = self.clone();
         before.switch_off(plan, ring);

@@ -1,7 +1,7 @@
 //! Compares the simulator's corosync model with traces from three real nodes. The model must reproduce every recorded
 //! trace and reject impossible ones.
 
-#![expect(clippy::unwrap_used, reason = "a test ends where something is not as it says")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod acceptor;
 mod trace;
@@ -57,7 +57,7 @@ fn longest_run(steps: &[Step]) -> std::ops::Range<usize> {
 fn middles(turn: usize) -> Vec<(Trace, NodeId, usize)> {
     let mut found = Vec::new();
     for (index, folder) in trace::folders().iter().enumerate() {
-        // Its rings may break in so many ways that it takes a minute to have tried them all.
+        // Trying all the ways in which its rings can break takes a minute.
         if folder.ends_with("split_busy") {
             continue;
         }
