@@ -12,7 +12,7 @@ const PACKAGE: &str = "axe-core@4.14.1";
 const ARCHIVE: &str = "axe-core-4.14.1.tgz";
 const SHA256: &str = "e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745";
 
-/// Fetches it into `target/axe-core`, unless it is there.
+/// Fetches it into `target/axe-core`, unless it is already there.
 pub(crate) fn fetch() -> Result<()> {
     let folder = run::root().join("target/axe-core");
     if folder.join("package/axe.min.js").exists() {

@@ -1,4 +1,4 @@
-//! What needs no root and no network: format, lints, documentation, house rules, licences.
+//! Checks that need neither root nor a network: formatting, lints, documentation, project conventions, licences.
 
 use std::path::Path;
 use std::process::Command;
@@ -29,7 +29,7 @@ pub(crate) fn steps() -> [Step; 5] {
     ]
 }
 
-/// After the lints, and with their settings, cargo takes over what they have read of each crate.
+/// Runs after the lints with the same settings, so that cargo reuses their crate metadata.
 fn document() -> Result<()> {
     let lints = Path::new(&run::cargo_path()).with_file_name("clippy-driver");
     let mut cargo = Command::new(run::cargo_path());
@@ -37,6 +37,6 @@ fn document() -> Result<()> {
     cargo.env("RUSTC_WORKSPACE_WRAPPER", lints).env("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__");
     match run::watched(&mut cargo, |_| {})? {
         true => Ok(()),
-        false => bail!("the documentation has faults"),
+        false => bail!("the documentation has errors"),
     }
 }

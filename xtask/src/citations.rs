@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 const SKIPPED: &[&str] = &["target", ".git", "node_modules", "fixtures", "corpus"];
 const ENDINGS: &[&str] = &["rs", "md", "toml", "html", "js", "css", "sql", "sh", "8", "service", "yml"];
 const MARKDOWN: &str = ".md";
-/// The sign of a section number. Only standards are cited by number.
+/// The section sign. Only standards are cited by number.
 const SECTION_SIGN: char = '\u{a7}';
 
 /// Markdown files by path from the root, each with the anchors of its headings.

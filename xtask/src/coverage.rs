@@ -13,7 +13,7 @@ use crate::run;
 const CARGO_LLVM_COV: &str = "0.9.1";
 const REPORT: &str = "target/coverage.json";
 
-/// Per cent of lines, and of branches or regions.
+/// Minimum coverage in percent, for lines and for branches or regions.
 const LIMIT: f64 = 95.0;
 
 /// Enough seeds for the simulator's whole default mix, including rare faults.
@@ -72,7 +72,7 @@ pub(crate) fn everything() -> Result<()> {
         "branches"
     } else {
         println!(
-            "no nightly compiler with its tools (rustup toolchain install nightly --component llvm-tools): regions instead of branches"
+            "no nightly tools (rustup toolchain install nightly --component llvm-tools); counting regions, not branches"
         );
         "regions"
     };
@@ -99,7 +99,7 @@ pub(crate) fn everything() -> Result<()> {
 
 /// One line per file and the sum.
 fn print(report: &Value, branches: &str) -> Result<()> {
-    let files = report["data"][0]["files"].as_array().context("the report names no files")?;
+    let files = report["data"][0]["files"].as_array().context("the report lists no files")?;
     let (mut lines_sum, mut branches_sum) = (Count::default(), Count::default());
     println!("| file | lines | reached | {branches} | reached |\n|---|---|---|---|---|");
     for file in files {
@@ -116,7 +116,7 @@ fn print(report: &Value, branches: &str) -> Result<()> {
     }
     line("**sum**", lines_sum, branches_sum);
     if lines_sum.all == 0 {
-        bail!("the report has no line of the engine");
+        bail!("the report contains no engine lines");
     }
     if lines_sum.percent() < LIMIT || branches_sum.percent() < LIMIT {
         bail!("coverage is below {LIMIT} %; for details see cargo llvm-cov report --text, or {REPORT}");

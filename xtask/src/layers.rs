@@ -71,7 +71,7 @@ fn check_crate(layered: &Layered, sources: &[(PathBuf, String)], complaints: &mu
     let mut imports = Imports::new();
     for (path, text) in sources {
         let module = module_of(path);
-        // The root declares the modules and says what is public.
+        // The root declares the modules and the public exports.
         if module.is_empty() {
             continue;
         }
@@ -167,7 +167,7 @@ impl<'ast> Visit<'ast> for Found<'_> {
     fn visit_visibility(&mut self, _: &'ast syn::Visibility) {}
 
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
-        // Tests inside a file see its own names by `super`.
+        // Inline tests import their own file's names through `super`.
         if item.content.is_none() || item.ident != "tests" {
             visit::visit_item_mod(self, item);
         }

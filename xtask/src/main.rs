@@ -41,11 +41,11 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Install what the other commands need (Debian packages; root).
+    /// Install the Debian packages that the other commands need (root).
     Setup,
-    /// A three-host lab with a working cluster and luci; stays until Ctrl-C, leaves nothing behind.
+    /// Run a three-host lab with a working cluster and luci until Ctrl-C, then clean up.
     Demo {
-        /// How many hosts.
+        /// Number of hosts.
         #[arg(long, default_value_t = 3)]
         hosts: usize,
         /// Port of luci on 127.0.0.1.
@@ -54,53 +54,54 @@ enum Task {
     },
     /// Run all tests and checks, and print the counts.
     Test {
-        /// Also the slow tests: every page and action of luci in every combination of language, width, theme and script.
+        /// Include the slow tests: every page and action of luci in every combination of language, width, theme and
+        /// script.
         #[arg(long)]
         all: bool,
     },
-    /// Format, lints, documentation, house rules; no root.
+    /// Check formatting, lints, documentation and project conventions; does not need root.
     Check,
-    /// House rules alone: dependency table, module docs, leftovers.
+    /// Check only the project conventions: dependency table, module docs, leftovers.
     Tidy,
-    /// The simulator; arguments are handed on (`--seeds N`, `--seed S --trace`, `--break-law K`).
+    /// Run the simulator with the given arguments (`--seeds N`, `--seed S --trace`, `--break-law K`).
     Sim {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Which lines and branches of the engine the scenarios and the simulation reach; fails under 95 %.
+    /// Measure the engine's line and branch coverage by scenarios and simulation; fails below 95 %.
     Coverage,
-    /// Mutation testing of the engine; fails if a mutant survives that xtask/surviving-mutants.txt does not explain.
+    /// Run mutation tests on the engine; fails if a mutant survives that xtask/surviving-mutants.txt does not explain.
     Mutants(mutants::Selection),
-    /// The Debian system that the lab's hosts boot, with our packages installed; every command with hosts does this first (root).
+    /// Build the Debian image for lab hosts, with our packages installed; commands that use hosts do this first (root).
     Image,
-    /// Tests on hosts made of namespaces (root).
+    /// Run the tests on namespace-based hosts (root).
     Lab {
-        /// Tests on hosts with a kernel of their own instead, in QEMU.
+        /// Run the tests for QEMU hosts with their own kernels instead.
         #[arg(long)]
         kernel: bool,
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Random faults on three hosts while each is asked what it holds: `--minutes N`, `--seed S` (root).
+    /// Inject random faults on three hosts while monitoring their resources: `--minutes N`, `--seed S` (root).
     Chaos {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// The browser tests (root, Chromium): stories on a lab, and every page and action of luci.
+    /// Run the browser tests (root, Chromium): end-to-end tests on a lab, and every page and action of luci.
     Browser {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Debian packages of the node's programs and of the console, in target/debian.
+    /// Build Debian packages for the nodes and the console in target/debian.
     Package {
-        /// Package the debug build that the tests use: quick to make, slow to run.
+        /// Package the debug build that the tests use: quick to build, slow to run.
         #[arg(long, conflicts_with = "rpm")]
         debug: bool,
-        /// RPM packages for Enterprise Linux 9 and 10, and their source package, in target/rpm.
+        /// Build RPM packages for Enterprise Linux 9 and 10, and their source package, in target/rpm.
         #[arg(long)]
         rpm: bool,
     },
-    /// Measurements: `failover`, `detect`, `commands`, `console`, `engine`.
+    /// Run a benchmark: `failover`, `detect`, `commands`, `console`, `engine`.
     Bench {
         what: String,
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -179,7 +180,7 @@ fn kernel_tests(debian: Suite, arguments: &[String]) -> Result<()> {
     run::cargo(&words)
 }
 
-/// Optimised programs, because the figures are of what is shipped.
+/// Uses optimised builds, so that the results reflect what is shipped.
 fn bench(debian: Suite, what: &str, arguments: &[String]) -> Result<()> {
     match what {
         "console" => return bench_console(arguments),

@@ -21,7 +21,7 @@ use crate::run;
 const EXPLAINED: &str = "xtask/surviving-mutants.txt";
 const OUTCOMES: &str = "target/mutants/outcomes.txt";
 
-/// Which of the mutants are tried.
+/// Selects the mutants to test.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Selection {
     /// Test only files whose path contains this; may be repeated.

@@ -1,4 +1,4 @@
-//! The Debian packages the chores need. What is there is left alone; services of the packages are not started.
+//! The Debian packages that xtask commands need. Installed packages are left alone, and no services are started.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -9,19 +9,19 @@ use anyhow::{Context, Result, bail};
 
 use crate::run;
 
-/// To build.
+/// Needed for building.
 pub(crate) const BUILD: &[&[&str]] = &[TOOLCHAIN];
 
-/// To run a cluster of hosts on this machine.
+/// Needed to run a cluster of hosts on this machine.
 pub(crate) const LAB: &[&[&str]] = &[TOOLCHAIN, HOSTS];
 
-/// To give those hosts kernels of their own, and a disk by iSCSI.
+/// Needed for hosts with their own kernels and an iSCSI disk.
 pub(crate) const KERNEL: &[&[&str]] = &[&["qemu-system-x86", "busybox-static", "cpio", "kmod", "tgt", "xz-utils"]];
 
-/// All of it, with the browser.
+/// All packages, including the browser.
 pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS];
 
-/// To make RPM packages.
+/// Needed to build RPM packages.
 pub(crate) const RPM: &[&[&str]] = &[TOOLCHAIN, &["rpm", "xz-utils", "git"]];
 
 const TOOLCHAIN: &[&str] = &[
@@ -47,7 +47,7 @@ const HOSTS: &[&str] = &[
     "fence-virtd",
     "openipmi",
     "ipmitool",
-    // modprobe, without which the agent for file systems does nothing.
+    // modprobe, which the file system agent requires.
     "kmod",
     "e2fsprogs",
     "apache2",
@@ -57,7 +57,7 @@ const HOSTS: &[&str] = &[
     "procps",
     "psmisc",
     "curl",
-    // A bus for tests that stand in for systemd.
+    // A bus for tests that mock systemd.
     "dbus-daemon",
     "passwd",
 ];
@@ -75,13 +75,13 @@ const BROWSER: &[&str] = &[
     "prometheus",
 ];
 
-/// To fetch axe-core where there is no npm yet.
+/// Needed to fetch axe-core if npm is not installed.
 pub(crate) const NPM: &[&[&str]] = &[&["npm"]];
 
-/// Completion is tried out in each shell, and each formatter reads the manual pages; what is not there is not tried.
+/// Shells for testing completions and formatters for testing manual pages. Tests skip any that are missing.
 const READERS: &[&str] = &["rpm", "zsh", "fish", "groff-base", "mandoc"];
 
-/// Ends with a clear word if this is not root.
+/// Fails with a clear message unless run as root.
 pub(crate) fn need_root(why: &str) -> Result<()> {
     let me = Command::new("id").arg("-u").output().context("id could not be started")?;
     if String::from_utf8_lossy(&me.stdout).trim() != "0" {
@@ -90,7 +90,7 @@ pub(crate) fn need_root(why: &str) -> Result<()> {
     Ok(())
 }
 
-/// Installs what is missing.
+/// Installs the missing packages.
 pub(crate) fn install(wanted: &[&[&str]]) -> Result<()> {
     let missing: Vec<&str> =
         wanted.iter().copied().flatten().copied().filter(|package| !is_installed(package)).collect();
@@ -116,7 +116,7 @@ fn is_installed(package: &str) -> bool {
     query.is_ok_and(|output| output.stdout == b"installed")
 }
 
-/// While it lives, installed packages do not start their services on this machine.
+/// Prevents newly installed packages from starting their services until it is dropped.
 struct Policy {
     ours: bool,
 }

@@ -30,7 +30,7 @@ pub(crate) fn everything() -> Result<()> {
     Ok(())
 }
 
-/// The spec file with the facts that the Debian packages share.
+/// The spec file, filled in with the metadata shared with the Debian packages.
 fn spec(revision: &str) -> Result<String> {
     let programs = |name: &str| -> Result<String> {
         let package = PACKAGES.iter().find(|package| package.name == name).context("no such package")?;

@@ -42,7 +42,7 @@ pub(crate) fn become_built(name: &str, words: &[&str]) -> Result<()> {
     Err(error).with_context(|| format!("{name} could not be started"))
 }
 
-/// Runs a program of ours from the release build.
+/// Runs one of our programs from the release build.
 pub(crate) fn released(name: &str, words: &[&str]) -> Result<()> {
     program(&target().join("release").join(name).to_string_lossy(), words)
 }

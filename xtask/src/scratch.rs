@@ -31,7 +31,7 @@ impl Scratch {
         let folder = Path::new(MEMORY).join(format!("{PREFIX}{}", std::process::id()));
         fs::create_dir(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
         let scratch = Self { folder };
-        // Servers of the tests run as users of their own.
+        // Test servers run under their own user accounts.
         fs::set_permissions(&scratch.folder, fs::Permissions::from_mode(0o1777))?;
         Ok(Some(scratch))
     }

@@ -113,7 +113,7 @@ fn compare(lines: &[Line], present: &BTreeSet<String>, exists: &dyn Fn(&str) -> 
     let left_over =
         |rule: &&&str| !lines.iter().any(|line| line.heading == CANNOT_OCCUR_HEADING && line.rule == **rule);
     for rule in CANNOT_OCCUR.iter().filter(left_over) {
-        complaints.push(format!("xtask/src/stories.rs: \"{rule}\" is no longer in {MAP}; take it out of CANNOT_OCCUR"));
+        complaints.push(format!("xtask/src/stories.rs: \"{rule}\" is no longer in {MAP}; remove it from CANNOT_OCCUR"));
     }
     for (name, expected) in SECTIONS {
         let shown = lines.iter().filter(|line| section(line) == Some(*name)).count();

@@ -38,7 +38,7 @@ impl Counts {
     pub(crate) fn note_bad_end(&mut self, succeeded: bool) {
         if !succeeded && self.failed == 0 {
             self.failed += 1;
-            println!("FAILED: tests ended badly without a failed test");
+            println!("FAILED: a test program failed without reporting a failed test");
         }
     }
 

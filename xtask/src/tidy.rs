@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::test::PROGRAMS_WITH_TESTS;
 use crate::{citations, layers, run, stories};
 
-/// Crate, the crates of ours it may use, and crates it must never use.
+/// Each crate, the workspace crates that it may use, and the crates that it must never use.
 const TABLE: &[(&str, &[&str], &[&str])] = &[
     ("shared", &[], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
     ("engine", &["shared"], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
@@ -123,7 +123,7 @@ fn check_examples(path: &Path, text: &str, complaints: &mut Vec<String>) {
     });
     let fences = comments.filter(|(_, comment)| comment.starts_with("```"));
     for (number, _) in fences.step_by(2).filter(|(_, fence)| *fence != "```text") {
-        complaints.push(format!("{}:{}: an example that is not run; mark it as ```text", path.display(), number + 1));
+        complaints.push(format!("{}:{}: this example is never run; mark it as ```text", path.display(), number + 1));
     }
 }
 

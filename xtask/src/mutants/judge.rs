@@ -123,7 +123,7 @@ fn is_newer(file: &Path, other: &Path) -> bool {
     matches!((time(file), time(other)), (Ok(file), Ok(other)) if file > other)
 }
 
-/// The quickest first.
+/// The tests, fastest first.
 fn tests(programs: &BTreeMap<String, PathBuf>) -> Result<Vec<Test>> {
     let program = |name: &str| programs.get(name).cloned().with_context(|| format!("the program {name} was not built"));
     let mut tests = Vec::new();

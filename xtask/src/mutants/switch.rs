@@ -159,7 +159,7 @@ struct Wrap {
     choices: Vec<(u32, String)>,
 }
 
-/// Goes through a file and finds the syntax that each mutant changes.
+/// Walks a file and finds the syntax that each mutant changes.
 struct Finder<'a> {
     source: &'a str,
     wanted: BTreeMap<(usize, usize), Vec<Mutant>>,
@@ -172,7 +172,7 @@ impl Finder<'_> {
         node.span().byte_range()
     }
 
-    /// The mutants of this place and these genres.
+    /// The mutants of these genres at this location.
     fn take(&mut self, range: &Range<usize>, genre: &str) -> Vec<Mutant> {
         let key = (range.start, range.end);
         let Some(here) = self.wanted.remove(&key) else { return Vec::new() };

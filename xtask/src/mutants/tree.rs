@@ -29,7 +29,7 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    /// Copies what is needed of the workspace into a folder.
+    /// Copies the required parts of the workspace into a directory.
     pub(super) fn new(folder: &str) -> Result<Self> {
         let place = run::root().join(folder);
         let tree = Self { place };
@@ -171,7 +171,7 @@ impl Tree {
             let (name, test) =
                 (message["target"]["name"].as_str().unwrap_or_default(), message["profile"]["test"] == true);
             let is_program = message["target"]["kind"][0] == "bin";
-            // The simulator's program has the name of its library, whose own tests are of no use here.
+            // The simulator binary has the same name as its library, whose unit tests are not needed here.
             if is_program && !test {
                 programs.insert(name.to_owned(), PathBuf::from(path));
             } else if test && !is_program {
