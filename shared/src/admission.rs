@@ -1,6 +1,8 @@
-//! Which requests a service accepts in its state (rhel6.md#requests, #admission), and beside which other services it can run.
+//! Which requests a service accepts in its state (rhel6.md#requests, #admission), and which other services it can share
+//! a node with.
 //!
-//! The engine applies these rules to requests and decisions, luci to its buttons. `placement` has the rules of failover domains.
+//! The engine applies these rules to requests and decisions, luci to its buttons. `placement` has the rules of failover
+//! domains.
 
 use crate::agents::footprint::Rival;
 use crate::conf::model::{Conf, Service};
@@ -10,10 +12,10 @@ use crate::sentence::Sentence;
 use crate::status::{Command, Failure};
 use crate::text::{ResultCode, ServiceState};
 
-/// Why a service cannot run beside the services of a node (rhel6.md#service-attributes).
+/// Why a service cannot run alongside the services on a node (rhel6.md#service-attributes).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Conflict<'a> {
-    /// A service there uses the same files.
+    /// A service on the node uses the same files.
     Files(&'a Rival),
     /// The service is exclusive, and the node runs others.
     Exclusive,
@@ -58,7 +60,7 @@ pub fn exclusive_conflict(
     exclusive.any(runs).then_some(Conflict::ExclusiveThere)
 }
 
-/// The facts that decide about a request.
+/// The state that determines whether a request is accepted.
 #[derive(Debug, Clone, Copy)]
 pub struct Standing<'a> {
     pub state: ServiceState,
@@ -106,7 +108,7 @@ fn refused_with(code: ResultCode, text: Sentence, beside_buttons: Sentence) -> A
 }
 
 impl Standing<'_> {
-    /// Decides about a request for the service. Cluster commands are not for a service.
+    /// Accepts or rejects a request for the service. Cluster-wide commands do not apply to a service.
     pub fn admit(&self, command: &Command) -> Admission {
         match command {
             Command::Freeze { .. } => return self.admit_freeze(),

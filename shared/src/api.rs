@@ -18,7 +18,7 @@ use crate::watch::Watch;
 /// TCP port of ricci.
 pub const PORT: u16 = 11111;
 
-/// Paths. Methods are named beside them.
+/// Paths, each documented with its methods.
 pub mod path {
     /// The start of ricci's error for an unknown path, which means that ricci is older than the client. Every release
     /// uses it.
@@ -48,7 +48,7 @@ pub mod path {
     pub const HEARTBEAT: &str = "/v1/heartbeat";
     /// GET → `ClusterStatus`; 503 `cluster-not-running` if rgmanager is not running.
     pub const STATUS: &str = "/v1/status";
-    /// GET → lines of JSON `StreamItem`, without end. Query: `stream`, `sequence` to resume.
+    /// GET → an endless stream of `StreamItem` JSON lines. Query: `stream`, `sequence` to resume.
     pub const STATUS_STREAM: &str = "/v1/status/stream";
     /// POST `Request` → 202 `Accepted`, or 409 `Problem` with the refusal.
     pub const REQUESTS: &str = "/v1/requests";

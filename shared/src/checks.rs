@@ -1,7 +1,7 @@
 //! Detects latent faults of a cluster: fence devices, passwords, versions, clocks, disk space, certificates and links.
 //!
-//! Pure: luci collects the facts from all nodes, every night and on request, and stores what is found. What could not be
-//! checked is a finding, too.
+//! Pure: luci collects the facts from all nodes, every night and on request, and stores the findings. A check that
+//! cannot run also produces a finding.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,14 @@ use crate::sentence::{Sentence, Text};
 
 /// Time synchronization keeps clocks within milliseconds. An offset of a second reorders the events of a failover.
 pub const CLOCK_APART_MS: i64 = 1000;
-/// A busy node writes some 100 MB of logs a day: there is a week to react. A small file system may be this full.
+/// A busy node writes about 100 MB of logs a day, so this leaves a week to react. A small file system may normally have
+/// less free space.
 pub const DISK_LOW_BYTES: u64 = 2 << 30;
-/// A large file system with this share free has room for longer than a week.
+/// A large file system with this percentage free will last more than a week.
 pub const DISK_LOW_PERCENT: u64 = 10;
-/// A configuration, its copies and the state of services still fit, the next day's logs do not.
+/// Enough for the configuration, its copies and the service state, but not for another day of logs.
 pub const DISK_FULL_BYTES: u64 = 100 << 20;
-/// Certificate authorities and change boards may need some weeks.
+/// Certificate authorities and change boards may need several weeks.
 pub const CERTIFICATE_DAYS: u64 = 30;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -41,7 +42,7 @@ pub enum Check {
 }
 
 impl Check {
-    /// The most important first.
+    /// In order of importance.
     pub const ALL: [Self; 7] =
         [Self::Fencing, Self::Secrets, Self::Versions, Self::Clock, Self::Disk, Self::Certificate, Self::Links];
 
@@ -108,7 +109,7 @@ impl Finding {
 /// A node's clock compared with luci's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockSeen {
-    /// Negative if it is slow.
+    /// Negative if the node's clock is behind.
     pub ahead_ms: i64,
     /// Measurement error: half the round-trip time.
     pub within_ms: i64,
@@ -161,7 +162,7 @@ pub struct Facts {
     pub console_certificate_ms: Option<u64>,
 }
 
-/// Everything that is wrong or unknown, by check and node.
+/// Returns all problems and unknown results, by check and node.
 pub fn judge(facts: &Facts) -> Vec<Finding> {
     let mut findings = judge_fencing(facts);
     findings.extend(judge_secrets(facts));

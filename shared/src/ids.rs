@@ -87,8 +87,8 @@ text_id!(
 );
 
 impl ServiceName {
-    /// The name with `service:` put in front when it has no colon, as every command of the suite accepts it
-    /// (rhel6.md#clustat-options, #clusvcadm-options).
+    /// Prepends `service:` to a name without a colon, as all commands do (rhel6.md#clustat-options,
+    /// #clusvcadm-options).
     pub fn parse(text: &str) -> Self {
         if text.contains(':') { Self(text.to_owned()) } else { Self(format!("service:{text}")) }
     }

@@ -1,6 +1,6 @@
 //! The OpenMetrics text format, and the names of states in it, for the metrics of luci and of ricci.
 //!
-//! A value that is not known is `NaN`, and a state that is not known is `unknown`: no family and no object vanishes.
+//! Unknown values are `NaN` and unknown states are `unknown`, so families and objects never disappear from the output.
 
 use std::fmt::Write as _;
 
@@ -37,7 +37,7 @@ pub const SERVICE_STATES: [ServiceState; 11] = [
 /// Names and values.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
-/// The text, with one family after the other.
+/// The output, written one family at a time.
 #[derive(Debug, Default)]
 pub struct Metrics {
     text: String,
@@ -45,7 +45,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Begins a family. Its unit is the end of its name.
+    /// Starts a family. The unit is taken from the name's suffix.
     pub fn family(&mut self, name: &'static str, help: &str) {
         self.family = name;
         let _ = writeln!(self.text, "# TYPE {name} gauge");

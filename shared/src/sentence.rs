@@ -2,7 +2,7 @@
 //! socket, the API and luci's database carry them; `clustat`, the log and the console render them in the reader's
 //! language.
 //!
-//! The English text is the key of its translations in `locales/`. A reader that lacks a translation shows it as it is.
+//! The English text is the key of its translations in `locales/`. Without a translation, the English text is shown.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

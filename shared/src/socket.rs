@@ -14,7 +14,7 @@ use crate::why::{Assumption, Explanation, Prediction};
 /// Default path of the control socket.
 pub const SOCKET_PATH: &str = "/run/cluster/rgmanager.sk";
 
-/// Time limit until all members have checked and saved a new configuration. Slow agents and disks delay it.
+/// Timeout for all members to check and save a new configuration. Slow agents and disks delay it.
 pub const STORE_LIMIT: Duration = Duration::from_secs(300);
 
 /// Longest line either side accepts. A cluster.conf of 1 MiB with every byte escaped fits.
@@ -28,14 +28,14 @@ pub enum Ask {
     Status,
     /// → any number of `Reply::Stream`, first a `Whole` or the changes missed since the position.
     Watch { since: Option<StreamPosition> },
-    /// → `Reply::Answer`. The same id again is answered the same and does nothing.
+    /// → `Reply::Answer`. Repeating an ID returns the same answer and has no effect.
     Request { request: Request },
-    /// → `Reply::Outcome` as soon as the request has ended; the connection may be closed meanwhile.
+    /// → `Reply::Outcome` as soon as the request finishes; the connection may be closed in the meantime.
     Await { id: RequestId },
     /// → `Reply::Conf`.
     Conf,
-    /// A new cluster.conf for the whole cluster → `Reply::PutConf`, when the agents of what it changes have checked it on this
-    /// member and all members have saved it. The change continues if the connection is closed meanwhile.
+    /// A new cluster.conf for the whole cluster → `Reply::PutConf`, once the affected agents have validated it on this
+    /// member and all members have saved it. The change continues if the connection is closed in the meantime.
     PutConf {
         text: String,
         origin: String,

@@ -1,5 +1,5 @@
-//! Status of a cluster from the view of one member. The engine creates it; the control socket, ricci and luci pass it
-//! on unchanged; `clustat` and the console display it. Values that can be unknown are optional.
+//! Status of a cluster as seen by one member. The engine creates it; the control socket, ricci and luci pass it on
+//! unchanged; `clustat` and the console display it. Values that can be unknown are optional.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -862,7 +862,7 @@ impl Reason {
                 sentence!("it was already running on {node} when rgmanager started there", node)
             }
             Self::NodeLost { node } => sentence!("{node} stopped responding", node),
-            // The reason names the node already.
+            // The reason already names the node.
             Self::Placed { because, .. } if matches!(**because, Self::BetterNode { .. } | Self::HomeAgain { .. }) => {
                 because.sentence()
             }

@@ -4,8 +4,8 @@
 
 use crate::conf::model::{Resource, Service};
 
-/// Start and stop level of a type below a type; `None`: the type is untyped there and comes after (start) or before
-/// (stop) everything that has a level.
+/// Start and stop level of a child type under a parent type; `None`: the type is untyped there and comes after (start)
+/// or before (stop) everything that has a level.
 fn levels(parent_kind: &str, kind: &str) -> Option<(u8, u8)> {
     let table: &[(&str, u8, u8)] = match parent_kind {
         "service" => &[
@@ -31,7 +31,7 @@ pub(crate) fn start_level(parent_kind: &str, kind: &str) -> u8 {
     levels(parent_kind, kind).map_or(u8::MAX, |(start, _)| start)
 }
 
-/// Whether the original refuses a type directly below another.
+/// Whether RHEL 6 forbids a type as a direct child of another.
 pub fn is_forbidden_child(parent_kind: &str, kind: &str) -> bool {
     match parent_kind {
         "ip" | "netfs" => matches!(kind, "nfsclient" | "nfsexport"),
@@ -45,7 +45,7 @@ pub fn is_forbidden_child(parent_kind: &str, kind: &str) -> bool {
 /// after their parent, each with its whole subtree before the next.
 pub fn child_start_order<'a>(parent_kind: &str, children: &'a [Resource]) -> Vec<&'a Resource> {
     let mut order: Vec<&Resource> = children.iter().collect();
-    // The sort is stable: within a level, and among the untyped, document order counts.
+    // The sort is stable: within a level, and among untyped resources, document order is preserved.
     order.sort_by_key(|child| start_level(parent_kind, &child.kind));
     order
 }

@@ -20,7 +20,7 @@ pub type Installed = BTreeMap<NodeName, Vec<AgentSummary>>;
 /// The distribution of each node, if known.
 pub type Distributions = BTreeMap<NodeName, Distribution>;
 
-/// An agent, where the configuration first needs it, for what, and on which nodes.
+/// A required agent: where it is first used, its purpose, and the nodes that need it.
 struct Need {
     agent: String,
     place: Place,

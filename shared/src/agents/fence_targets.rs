@@ -9,7 +9,7 @@ pub enum FenceTarget {
     Outlet,
     /// One of several machines, blades or switch ports behind an address, chosen by `plug`.
     Plug,
-    /// The node's registration with its disks, which the node makes while it starts.
+    /// The node's disk registration, which it creates at startup.
     Registration,
 }
 
@@ -30,7 +30,7 @@ const PLUGS: &str = "
 
 const REGISTRATIONS: &str = "mpath scsi";
 
-/// Agents of `PLUGS` that find the machine without the address of a device.
+/// Agents in `PLUGS` that do not need a device address.
 const WITHOUT_ADDRESS: &str = "aliyun aws azure_arm ecloud gce ibm_powervs ibm_vpc ironic kubevirt ovh virt xenapi xvm";
 
 /// Whether an agent requires a device address.

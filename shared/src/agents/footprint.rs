@@ -35,7 +35,7 @@ pub enum Thing {
     },
     Server {
         agent: String,
-        /// `parameter=value`: two servers of an agent cannot have one of these in common.
+        /// `parameter=value` pairs that must be unique among servers with the same agent.
         own: Vec<String>,
         config: String,
     },
@@ -73,14 +73,14 @@ pub fn is_on_device(fstype: &str) -> bool {
     ON_DEVICE.contains(&fstype)
 }
 
-/// `fuse.*` and others with a dot have a program of their own.
+/// `fuse.*` and other dotted types have their own mount helper.
 pub fn is_known_file_system(fstype: &str) -> bool {
     const OTHERS: [&str; 5] = ["9p", "auto", "fuse", "virtiofs", "zfs"];
     is_on_device(fstype) || SHARED_FILE_SYSTEMS.contains(&fstype) || OTHERS.contains(&fstype) || fstype.contains('.')
 }
 
-/// Servers whose agent finds the running process by a file: the agent, the parameters that name such files, and the one that
-/// names the configuration. The agent's default counts as a value of its own.
+/// Servers whose agent finds the running process by a file: the agent, the parameters that name such files, and the one
+/// that names the configuration. The agent's default counts as a value of its own.
 const SERVERS: &[(&str, &[&str], &str)] = &[
     ("apache", &["configfile"], "configfile"),
     ("nginx", &["configfile"], "configfile"),
@@ -181,7 +181,7 @@ fn disk_name(device: &str) -> String {
     }
     let mapped = path.strip_prefix("/dev/mapper/").or(path.strip_prefix("/dev/disk/by-id/dm-name-"));
     let Some(mapped) = mapped else { return path };
-    // A dash of the name itself is written twice.
+    // A dash within a name is doubled.
     let parts: Vec<&str> = mapped.split("--").collect();
     let Some((index, (group, volume))) =
         parts.iter().enumerate().find_map(|(index, part)| Some((index, part.split_once('-')?)))
@@ -253,8 +253,8 @@ pub struct Rival {
 /// Services that collide with others, by name.
 pub type Rivals = BTreeMap<ServiceName, Vec<Rival>>;
 
-/// Resources that occupy the same thing are compared with at most this many of the first ones. A valid configuration
-/// has at most two; a malicious one must not take minutes to read.
+/// A resource is compared with at most this many others that occupy the same thing. A valid configuration has at most
+/// two; the limit keeps a malicious one from taking minutes to load.
 const COMPARED_MAX: usize = 64;
 
 /// Pairs of resources that cannot both run: both list indexes, and the thing that the second occupies.

@@ -1,5 +1,6 @@
-//! The table of resource types: what cluster.conf calls them, which attributes they have, and what becomes of each
-//! (rhel6.md#resource-types). A new type is a new row; code is needed only where several attributes make one parameter.
+//! The table of resource types: their names in cluster.conf, their attributes, and how each attribute is mapped
+//! (rhel6.md#resource-types). A new type is a new row; code is needed only where several attributes combine into one
+//! parameter.
 //!
 //! Read by `mapping`, by the view (primary attribute, inheritance), by the checks and by the forms.
 
@@ -14,35 +15,34 @@ const YES_OR_NO: Values = Values::OnOff("1", "0");
 pub struct Kind {
     /// Element name.
     pub name: &'static str,
-    /// What the console calls it.
+    /// Display name in the console.
     pub title: &'static str,
     pub runs: Runs,
     /// The attribute that names a resource of this type.
     pub primary: &'static str,
-    /// Names it when `primary` is absent.
+    /// The naming attribute to use when `primary` is absent.
     pub primary_instead: Option<&'static str>,
     pub attributes: &'static [Attribute],
-    /// Parameters that are set unless an attribute says otherwise.
+    /// Parameters that are set unless an attribute overrides them.
     pub fixed: &'static [(&'static str, &'static str)],
-    /// Parameters made of several attributes, or of none.
+    /// Parameters computed from several attributes, or from none.
     pub compose: &'static [Compose],
     /// Attributes that are not listed are parameters of the agent.
     pub free_attributes: bool,
-    /// How often one definition may be used (the original's `maxinstances`, rhel6.md#resource-types); 0: as often as
-    /// one likes.
+    /// How many times one definition may be used (RHEL 6's `maxinstances`, rhel6.md#resource-types); 0 means unlimited.
     pub max_instances: u32,
-    /// What differs from the original and should be known; shown as a finding.
+    /// A notable difference from RHEL 6; shown as a finding.
     pub note: Option<&'static str>,
 }
 
 impl Kind {
-    /// The row of one attribute.
+    /// Looks up an attribute.
     pub fn attribute(&self, name: &str) -> Option<&'static Attribute> {
         self.attributes.iter().find(|attribute| attribute.name == name)
     }
 }
 
-/// Who runs a type.
+/// How a type is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Runs {
     Ocf {
@@ -58,9 +58,9 @@ pub enum Runs {
     Systemd {
         unit: &'static str,
     },
-    /// Nothing runs; the children count.
+    /// Runs nothing itself; only groups its children.
     Grouping,
-    /// Cannot be run, and why.
+    /// Unsupported, with the reason.
     Not {
         reason: &'static str,
     },
@@ -76,15 +76,15 @@ pub struct Attribute {
     pub inherits: Option<Inherits>,
     pub becomes: Becomes,
     pub values: Values,
-    /// Whole sentences; empty if name and values are clear.
+    /// Full sentences; empty if the name and values are self-explanatory.
     pub effect: &'static str,
-    /// A value as people enter it.
+    /// An example value, as a user would enter it.
     pub example: &'static str,
-    /// A change takes effect without a restart: the agent reads it afresh whenever it checks or migrates.
+    /// A change takes effect without a restart: the agent rereads it on every check or migration.
     pub reloads: bool,
 }
 
-/// Where an attribute that is not given comes from.
+/// Where an unset attribute is inherited from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Inherits {
     /// The nearest ancestor of this type; `None`: the nearest ancestor that has the attribute.
@@ -92,24 +92,24 @@ pub struct Inherits {
     pub attribute: &'static str,
 }
 
-/// What becomes of an attribute.
+/// How an attribute maps to agent parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Becomes {
-    /// This parameter, same value.
+    /// Passed unchanged as this parameter.
     Parameter(&'static str),
-    /// This parameter, `true` or `false`.
+    /// Passed as this parameter, normalized to `true` or `false`.
     Truth(&'static str),
-    /// One more word of this parameter.
+    /// Appended to this parameter as an option.
     OptionOf { parameter: &'static str, prefix: &'static str },
     /// Used by one of the type's `compose` steps or by the choice of the runner.
     Composed,
-    /// Needed by nothing that runs; no reason to speak of it.
+    /// Not needed at run time; accepted without a finding.
     Known,
-    /// Had an effect in the original that nothing has today, and why.
+    /// Had an effect in RHEL 6 but is now ignored, with the reason.
     Ignored(&'static str),
 }
 
-/// Parameters that take more than a table.
+/// Parameters that need code rather than a table entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compose {
     /// `address="10.0.0.1/24"` → ip, cidr_netmask.
@@ -124,7 +124,7 @@ pub enum Compose {
     PostgresOptions,
     /// `path`, `nfspath` → nfs_shared_infodir.
     SharedNfsState,
-    /// `fsid`, or one made from `path` → fsid.
+    /// `fsid`, or one derived from `path` → fsid.
     ExportId,
     /// `xmlfile`, `path`, `name` → config; `hypervisor_uri`, or the one that `hypervisor` stands for → hypervisor.
     DomainFile,
@@ -153,7 +153,7 @@ const fn attribute(name: &'static str, becomes: Becomes) -> Attribute {
 }
 
 impl Attribute {
-    /// Whether a value is read as it sounds. Nothing says the same as no attribute.
+    /// Whether a value is interpreted as the user would expect. An empty value is equivalent to a missing attribute.
     pub fn fits(&self, value: &str) -> bool {
         let word = value.trim().to_ascii_lowercase();
         match self.values {
@@ -228,7 +228,7 @@ const NAME: Attribute = known("name");
 const SERVICE_NAME: Attribute = known("service_name").inherits_from("service", "name");
 const NFSLOCK_WHY: &str = "the nfsserver resource moves NFS client locks";
 const NFSLOCK: Attribute = ignored("nfslock", NFSLOCK_WHY).yes_or_no().inherits_from("service", "nfslock");
-/// The engine's work, not the agent's.
+/// Handled by the engine, not the agent.
 const SELF_FENCE: Attribute = known("self_fence").yes_or_no().effect("The node reboots if the resource does not stop.");
 const WAIT_WHY: &str = "replaced by the stop timeout: <action name=\"stop\" timeout=\"…\"/>";
 const SHUTDOWN_WAIT: Attribute = ignored("shutdown_wait", WAIT_WHY).holds(COUNT);
@@ -248,7 +248,7 @@ const MOUNT_OPTIONS: Attribute = same("options").example("noatime");
 const FSID: Attribute = known("fsid").effect("Default: made from the path.");
 const USER: Attribute = same("user").required().effect("The owner of the installation.").example("oracle");
 const HOME: Attribute = same("home").required().path();
-/// The agent's default is to kill, the original's was not to.
+/// The agent kills processes by default; RHEL 6 did not.
 const DO_NOT_KILL: &[(&str, &str)] = &[("force_unmount", "false")];
 const FORCE_UNMOUNT: Attribute =
     attribute("force_unmount", Becomes::Truth("force_unmount")).effect("Kill processes that use the file system.");
@@ -286,7 +286,7 @@ pub const KINDS: &[Kind] = &[
                 .example("10.0.0.10/24"),
             known("name"),
             known("family"),
-            // The runner's work: no agent of today looks at the link.
+            // Handled by the runner, because no current agent monitors the link.
             known("monitor_link").yes_or_no().effect("The resource fails if the network link is down."),
             NFSLOCK,
             ignored("sleeptime", "stop no longer waits after the address is removed").holds(COUNT),
@@ -361,7 +361,7 @@ pub const KINDS: &[Kind] = &[
         name: "lvs",
         title: "Load balancer (LVS)",
         runs: Runs::Ocf { provider: "ricci", agent: "lvs" },
-        // ldirectord reads a changed file by itself.
+        // ldirectord reloads a changed file automatically.
         attributes: &[
             NAME.required(),
             same("config")
@@ -487,7 +487,7 @@ pub const KINDS: &[Kind] = &[
                 Becomes::OptionOf { parameter: "additional_parameters", prefix: "--bind-address=" },
             ),
             attribute("mysqld_options", Becomes::OptionOf { parameter: "additional_parameters", prefix: "" }),
-            // Where the server of today keeps its things: the agent's defaults are those of another distribution.
+            // The paths that the current server uses; the agent's defaults are for another distribution.
             same("binary").path(),
             same("datadir").path().example("/var/lib/mysql"),
             same("user"),

@@ -1,8 +1,8 @@
-//! How the resource types of cluster.conf are run today: type and attributes → agent and parameters
+//! Maps cluster.conf resource types to current agents: type and attributes → agent and parameters
 //! (rhel6.md#resource-types).
 //!
-//! The table is in `kinds`; this module turns one resource into what a runner needs. Asked by the checks, by the
-//! runner on each node and by the forms of the console. It never looks whether an agent is installed.
+//! The table is in `kinds`; this module converts a resource to runner input. Used by the checks, each node's runner and
+//! the console forms. It does not check whether an agent is installed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use thiserror::Error;
 use super::kinds::{Becomes, Compose, KINDS, Kind, Runs};
 use crate::conf::model::{Conf, Resource};
 
-/// Who carries out start, stop and monitor of a resource.
+/// The mechanism that starts, stops and monitors a resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "class", rename_all = "kebab-case")]
 pub enum Runner {
@@ -28,7 +28,7 @@ pub enum Runner {
 }
 
 impl Runner {
-    /// The name people know: `ocf:heartbeat:IPaddr2`, `lsb:/etc/init.d/x`, `systemd:x.service`, `builtin`.
+    /// The conventional name: `ocf:heartbeat:IPaddr2`, `lsb:/etc/init.d/x`, `systemd:x.service`, `builtin`.
     pub fn name(&self) -> String {
         match self {
             Self::Ocf { provider, agent } => format!("ocf:{provider}:{agent}"),
@@ -43,7 +43,7 @@ impl Runner {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mapped {
     pub runner: Runner,
-    /// Names and values as the agent knows them, without `OCF_RESKEY_`.
+    /// Names and values as the agent expects them, without `OCF_RESKEY_`.
     pub parameters: BTreeMap<String, String>,
 }
 
@@ -69,7 +69,7 @@ pub struct DefaultTimes {
     pub monitor_interval_ms: u64,
 }
 
-/// What OCF agents advise most often.
+/// The values that OCF agents most commonly recommend.
 pub const DEFAULT_TIMES: DefaultTimes = DefaultTimes {
     start_timeout_ms: 20_000,
     stop_timeout_ms: 20_000,
@@ -79,15 +79,15 @@ pub const DEFAULT_TIMES: DefaultTimes = DefaultTimes {
 
 const SELF_FENCE: &str = "self_fence";
 
-/// For virsh: a guest that is not across after a second is paused until it is. The agent migrates live whatever it is told, and a
-/// paused guest changes no memory, so that what `migrate="pause"` is wanted for comes true: the migration of a busy guest ends.
+/// virsh options that pause a guest if its migration takes more than a second. The agent always migrates live, but a
+/// paused guest dirties no memory, so even a busy guest finishes migrating, which is the purpose of `migrate="pause"`.
 const PAUSE_GUEST: &str = "--timeout 1 --timeout-suspend";
 
-/// How an `<ocf>` resource writes a parameter whose name is an attribute of the element itself (`name`, `type`, `ref`, …):
-/// `OCF_RESKEY_name="x"`, as the agent sees it.
+/// Prefix for an `<ocf>` parameter whose name clashes with an attribute of the element itself (`name`, `type`, `ref`,
+/// …): `OCF_RESKEY_name="x"`, as the agent sees it.
 pub const RESKEY: &str = "OCF_RESKEY_";
 
-/// What is known about a type; `None` for a type that is not known.
+/// Looks up a resource type; `None` if it is unknown.
 pub fn kind(name: &str) -> Option<&'static Kind> {
     KINDS.iter().find(|kind| kind.name == name)
 }
@@ -97,7 +97,7 @@ pub fn kinds() -> &'static [Kind] {
     KINDS
 }
 
-/// The parameter of the agent that an attribute of a type becomes; `None` for one that becomes several, or none.
+/// The agent parameter that an attribute maps to; `None` if it maps to several or none.
 pub fn parameter_of<'n>(kind: &Kind, attribute: &'n str) -> Option<&'n str> {
     match kind.attribute(attribute).map(|row| row.becomes) {
         Some(Becomes::Parameter(parameter) | Becomes::Truth(parameter)) => Some(parameter),
@@ -106,7 +106,7 @@ pub fn parameter_of<'n>(kind: &Kind, attribute: &'n str) -> Option<&'n str> {
     }
 }
 
-/// The attribute by which a resource of a type gives its agent a parameter; `None` if the type has none for it.
+/// The attribute that sets an agent parameter; `None` if the type has no such attribute.
 pub fn attribute_for(kind: &Kind, parameter: &str) -> Option<String> {
     if kind.free_attributes {
         let taken = kind.attribute(parameter).is_some() || parameter == "ref" || parameter.starts_with("__");
@@ -116,20 +116,20 @@ pub fn attribute_for(kind: &Kind, parameter: &str) -> Option<String> {
     row.map(|row| row.name.to_owned())
 }
 
-/// The value that names a resource of this type: its primary attribute, or the one that stands in for it.
+/// The value that names a resource of this type: its primary attribute, or the fallback attribute.
 pub fn primary_value<'a>(kind_name: &str, attribute: impl Fn(&str) -> Option<&'a str>) -> Option<&'a str> {
     let (primary, instead) = kind(kind_name).map_or(("name", None), |kind| (kind.primary, kind.primary_instead));
     attribute(primary).or_else(|| instead.and_then(&attribute)).filter(|value| !value.is_empty())
 }
 
-/// cluster.conf's idea of yes for resource attributes: a number other than 0, or a word that says so.
+/// Whether a resource attribute is true in cluster.conf: a non-zero number or a keyword such as `yes`.
 pub fn is_true(value: &str) -> bool {
     let value = value.trim();
     matches!(value.to_ascii_lowercase().as_str(), "yes" | "y" | "true" | "on")
         || value.parse::<i64>().is_ok_and(|number| number != 0)
 }
 
-/// The attribute that holds a mount point which is no full path: the mount would depend on the directory of the daemon.
+/// The attribute that holds a relative mount point, which would depend on the daemon's working directory.
 pub fn relative_mount_point<'v>(
     kind: &str,
     value: impl Fn(&str) -> Option<&'v str>,
@@ -143,19 +143,20 @@ pub fn relative_mount_point<'v>(
     Some((attribute, path))
 }
 
-/// Whether the node is to reboot when this resource does not stop (`self_fence`, rhel6.md#resource-types).
+/// Whether the node must reboot if this resource fails to stop (`self_fence`, rhel6.md#resource-types).
 pub fn self_fences(resource: &Resource) -> bool {
     let known = kind(&resource.kind).and_then(|kind| kind.attribute(SELF_FENCE)).is_some();
     known && value(resource, SELF_FENCE).is_some_and(is_true)
 }
 
-/// The address whose link must carry traffic for the resource to count as running (`monitor_link`, on unless switched off).
+/// The address whose link must carry traffic for the resource to count as running (`monitor_link`, on unless switched
+/// off).
 pub fn monitored_link(resource: &Resource) -> Option<IpAddr> {
     let wanted = resource.kind == "ip" && value(resource, "monitor_link").is_none_or(is_true);
     split_address(value(resource, "address").filter(|_| wanted)?).ok()?.0.parse().ok()
 }
 
-/// The addresses at which clients find the services.
+/// The addresses that clients use to reach the services.
 pub fn service_addresses(conf: &Conf) -> Vec<IpAddr> {
     conf.services
         .iter()
@@ -165,14 +166,14 @@ pub fn service_addresses(conf: &Conf) -> Vec<IpAddr> {
         .collect()
 }
 
-/// The default of RHEL 6: there, libvirt knew the guest by its name.
+/// The RHEL 6 default, where libvirt looked up the guest by name.
 const XEN_FOLDER: &str = "/etc/xen";
 
 fn libvirt_file(name: &str) -> String {
     format!("/etc/libvirt/qemu/{name}.xml")
 }
 
-/// Where the definition of a guest may be if cluster.conf names only folders; the first file that exists counts
+/// Candidate paths for a guest's definition if cluster.conf names only folders; the first file that exists is used
 /// (rhel6.md#resource-types).
 pub fn definition_files(resource: &Resource) -> Vec<String> {
     let is_named = resource.kind != "vm" || value(resource, "xmlfile").is_some();
@@ -187,7 +188,7 @@ pub fn definition_files(resource: &Resource) -> Vec<String> {
     files.chain([libvirt_file(name)]).collect()
 }
 
-/// Turns a resource into what its runner needs.
+/// Converts a resource to runner input.
 pub fn map(resource: &Resource) -> Result<Mapped, MappingError> {
     let kind = kind(&resource.kind).ok_or_else(|| MappingError::UnknownKind { kind: resource.kind.clone() })?;
     for attribute in kind.attributes.iter().filter(|attribute| attribute.required) {
@@ -274,7 +275,7 @@ fn runner(kind: &Kind, resource: &Resource) -> Result<Runner, MappingError> {
     }
 }
 
-/// Names become part of a path, so that nothing outside of the agents' folder may be reached by one.
+/// Names become part of a path, so they must not be able to escape the agent directory.
 fn is_file_name(text: &str) -> bool {
     !text.starts_with(['.', '-']) && !text.contains('/') && !text.chars().any(|c| c.is_whitespace() || c.is_control())
 }
@@ -369,7 +370,7 @@ fn compose_parameter(
     Ok(())
 }
 
-/// Neither given: the agent knows where this distribution keeps its configuration.
+/// If neither is set, the agent uses the distribution's default configuration path.
 fn compose_apache_config(resource: &Resource, mut put: impl FnMut(&str, String)) {
     let (root, file) = (value(resource, "server_root"), value(resource, "config_file"));
     if root.is_none() && file.is_none() {
@@ -421,7 +422,8 @@ pub fn split_address(text: &str) -> Result<(&str, Option<u8>), &'static str> {
     Ok((address, prefix))
 }
 
-/// A file system id for an export that names none. The same on every node, since clients remember it over a failover.
+/// A default file system ID for an export. It must be the same on every node, because clients keep it across a
+/// failover.
 fn export_id(path: &str) -> u32 {
     let hash = path.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
     (hash & 0x7fff_ffff) | 1

@@ -35,7 +35,8 @@ impl Distribution {
         if is_like("rhel") { Self::EnterpriseLinux } else { Self::Unknown }
     }
 
-    /// The command that installs an agent (`ocf:heartbeat:IPaddr2`, `fence_ipmilan`). `None` if no package is known to contain it.
+    /// The command that installs an agent (`ocf:heartbeat:IPaddr2`, `fence_ipmilan`). `None` if no package is known to
+    /// contain it.
     pub fn install_command(self, agent: &str) -> Option<String> {
         let package = match agent.strip_prefix("ocf:").and_then(|agent| agent.split_once(':')) {
             Some((provider, agent)) => self.resource_package(provider, agent)?.to_owned(),

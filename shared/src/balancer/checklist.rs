@@ -1,5 +1,5 @@
-//! Network requirements of NAT, direct routing and tunnels. Requirements on the configuration and on the nodes are tested.
-//! Real servers run no ricci, so the administrator must check their settings.
+//! Network requirements of NAT, direct routing and tunnels. Requirements on the configuration and on the nodes are
+//! tested. Real servers run no ricci, so the administrator must check their settings.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::heartbeat::ldirectord::parse;
 
-/// Where clients of these services arrive when no real server responds.
+/// The addresses that clients of these services are sent to when no real server responds.
 pub fn page_addresses(config: &str) -> Vec<SocketAddr> {
     let director = parse(config);
     let is_local = |fallback: &str| {

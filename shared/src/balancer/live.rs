@@ -1,4 +1,4 @@
-//! Compares `ldirectord.cf` with the table of the kernel.
+//! Compares `ldirectord.cf` with the kernel's table.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{KernelServer, KernelService, KernelTable};
 use crate::heartbeat::ldirectord::{RealServer, VirtualService, parse};
 
-/// Longest range of addresses in a `real` line that is shown.
+/// Maximum number of addresses shown for a range in a `real` line.
 const RANGE_MAX: u32 = 256;
 
 /// What becomes of new connections to a real server.
@@ -128,7 +128,7 @@ pub(super) fn addresses(
     let port = if server.method == "masq" { port.or(port_of_service) } else { port_of_service.or(port) };
     let on = |host: IpAddr| match port {
         Some(port) => SocketAddr::new(host, port).to_string(),
-        // With a firewall mark, the port can be any.
+        // With a firewall mark, any port matches.
         None => {
             let is_host = |one: &&KernelServer| one.address.parse::<SocketAddr>().is_ok_and(|it| it.ip() == host);
             let found = kernel.and_then(|kernel| kernel.servers.iter().find(is_host));

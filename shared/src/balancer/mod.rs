@@ -1,5 +1,5 @@
-//! Load balancers (LVS) while they run: the table of the kernel and how it differs from the configuration, checks of real
-//! servers on request, and the fallback page.
+//! Runtime state of load balancers (LVS): the kernel's table and how it differs from the configuration, on-demand
+//! checks of real servers, and the fallback page.
 //!
 //! Pure. ricci reads the table on the node that runs the service; luci compares it with `ldirectord.cf`.
 

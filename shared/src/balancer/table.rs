@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::{KernelServer, KernelService, KernelTable};
 
-/// The table in this text. Lines that cannot be read are left out.
+/// Parses the table, skipping malformed lines.
 pub fn read_table(text: &str) -> KernelTable {
     let mut services: Vec<KernelService> = Vec::new();
     for line in text.lines() {
@@ -35,7 +35,7 @@ pub fn read_table(text: &str) -> KernelTable {
     KernelTable { services }
 }
 
-/// `C0000250:0050` or `[2001:0db8:…]:0050` in the usual form.
+/// Converts `C0000250:0050` or `[2001:0db8:…]:0050` to standard notation.
 fn socket_address(text: &str) -> Option<String> {
     let (host, port) = text.rsplit_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;

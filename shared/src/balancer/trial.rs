@@ -1,5 +1,4 @@
-//! Checks of real servers on request, by ldirectord itself: the configuration for a run that changes nothing, and what it
-//! reports.
+//! On-demand checks of real servers using ldirectord: generates the configuration for a dry run and parses the results.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,7 +25,7 @@ const LEFT_OUT: &[&str] = &[
     "smtp",
 ];
 
-/// Longest reason that is reported; ldirectord quotes whole pages.
+/// Maximum length of a reported reason; ldirectord quotes whole pages.
 const REASON_MAX_CHARS: usize = 200;
 
 /// The result of a check of a real server.
@@ -81,7 +80,7 @@ pub fn trial_results(config: &str, reports: impl Fn(usize) -> String) -> Vec<Tes
     results
 }
 
-/// ldirectord writes blanks instead of colons.
+/// ldirectord writes spaces instead of colons.
 fn as_reported(address: &str) -> String {
     let words: Vec<&str> = address.split(':').filter(|word| !word.is_empty()).collect();
     format!(" {} ", words.join(" "))

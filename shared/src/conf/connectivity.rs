@@ -1,5 +1,5 @@
-//! `<connectivity>`: addresses outside the cluster that every node should reach. Services move to a node that reaches more of
-//! them. It takes the place of Heartbeat's ping nodes and ipfail.
+//! `<connectivity>`: addresses outside the cluster that every node should reach. Services move to a node that reaches
+//! more of them. It replaces Heartbeat's ping nodes and ipfail.
 //!
 //! Read by `view` and validated by `check::connectivity`. rgmanager probes the addresses; the engine decides.
 
@@ -14,13 +14,13 @@ use super::view::Reader;
 /// Maximum number of targets that a node probes.
 pub const TARGETS_MAX: usize = 32;
 
-/// The value of `targets` for a service that follows none.
+/// The value of `targets` for a service that ignores all targets.
 pub const NO_TARGETS: &str = "none";
 
 /// `<connectivity>`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Connectivity {
-    /// Services move; else the targets are only shown.
+    /// Whether services move; otherwise target status is only displayed.
     pub moves_services: bool,
     /// Probe interval.
     pub interval_ms: u64,
@@ -40,7 +40,7 @@ pub struct Target {
     pub name: String,
     /// The target is reachable if any of these responds.
     pub addresses: Vec<IpAddr>,
-    /// `None`: the addresses are pinged; else a TCP connection is opened.
+    /// The TCP port to connect to; `None` to ping the addresses instead.
     pub port: Option<u16>,
     /// Send ARP requests instead of pings.
     #[serde(default)]
@@ -62,7 +62,7 @@ impl Default for Connectivity {
 }
 
 impl Conf {
-    /// Names of the targets that count for a service; none: it does not follow any.
+    /// Names of the targets that apply to a service; empty if it ignores all of them.
     pub fn targets_of<'c>(&'c self, service: &'c Service) -> Vec<&'c str> {
         let all = self.connectivity.targets.iter().map(|target| target.name.as_str());
         match &service.targets {
@@ -72,7 +72,7 @@ impl Conf {
     }
 }
 
-/// Names or addresses in one attribute.
+/// Splits an attribute into names or addresses.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split([',', ' ', '\t', '\n']).filter(|word| !word.is_empty())
 }

@@ -1,13 +1,13 @@
-//! The corosync.conf that follows from a cluster.conf. Called by whoever writes it to a disk; it never reads one.
+//! Generates corosync.conf from cluster.conf. The caller writes the file; this module does no I/O.
 //!
-//! knet with encryption always, one link or two, votes and two_node as in cluster.conf. Times are those of cluster.conf, not
-//! corosync's: an administrator who reads `token` there gets exactly that.
+//! Always uses encrypted knet with one or two links. Votes, two_node and timeouts come from cluster.conf rather than
+//! corosync's defaults, so the effective `token` is exactly the configured value.
 //!
-//! A section `cluster_conf` holds a digest of the settings. corosync ignores it and keeps it with what it has read, so that
-//! `digest_of` tells whether the file is in force (`DIGEST_KEY`).
+//! The `cluster_conf` section holds a digest of the settings. corosync stores it without interpreting it
+//! (`DIGEST_KEY`), so comparing it with `digest_of` shows whether the file is active.
 //!
-//! `totem.config_version` is left out on purpose: it would end corosync on a member that comes back with an old file,
-//! while here such a member is given the current configuration when it joins.
+//! `totem.config_version` is deliberately omitted: it would make corosync exit on a member that returns with an old
+//! file. Such a member instead receives the current configuration when it joins.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,29 +17,30 @@ use crate::conf::logging::LogSettings;
 use crate::conf::model::{Conf, LinkSettings, Node, Totem};
 use crate::ids::NodeName;
 
-/// Below this corosync refuses the time between two retransmits of the token, and does not start.
+/// Minimum token retransmit interval; corosync does not start with a lower value.
 const TOKEN_RETRANSMIT_MS_MIN: u64 = 30;
 /// Limits of the default consensus timeout of two nodes.
 const TWO_NODE_CONSENSUS_MS_MIN: u64 = 200;
 const TWO_NODE_CONSENSUS_MS_MAX: u64 = 2000;
-/// Answers in a row until corosync counts a link as up, and the number by which it derives ping times from the token.
+/// Consecutive replies needed before corosync marks a link as up. Also used to derive ping times from the token
+/// timeout.
 const PONG_COUNT: u64 = 2;
-/// knet looks at its links five times a second. With shorter times a link that works counts as down every few seconds, and with it the
-/// node.
+/// knet checks its links five times a second. With shorter times, a healthy link and its node are marked as down every
+/// few seconds.
 pub(super) const PING_INTERVAL_MS_MIN: u64 = 200;
-/// corosync reads lines of 511 bytes; the rest is for the name and the indent.
+/// corosync limits lines to 511 bytes; the rest is for the name and the indent.
 pub(super) const VALUE_BYTES_MAX: usize = 400;
 
-/// How a rendered corosync.conf begins; one of an earlier release too.
+/// The start of every generated corosync.conf, including those from earlier releases.
 pub const MADE: &str = "# Made from cluster.conf version ";
 
-/// Where corosync keeps the digest of the configuration that it has read last, in cmap.
+/// The cmap key for the digest of the configuration that corosync last loaded.
 pub const DIGEST_KEY: &str = "cluster_conf.digest";
 
-/// What is not in cluster.conf.
+/// Settings that do not come from cluster.conf.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RenderOptions {
-    /// Addresses of the links per node; a node that is not named uses its own name, and its altname as second link.
+    /// Link addresses by node. An unlisted node uses its name for the first link and its altname for the second.
     pub addresses: BTreeMap<NodeName, Vec<String>>,
     pub logfile: String,
     /// The node has the certificates of corosync-qdevice. Without them the device is reached without TLS, unless
@@ -57,7 +58,7 @@ impl Default for RenderOptions {
     }
 }
 
-/// The whole text of a corosync.conf.
+/// Generates a complete corosync.conf.
 pub fn render_corosync_conf(conf: &Conf, options: &RenderOptions) -> String {
     let mut text = String::new();
     render_totem(&mut text, conf, options);
@@ -72,13 +73,13 @@ pub fn render_corosync_conf(conf: &Conf, options: &RenderOptions) -> String {
     )
 }
 
-/// The digest that a rendered corosync.conf carries.
+/// Extracts the digest from a generated corosync.conf.
 pub fn digest_of(corosync_conf: &str) -> Option<&str> {
     corosync_conf.rsplit_once("digest: ").and_then(|(_, rest)| rest.lines().next())
 }
 
-/// Why corosync.conf cannot hold a value, or `None`. A brace would begin a section and a line break another setting, and
-/// corosync would not start.
+/// Why corosync.conf cannot hold a value, or `None`. A brace would begin a section and a line break another setting,
+/// and corosync would not start.
 pub fn value_fault(value: &str) -> Option<&'static str> {
     if value.chars().any(char::is_control) {
         Some("it contains a control character")
@@ -93,30 +94,31 @@ pub fn value_fault(value: &str) -> Option<&'static str> {
 
 // Writing to a String cannot fail, here and below.
 
-/// Leaves out what the file cannot hold. The checks report it; a configuration may be older than they are.
+/// Omits values that the file cannot hold. The checks report them, but a configuration may predate the checks.
 pub(super) fn render_setting(text: &mut String, indent: &str, name: &str, value: &str) {
     if !value.is_empty() && value_fault(value).is_none() {
         let _ = writeln!(text, "{indent}{name}: {value}");
     }
 }
 
-/// Time from the failure of a node until corosync reports it: the token is declared lost after 0.82 to 0.99 of its timeout,
-/// then the others agree on the new membership (docs/measurements.md).
+/// Time from the failure of a node until corosync reports it: the token is declared lost after 0.82 to 0.99 of its
+/// timeout, then the others agree on the new membership (docs/measurements.md).
 pub fn detection_ms(conf: &Conf) -> u64 {
     (conf.totem.token_ms.saturating_mul(91) / 100).saturating_add(consensus_ms(conf))
 }
 
 /// How long the remaining nodes wait for a lost one before they form a new membership.
 ///
-/// corosync.conf(5) requires 1.2 times the token timeout, except with two nodes. These get the default of cman: a fifth
-/// of the token timeout. A quorum device keeps the long time, so that it hears from both nodes before it votes.
+/// corosync.conf(5) requires 1.2 times the token timeout, except with two nodes. Two-node clusters use cman's default:
+/// a fifth of the token timeout. With a quorum device the longer timeout applies, so that both nodes report to the
+/// device before it votes.
 pub fn consensus_ms(conf: &Conf) -> u64 {
     let Totem { token_ms, consensus_ms, join_ms, .. } = conf.totem;
     let long = token_ms.saturating_mul(6) / 5;
     if conf.nodes.len() != 2 || conf.qdevice.is_some() {
         return consensus_ms.unwrap_or_default().max(long);
     }
-    // corosync refuses a consensus that is shorter than join.
+    // corosync rejects a consensus timeout shorter than the join timeout.
     let least = join_ms.unwrap_or_default().saturating_mul(2).min(long).max(TWO_NODE_CONSENSUS_MS_MIN);
     consensus_ms.unwrap_or((token_ms / 5).min(TWO_NODE_CONSENSUS_MS_MAX)).max(least)
 }
@@ -129,7 +131,8 @@ fn render_totem(text: &mut String, conf: &Conf, options: &RenderOptions) {
         "    transport: knet\n    crypto_cipher: aes256\n    crypto_hash: sha256\n    token: {}\n",
         conf.totem.token_ms
     );
-    // corosync adds 650 ms per node beyond the second unless told not to; the file says what the administrator said.
+    // By default, corosync adds 650 ms per node beyond the second. Disable this so that the configured timeout applies
+    // exactly.
     text.push_str("    token_coefficient: 0\n");
     let _ = writeln!(text, "    consensus: {}", consensus_ms(conf));
     if let Some(join) = conf.totem.join_ms {
@@ -158,7 +161,8 @@ fn render_link(text: &mut String, conf: &Conf, number: u32) {
     if let Some(priority) = priority {
         let _ = writeln!(text, "        knet_link_priority: {priority}");
     }
-    // corosync takes the two together or computes both from the token, but at a reload from the token before it.
+    // corosync needs both values or neither. If unset, it derives them from the token timeout, but uses the old one on
+    // reload.
     let pongs = pong_count.map(u64::from).filter(|count| *count > 0).unwrap_or(PONG_COUNT);
     let (interval, timeout) = match (ping_interval_ms, ping_timeout_ms) {
         (Some(interval), Some(timeout)) => (interval, timeout),
@@ -193,18 +197,18 @@ fn render_nodes(text: &mut String, conf: &Conf, options: &RenderOptions) {
 
 fn render_quorum(text: &mut String, conf: &Conf, options: &RenderOptions) {
     text.push_str("quorum {\n    provider: corosync_votequorum\n");
-    // corosync takes two_node or a quorum device, not both.
+    // corosync accepts two_node or a quorum device, not both.
     let two_node = conf.cman.two_node && conf.qdevice.is_none();
     if two_node {
         text.push_str("    two_node: 1\n");
     } else if let Some(votes) = conf.cman.votes_expected
         && !conf.cman.two_node
-        // The checks refuse it, but the configuration may be older than they are.
+        // The checks reject this, but the configuration may predate them.
         && !conf.allows_two_quorums(votes)
     {
         let _ = writeln!(text, "    expected_votes: {votes}");
     }
-    // two_node alone would let a rebooted node fence its peer at once; wait_for_all keeps it from that.
+    // two_node alone would let a rebooted node fence its peer immediately; wait_for_all prevents that.
     match conf.cman.wait_for_all {
         Some(wait) => {
             let _ = writeln!(text, "    wait_for_all: {}", u8::from(wait));
@@ -256,7 +260,7 @@ fn render_log_settings(text: &mut String, indent: &str, settings: &LogSettings) 
     }
 }
 
-/// Whether a name can be part of a key: corosync takes few characters there, and 255 in all.
+/// Whether a name can be part of a key: corosync restricts the character set and limits keys to 255 characters.
 pub(super) fn is_key(name: &str) -> bool {
     (1..=128).contains(&name.len()) && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
 }
@@ -310,7 +314,7 @@ mod tests {
     fn times_that_corosync_would_refuse_are_not_written() {
         let nodes = "<clusternodes><clusternode name=\"x\" nodeid=\"1\"/></clusternodes>";
         let render = |totem: &str| render_corosync_conf(&conf(&format!("{totem}{nodes}")), &RenderOptions::default());
-        // A fifth of the token, as cman had it, against the 1.2 that corosync wants.
+        // A fifth of the token timeout, as in cman, instead of the factor of 1.2 that corosync expects.
         let text = render("<totem token=\"10000\" consensus=\"2000\" token_retransmits_before_loss_const=\"20\"/>");
         assert!(text.contains("consensus: 12000\n"), "{text}");
         assert!(text.contains("token_retransmits_before_loss_const: 20\n"), "{text}");

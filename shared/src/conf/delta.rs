@@ -170,7 +170,7 @@ fn take_subtree(resource: &Resource, names: &mut BTreeSet<ResourceName>) {
 }
 
 impl Delta {
-    /// What differs between two configurations.
+    /// Compares two configurations.
     pub fn between(old: &Conf, new: &Conf) -> Self {
         let mut services: Vec<ServiceDelta> = new
             .services
@@ -225,7 +225,7 @@ fn removed(service: &Service) -> ServiceDelta {
 
 type Attributes = Vec<(&'static str, Option<String>)>;
 
-/// The attributes of a service as cluster.conf writes them, defaults filled in.
+/// The attributes of a service in cluster.conf syntax, with defaults filled in.
 fn service_attributes(service: &Service) -> Attributes {
     vec![
         ("domain", service.domain.as_ref().map(|domain| domain.0.clone())),

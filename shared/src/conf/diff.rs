@@ -275,7 +275,7 @@ fn own(resource: &Resource) -> BTreeMap<&str, &str> {
     resource.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
 }
 
-/// Resources with the path that leads to them: `fs:data / ip:10.0.0.1`.
+/// Resources with their paths: `fs:data / ip:10.0.0.1`.
 fn flatten(tree: &[Resource]) -> Vec<(String, &Resource)> {
     fn push<'a>(above: &str, tree: &'a [Resource], out: &mut Vec<(String, &'a Resource)>) {
         for resource in tree {
@@ -289,10 +289,10 @@ fn flatten(tree: &[Resource]) -> Vec<(String, &Resource)> {
     out
 }
 
-/// Lines around a difference that are shown with it.
+/// Number of context lines around each difference.
 const CONTEXT_LINES: usize = 3;
-/// Beyond this many differing lines the search for the shortest difference is given up: everything between the first and
-/// the last difference is then shown as replaced.
+/// Beyond this many differing lines, stop searching for a minimal diff and show everything between the first and last
+/// difference as replaced.
 const EDITS_MAX: usize = 2000;
 
 /// A run of differing lines with its surroundings; line numbers count from 1.
@@ -343,7 +343,8 @@ pub fn line_diff(old: &str, new: &str) -> Vec<Hunk> {
     hunks(&compare_lines(&old, &new))
 }
 
-/// Every line of both texts in order, with the side that it is on. Secrets are not masked: for merging, never for showing.
+/// Every line of both texts in order, with the side that it is on. Secrets are not masked: use this for merging, never
+/// for display.
 pub fn compare_lines<'t>(old: &[&'t str], new: &[&'t str]) -> Vec<(LineKind, &'t str)> {
     let before = old.iter().zip(new).take_while(|(one, other)| one == other).count();
     let (old_rest, new_rest) = (&old[before..], &new[before..]);
@@ -364,7 +365,8 @@ fn shortest_edit<'t>(old: &[&'t str], new: &[&'t str]) -> Vec<(LineKind, &'t str
         gone.chain(new.iter().map(|line| (LineKind::New, *line))).collect()
     };
     let most = (old.len() + new.len()).min(EDITS_MAX);
-    // `reached[k + most]`: how far into `old` the search has come on the diagonal k = position in old − position in new.
+    // `reached[k + most]`: how far into `old` the search has advanced on the diagonal k = position in old − position in
+    // new.
     let mut reached = vec![0_usize; 2 * most + 3];
     let mut trace: Vec<Vec<usize>> = Vec::new();
     for edits in 0..=most {
@@ -388,7 +390,7 @@ fn shortest_edit<'t>(old: &[&'t str], new: &[&'t str]) -> Vec<(LineKind, &'t str
     replaced()
 }
 
-/// From the end to the start along the positions that the search went through.
+/// Backtracks along the search path from the end to the start.
 fn walk_back<'t>(old: &[&'t str], new: &[&'t str], trace: &[Vec<usize>]) -> Vec<(LineKind, &'t str)> {
     let (mut at_old, mut at_new) = (old.len(), new.len());
     let mut lines = Vec::new();

@@ -1,4 +1,4 @@
-//! Differences in what the cluster runs on: links, quorum device, connectivity targets, logging. Part of `diff`.
+//! Differences in the cluster stack: links, quorum device, connectivity targets, logging. Part of `diff`.
 
 use std::fmt::Display;
 

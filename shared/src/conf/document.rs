@@ -1,4 +1,4 @@
-//! The lossless tree of a cluster.conf: every byte of the file is kept, so that `print` gives back what was parsed.
+//! The lossless tree of a cluster.conf: every byte of the file is kept, so that `print` reproduces the input.
 //!
 //! The basis of all reading and editing. Malformed text also yields a document, which holds the text unchanged, comes
 //! with findings, and is never edited. `view` interprets the content (nodes, services).
@@ -9,10 +9,10 @@ use super::finding::{Finding, Place};
 use super::parse;
 use super::xml::{self, AttributeSpan};
 
-/// Attributes that tell siblings of the same name apart in a path, in order of preference.
+/// Attributes that distinguish siblings with the same name in a path, in order of preference.
 const NAMING_ATTRIBUTES: [&str; 7] = ["name", "ref", "address", "unit", "SID", "InstanceName", "instance"];
 
-/// Names an element of one document. Valid until the document is edited.
+/// Identifies an element of one document. Valid until the document is edited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ElementId(pub(super) usize);
 
@@ -21,7 +21,8 @@ pub(super) enum Child {
     Element(ElementId),
     /// White space and other character data, references included.
     Text(String),
-    /// Comment, CDATA, processing instruction, declaration, document type; or the rest of a text that is not well-formed.
+    /// Comment, CDATA, processing instruction, declaration, document type; or the rest of a text that is not
+    /// well-formed.
     Verbatim(String),
 }
 
@@ -57,7 +58,7 @@ impl Document {
         parse::parse(text)
     }
 
-    /// The text, byte for byte as it was parsed but for the edits made.
+    /// The original text byte for byte, apart from any edits.
     pub fn print(&self) -> String {
         let mut out = String::new();
         if self.byte_order_mark {
@@ -144,14 +145,14 @@ impl Document {
         found
     }
 
-    /// The character data directly in an element, references resolved; what cannot be resolved stays as written.
+    /// The character data directly inside an element. References are resolved where possible and otherwise left as is.
     pub fn text(&self, id: ElementId) -> String {
         let mut text = String::new();
         for child in &self.elements[id.0].children {
             match child {
                 Child::Element(_) => {}
                 Child::Text(raw) => {
-                    // Line by line, because line breaks count as blanks where attributes are resolved.
+                    // Decode line by line, because attribute decoding turns line breaks into spaces.
                     for line in raw.split_inclusive('\n') {
                         let (line, end) = line.strip_suffix('\n').map_or((line, ""), |line| (line, "\n"));
                         text.push_str(&xml::unescape(line).unwrap_or_else(|_| line.to_owned()));
@@ -177,8 +178,8 @@ impl Document {
         self.element(id).attributes.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    /// The elements at a path such as `/cluster/rm/service[@name='web']` or `/cluster/clusternodes/clusternode`,
-    /// in document order. A path as `Place` carries it leads back to its element.
+    /// The elements at a path such as `/cluster/rm/service[@name='web']` or `/cluster/clusternodes/clusternode`, in
+    /// document order. The path in a `Place` selects its element.
     pub fn select(&self, path: &str) -> Vec<ElementId> {
         let steps = split_path(path);
         let Some((first, rest)) = steps.split_first() else { return Vec::new() };
@@ -202,14 +203,14 @@ impl Document {
         self.name(id) == step.name && step.condition.is_none_or(|(key, value)| self.attribute(id, key) == Some(value))
     }
 
-    /// Where the element starts, and the path that leads to it.
+    /// The element's start position and path.
     pub fn place(&self, id: ElementId) -> Place {
         let element = self.element(id);
         Place { line: element.line, column: element.column, path: self.path(id) }
     }
 
-    /// The place of one attribute: its element's line and column where the start tag begins, with `/@name` behind
-    /// the path.
+    /// The location of an attribute: the line and column of its element's start tag, with `/@name` appended to the
+    /// path.
     pub fn attribute_place(&self, id: ElementId, name: &str) -> Place {
         let mut place = self.place(id);
         let element = self.element(id);
@@ -258,7 +259,8 @@ impl Document {
     /// Assigns ordinals once, so that building a path does not scan the siblings.
     pub(super) fn number_siblings(&mut self) {
         type Group<'a> = (Option<ElementId>, &'a str, Option<(&'a str, &'a str)>);
-        // An element counts among all of its name, and among those with the same naming attribute if it has one.
+        // An element is numbered among siblings with the same name, and among those with the same naming attribute, if
+        // any.
         let mut counts: BTreeMap<Group<'_>, usize> = BTreeMap::new();
         let mut numbers: Vec<(Group<'_>, usize)> = Vec::new();
         for index in 0..self.elements.len() {

@@ -1,4 +1,4 @@
-//! Times as cluster.conf writes them: `30`, `5m`, `1h30m` (rhel6.md#durations), and numbers as C reads them.
+//! Parses cluster.conf durations: `30`, `5m`, `1h30m` (rhel6.md#durations), and C-style integers.
 //!
 //! Used by the view. Never fails: an invalid value counts as 0, as in RHEL 6, and the checks report it.
 

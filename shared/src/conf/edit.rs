@@ -1,4 +1,4 @@
-//! Everything that can be changed in a cluster.conf, as values, and their application to a document.
+//! Represents every possible cluster.conf edit as a value, and applies edits to a document.
 //!
 //! Used by the console's forms and by the commands that change a configuration. An edit preserves all unrelated bytes
 //! and rejects obvious errors (a duplicate name, an object in use); `check` validates the result afterwards. Only
@@ -299,7 +299,7 @@ pub enum EditError {
     NotChangeable { what: &'static str, of: &'static str },
 }
 
-/// Applies one edit. On refusal the document is untouched.
+/// Applies one edit. A rejected edit leaves the document unchanged.
 pub fn apply(document: &mut Document, edit: &Edit) -> Result<(), EditError> {
     let editable = document.is_well_formed() && document.root().is_some_and(|root| document.name(root) == "cluster");
     if !editable {
@@ -307,10 +307,10 @@ pub fn apply(document: &mut Document, edit: &Edit) -> Result<(), EditError> {
     }
     let mut editor = Editor { document: document.clone() };
     editor.apply(edit)?;
-    // Reading the result back gives the new elements their places, and proves that the text is still well-formed.
+    // Reparsing assigns locations to the new elements and verifies that the text is still well-formed.
     let mut text = editor.document.print();
     if !text.is_ascii() {
-        // It is written as UTF-8, whatever the file was declared as.
+        // The output is UTF-8, regardless of the declared encoding.
         text = declared_as_utf8(&text);
     }
     let (edited, findings) = Document::parse(&text);
@@ -331,8 +331,8 @@ pub fn apply_all(document: &mut Document, edits: &[Edit]) -> Result<(), (usize, 
     Ok(())
 }
 
-/// A cluster.conf for a new cluster: version 1, corosync's own default token timeout, the nodes numbered from 1, no fencing and no
-/// services yet.
+/// A cluster.conf for a new cluster: version 1, corosync's own default token timeout, the nodes numbered from 1, no
+/// fencing and no services yet.
 pub fn new_document(cluster_name: &str, nodes: &[NodeName]) -> Result<Document, EditError> {
     let text = "<?xml version=\"1.0\"?>\n<cluster config_version=\"1\" name=\"\">\n  <totem token=\"3000\"/>\n  <clusternodes/>\n  <fencedevices/>\n  <rm>\n    \
                 <failoverdomains/>\n    <resources/>\n  </rm>\n</cluster>\n";
@@ -450,7 +450,7 @@ fn primary_of(kind: &str) -> &'static str {
     mapping::kind(kind).map_or("name", |kind| kind.primary)
 }
 
-/// Attributes as they are written: the naming one first, without empty ones.
+/// Attributes in output order: the naming attribute first, empty ones omitted.
 fn ordered(attributes: &Attributes, first: &str) -> Vec<(String, String)> {
     let given = attributes.iter().filter(|(_, value)| !value.is_empty());
     let mut list: Vec<(String, String)> = given.map(|(name, value)| (name.clone(), value.clone())).collect();
@@ -595,7 +595,7 @@ impl Editor {
         self.adjust_two_node(nodes.len(), nodes.len() + 1)
     }
 
-    /// The votes of all nodes together.
+    /// The total votes of all nodes.
     fn votes(&self) -> u32 {
         let nodes = self.document.select("/cluster/clusternodes/clusternode");
         let votes =
@@ -1035,7 +1035,7 @@ fn key_by_name(_: &str, attributes: &[(String, String)]) -> String {
     attributes.iter().find(|(key, _)| key == "name").map(|(_, value)| value.clone()).unwrap_or_default()
 }
 
-/// Tells resources of one type apart: reference, naming attribute, or for actions name and depth.
+/// Distinguishes resources of the same type: reference, naming attribute, or for actions name and depth.
 fn key_of_resource(kind: &str, attributes: &[(String, String)]) -> String {
     let value = |name: &str| attributes.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
     if kind == "action" {

@@ -1,7 +1,7 @@
-//! The table of cluster.conf: its elements, where they stand, and the values, default and effect of each attribute. Types of
-//! resources have a table of their own, `agents::kinds`.
+//! The cluster.conf schema: its elements, where they can appear, and each attribute's values, default and effect.
+//! Resource types have their own table, `agents::kinds`.
 //!
-//! Read by the checks. `docs/reference/cluster-conf.md` is made from it.
+//! Read by the checks. `docs/reference/cluster-conf.md` is generated from it.
 
 use super::duration::is_duration;
 use super::logging::{FACILITIES, PRIORITIES};
@@ -14,9 +14,9 @@ pub struct Element {
     pub effect: &'static str,
     pub attributes: &'static [Attribute],
     pub others: Others,
-    /// Whether its parent can have several.
+    /// Whether the element can occur more than once in its parent.
     pub repeats: bool,
-    /// An element of RHEL 6 that nothing reads.
+    /// Set for a RHEL 6 element that is now ignored.
     pub unused: Option<Unused>,
 }
 
@@ -43,11 +43,11 @@ pub struct Attribute {
     pub name: &'static str,
     pub values: Values,
     pub required: bool,
-    /// The value that counts without the attribute; empty if `effect` describes it.
+    /// The default value; empty if `effect` describes it.
     pub default: &'static str,
-    /// A value to begin with where there is no default.
+    /// A suggested value for attributes without a default.
     pub example: &'static str,
-    /// Whole sentences; empty if name and values are clear.
+    /// Full sentences; empty if the name and values are self-explanatory.
     pub effect: &'static str,
     /// Why an attribute of RHEL 6 has no effect.
     pub unused: Option<&'static str>,
@@ -57,20 +57,20 @@ pub struct Attribute {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Values {
     Text,
-    /// Text with several lines.
+    /// Multi-line text.
     Lines,
-    /// A full path.
+    /// An absolute path.
     Path,
     /// `1` or `0`.
     Switch,
-    /// A word for on and one for off. Others are understood: `1`, `yes`, `on`.
+    /// The keywords for on and off. Others are also accepted: `1`, `yes`, `on`.
     OnOff(&'static str, &'static str),
     Number {
         least: i64,
         most: i64,
     },
     Milliseconds,
-    /// -1 where the effect says so.
+    /// Can be -1 where `effect` documents it.
     Seconds,
     /// Seconds, or numbers with units.
     Duration,
@@ -80,7 +80,7 @@ pub enum Values {
 }
 
 impl Values {
-    /// Whether a value can be read as it sounds.
+    /// Whether a value is interpreted as the user would expect.
     pub fn fit(self, value: &str) -> bool {
         let value = value.trim();
         let number = value.parse::<i64>().ok();
@@ -101,7 +101,7 @@ impl Values {
         }
     }
 
-    /// The words that a form can offer.
+    /// The keywords that a form can offer.
     pub const fn words(self) -> &'static [&'static str] {
         match self {
             Self::Words(words) | Self::WordsOrNode(words) => words,
@@ -161,24 +161,24 @@ impl Element {
         Self { others, ..self }
     }
 
-    /// Its name, and the path of its parent.
+    /// The element's name and its parent's path.
     pub fn name_and_home(&self) -> (&'static str, &'static str) {
         let (home, name) = self.path.rsplit_once('/').unwrap_or(("", self.path));
         (name, home)
     }
 
-    /// The row of one attribute.
+    /// Looks up an attribute.
     pub fn attribute(&self, name: &str) -> Option<&'static Attribute> {
         self.attributes.iter().find(|attribute| attribute.name == name)
     }
 }
 
-/// The row of an element.
+/// Looks up an element.
 pub fn find(path: &str) -> Option<&'static Element> {
     ELEMENTS.iter().find(|element| element.path == path)
 }
 
-/// The row of an attribute, for tables that are built on this one: a wrong name there does not compile.
+/// Looks up an attribute for tables derived from this one, where a wrong name is a compile error.
 ///
 /// # Panics
 /// If there is no such attribute.
@@ -197,7 +197,7 @@ pub const fn row(path: &str, name: &str) -> &'static Attribute {
     panic!("cluster.conf has no such attribute")
 }
 
-/// `==` of texts cannot run at compile time.
+/// `==` on strings is not available at compile time.
 const fn is_same(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
     let mut place = 0;
@@ -229,7 +229,7 @@ const LOGFILE: Attribute = attribute("logfile", Values::Path, "").default("/var/
 const LOGFILE_PRIORITY: Attribute = attribute("logfile_priority", Values::Words(PRIORITIES), "").default("info");
 const DEBUG: Attribute = attribute("debug", Values::OnOff("on", "off"), "").default("off");
 
-/// Of `<service>` and `<vm>`. RHEL 6 listed them in this order.
+/// Attributes of `<service>` and `<vm>`, in RHEL 6 order.
 const SERVICE: &[Attribute] = &[
     text("name", "The service is addressed as service:NAME, a virtual machine as vm:NAME.").required(),
     text("domain", "The failover domain. Without one, the service can run on any node."),
@@ -285,7 +285,7 @@ pub const ACTION: Element = element(
 )
 .repeats();
 
-/// Every element outside of the trees of services.
+/// All elements outside the services' resource trees.
 pub const ELEMENTS: &[Element] = &[
     element(
         "/cluster",

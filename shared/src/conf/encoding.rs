@@ -1,4 +1,5 @@
-//! Bytes of a cluster.conf → text, as editors save it: UTF-8, UTF-16, UTF-32, or the Latin-1 that the XML declaration names.
+//! Decodes a cluster.conf from the encodings that editors use: UTF-8, UTF-16, UTF-32, or Latin-1 if the XML declaration
+//! specifies it.
 //!
 //! Called wherever the file is read from disk. UTF-8 input is kept byte for byte, because members compare its digest.
 //! Output is always UTF-8.
@@ -15,7 +16,7 @@ pub struct NotText {
     pub from: String,
 }
 
-/// Encodings in which each byte is a character.
+/// Single-byte encodings.
 const LATIN: [&str; 5] = ["iso-8859-1", "latin1", "latin-1", "windows-1252", "cp1252"];
 
 /// The Windows characters that replace Latin-1's control characters, from 0x80.
@@ -84,7 +85,7 @@ fn decode_utf16(bytes: &[u8]) -> Option<String> {
     char::decode_utf16(units).collect::<Result<String, _>>().ok()
 }
 
-/// Where the XML declaration names the encoding, and the name.
+/// The position and name of the encoding in the XML declaration.
 fn declaration(text: &str) -> Option<(std::ops::Range<usize>, &str)> {
     let head = &text[..text.find("?>").filter(|_| text.starts_with("<?xml"))?];
     let at = head.find("encoding")? + "encoding".len();

@@ -1,4 +1,4 @@
-//! What checking a cluster.conf found: place, rule and hint, all problems at once.
+//! Validation findings for a cluster.conf, each with a location, rule and hint. All problems are reported together.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -10,7 +10,7 @@ use crate::tree;
 
 const HINT: &str = "disable the other service first, or remove the resource there and apply, then make this change";
 
-/// Findings that refuse `next` for a cluster with `present`, in which some services run.
+/// Findings that block the change from `present` to `next` while some services are running.
 pub fn refused(present: &str, next: &str, runs: impl Fn(&ServiceName) -> bool) -> Vec<Finding> {
     let (present, next) = (load(present), load(next));
     let Some(conf) = &present.conf else { return Vec::new() };

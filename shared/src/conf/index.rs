@@ -13,14 +13,14 @@ use crate::ids::{DomainName, NodeId, NodeName, ServiceName};
 #[derive(Default)]
 pub struct Index(OnceLock<Positions>);
 
-/// Positions in the lists of the configuration; of several with one name the first counts.
+/// Indexes into the configuration's lists; if names are duplicated, the first wins.
 #[derive(Default)]
 pub(super) struct Positions {
     pub(super) nodes: BTreeMap<NodeName, usize>,
     pub(super) node_ids: BTreeMap<NodeId, usize>,
     domains: BTreeMap<String, usize>,
     pub(super) services: BTreeMap<ServiceName, usize>,
-    /// By the service that is needed.
+    /// Keyed by the service that they depend on.
     pub(super) dependents: BTreeMap<ServiceName, Vec<ServiceName>>,
     pub(super) exclusive: Vec<ServiceName>,
     pub(super) always_ready: BTreeSet<ServiceName>,

@@ -19,7 +19,7 @@ use crate::tree;
 
 /// Maximum length of quoted agent output; the rejection is sent to every member.
 const WORDS_MAX_CHARS: usize = 600;
-/// Shorter values occur in any text by chance.
+/// Shorter values would match by chance.
 const TELLING_VALUE_CHARS: usize = 3;
 
 /// OCF exit codes for invalid parameters; other failures can have unrelated causes.
@@ -33,9 +33,9 @@ pub struct Question {
     pub place: Place,
     pub provider: String,
     pub agent: String,
-    /// By the agent's own names; they may hold secrets.
+    /// Keyed by the agent's parameter names; values may contain secrets.
     pub parameters: BTreeMap<String, String>,
-    /// Where the definition of a guest may be, see `mapping::definition_files`.
+    /// Candidate paths for a guest's definition; see `mapping::definition_files`.
     pub definitions: Vec<String>,
     /// The service mounts or activates storage before this resource starts, so missing files may be on that storage.
     pub behind_storage: bool,
@@ -52,7 +52,7 @@ pub enum Word {
     NotInstalled { command: Option<String> },
     /// The agent provides no metadata, for this reason.
     NoMetadata(String),
-    /// It was killed, or not run, for this reason.
+    /// The agent was killed, or not run, for this reason.
     NoAnswer(String),
 }
 
@@ -102,7 +102,7 @@ fn runs(loaded: &Loaded) -> BTreeMap<(ServiceName, ResourceName), Question> {
     found
 }
 
-/// The units of systemd that a configuration has as resources, and where.
+/// The systemd unit resources in a configuration, with their locations.
 pub fn units(loaded: &Loaded) -> BTreeMap<String, Place> {
     let located = view::read_located(&loaded.document).resources.into_iter();
     let units = located.filter_map(|located| match mapping::map(&located.resource).ok()?.runner {
@@ -329,7 +329,7 @@ mod tests {
         assert_eq!(asked(CONF, Some(CONF)), Vec::<String>::new());
         let next = CONF.replace("name=\"web\"", "name=\"web\" autostart=\"0\"").replace("17", "18");
         assert_eq!(asked(&next, Some(CONF)), ["ocf:test:Thing ocf:o"]);
-        // The definition of a shared resource concerns every use of it.
+        // The definition of a shared resource affects every use of it.
         let next = CONF.replace("<ip address=\"10.0.0.9/24\"", "<ip address=\"10.0.0.9/24\" prefer_interface=\"eth1\"");
         assert_eq!(asked(&next, Some(CONF)), ["ocf:heartbeat:IPaddr2 ip:10.0.0.9/24"]);
     }

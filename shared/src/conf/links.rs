@@ -9,7 +9,7 @@ const REPLACE: &str = "replace the second link in two steps: remove the altname 
                        with the new setting and apply";
 const RESTART: &str = "stop the cluster on all nodes, apply this change, then start the cluster again";
 
-/// Findings that refuse `next` for a cluster that runs with `present`.
+/// Findings that block the change from `present` to `next` on a running cluster.
 pub fn changes_refused(present: &str, next: &str) -> Vec<Finding> {
     let (present, next) = (load(present), load(next));
     let (Some(old), Some(new)) = (&present.conf, &next.conf) else { return Vec::new() };
@@ -58,7 +58,7 @@ fn links(conf: &Conf) -> u32 {
     1 + u32::from(!conf.nodes.is_empty() && conf.nodes.iter().all(|node| node.altname.is_some()))
 }
 
-/// UDP port of a link: its own, or counted from that of `<cman>`.
+/// A link's UDP port: set explicitly, or derived from the `<cman>` port.
 pub(super) fn port(conf: &Conf, link: u32) -> u32 {
     let own = conf.totem.links.iter().find(|settings| settings.number == link).and_then(|settings| settings.port);
     own.map_or(u32::from(conf.cman.port) + link, u32::from)

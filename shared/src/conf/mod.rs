@@ -1,5 +1,5 @@
-//! cluster.conf: the lossless document, typed views of it, edits, differences in words, findings, and the
-//! corosync.conf that follows from it.
+//! cluster.conf: the lossless document, typed views of it, edits, readable diffs, findings, and the generated
+//! corosync.conf.
 //!
 //! `load` is the entry point: it turns text into a document, a view and all findings. Call `Loaded::accept` before
 //! writing or using a configuration; it fails if there is an error.
@@ -48,24 +48,23 @@ use model::Conf;
 /// Maximum number of findings; keeps responses bounded and readable.
 const FINDINGS_MAX: usize = 500;
 
-/// A cluster.conf, read and checked.
+/// A parsed and validated cluster.conf.
 #[derive(Debug, Clone)]
 pub struct Loaded {
     pub document: Document,
-    /// `None`: the text is not a cluster.conf at all. With errors among the findings it is incomplete and may only be
-    /// shown.
+    /// `None`: the text is not a cluster.conf at all. If there are errors, the view is incomplete and for display only.
     pub conf: Option<Conf>,
-    /// Everything that was found, in the order of the file.
+    /// All findings, in file order.
     pub findings: Vec<Finding>,
 }
 
 impl Loaded {
-    /// Whether a finding is an error: then nothing may be written.
+    /// Whether any finding is an error, in which case the configuration must not be written.
     pub fn has_errors(&self) -> bool {
         self.findings.iter().any(|finding| finding.severity == Severity::Error)
     }
 
-    /// The configuration to use, or the findings that refuse it.
+    /// The configuration to use, or the findings that block it.
     pub fn accept(self) -> Result<Conf, Vec<Finding>> {
         match self.conf {
             Some(conf) if !self.findings.iter().any(|finding| finding.severity == Severity::Error) => Ok(conf),

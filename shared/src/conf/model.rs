@@ -17,7 +17,7 @@ use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, Servic
 /// A whole cluster.conf, references resolved, defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conf {
-    /// `/cluster/@name`, at most 15 characters in the original; we accept 255.
+    /// `/cluster/@name`, at most 15 characters in RHEL 6; we accept 255.
     pub name: String,
     pub version: ConfVersion,
     pub cman: Cman,
@@ -32,7 +32,7 @@ pub struct Conf {
     /// `<service>` and `<vm>`, in document order.
     pub services: Vec<Service>,
     pub rm: Rm,
-    /// `<qdevice>`: a third party that votes.
+    /// `<qdevice>`: an external arbiter that provides votes.
     #[serde(default)]
     pub qdevice: Option<Qdevice>,
     #[serde(default)]
@@ -54,9 +54,9 @@ pub struct Cman {
     pub votes_expected: Option<u32>,
     /// UDP port of the first link. Default 5405.
     pub port: u16,
-    /// As written (`udpu`, `udp`, …); knet is always used, this only yields a finding.
+    /// As written (`udpu`, `udp`, …); knet is always used, so this only yields a finding.
     pub transport: Option<String>,
-    /// No service starts for the first time before every node was seen once. `None`: with two nodes yes, else no.
+    /// Delays the first service start until every node has been seen. `None`: enabled only with two nodes.
     #[serde(default)]
     pub wait_for_all: Option<bool>,
 }
@@ -64,7 +64,7 @@ pub struct Cman {
 /// `<totem>`. Times in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totem {
-    /// Default 10000 as in the original (rhel6.md#configuration-defaults).
+    /// Default 10000 as in RHEL 6 (rhel6.md#configuration-defaults).
     pub token_ms: u64,
     /// As written; `corosync::consensus_ms` returns the value that applies.
     pub consensus_ms: Option<u64>,
@@ -82,17 +82,17 @@ pub struct Totem {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkMode {
-    /// The link of the highest priority that works.
+    /// Uses the highest-priority working link.
     #[default]
     Passive,
-    /// All at once.
+    /// Uses all links simultaneously.
     Active,
     /// Round robin.
     Rr,
 }
 
 impl LinkMode {
-    /// As corosync.conf spells it.
+    /// The keyword in corosync.conf.
     pub fn name(self) -> &'static str {
         match self {
             Self::Passive => "passive",
@@ -105,31 +105,31 @@ impl LinkMode {
 /// `<totem><interface ringnumber=>`. Times are in milliseconds; corosync derives unset values from the token timeout.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LinkSettings {
-    /// Counts from 0.
+    /// Zero-based.
     pub number: u32,
     /// `mcastport`: UDP port of the link.
     pub port: Option<u16>,
-    /// `knet_link_priority`: with passive links the highest that works is used.
+    /// `knet_link_priority`: in passive mode, the highest-priority working link is used.
     pub priority: Option<u8>,
     pub ping_interval_ms: Option<u64>,
     /// The link is down after this time without a response.
     pub ping_timeout_ms: Option<u64>,
-    /// Answers in a row until a link counts as up.
+    /// Consecutive replies needed to mark a link as up.
     pub pong_count: Option<u8>,
 }
 
 /// `<fence_daemon>`. Delays in seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceDaemon {
-    /// Wait before a node that never showed up is fenced at start. Default 6; `None` (-1) = wait for ever.
+    /// Delay at startup before fencing a node that has not joined. Default 6; `None` (-1) waits forever.
     pub post_join_delay_s: Option<u64>,
-    /// Wait before a failed member is fenced. Default 0.
+    /// Delay before a failed member is fenced. Default 0.
     pub post_fail_delay_s: u64,
     /// Assume that absent nodes are down at startup (dangerous). Default off.
     pub clean_start: bool,
     /// Skip nodes without fence methods at start. Default off.
     pub skip_undefined: bool,
-    /// Pause after all methods failed, before the first is tried again. Default 3.
+    /// Delay before retrying the first method after all methods have failed. Default 3.
     pub override_time_s: u64,
     /// A fence agent's success is not enough to start recovery: the node must return with a new boot ID, or an operator
     /// must confirm that it is off. Default off.
@@ -169,9 +169,8 @@ pub struct FenceInstance {
     pub device: String,
     /// e.g. `fence_ipmilan`.
     pub agent: String,
-    /// What goes to the agent's stdin, in order: the instance's attributes, `nodename`, then the device's
-    /// attributes (rhel6.md#fence-methods). An attribute of the instance wins over the device's, also under an older
-    /// name.
+    /// The arguments written to the agent's stdin, in order: the instance's attributes, `nodename`, then the device's
+    /// attributes (rhel6.md#fence-methods). Instance attributes override the device's, even under a deprecated name.
     pub arguments: Vec<(String, String)>,
 }
 
@@ -221,7 +220,7 @@ impl Recovery {
     /// The hint for an invalid value.
     pub const HINT: &'static str = "use restart, relocate, disable or restart-disable";
 
-    /// As cluster.conf spells it.
+    /// The keyword in cluster.conf.
     pub fn name(self) -> &'static str {
         match self {
             Self::Restart => "restart",
@@ -274,10 +273,10 @@ pub struct Service {
     /// `hardrecovery`: the node reboots itself if a resource fails to stop, as if each had `self_fence`.
     #[serde(default)]
     pub hard_recovery: bool,
-    /// `targets`: the connectivity targets that it follows. `None`: all.
+    /// `targets`: the connectivity targets that apply to the service. `None`: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targets: Option<Vec<String>>,
-    /// The top resources in document order.
+    /// The top-level resources in document order.
     pub tree: Vec<Resource>,
 }
 
@@ -307,7 +306,8 @@ pub struct Isolation {
     pub failure_expire_ms: u64,
     pub max_restarts: u32,
     pub restart_expire_ms: u64,
-    /// `__overlap="move"` or `"always"`: a planned move starts it on the new node before it stops on the old one (`conf::overlap`).
+    /// `__overlap="move"` or `"always"`: a planned move starts it on the new node before it stops on the old one
+    /// (`conf::overlap`).
     #[serde(default)]
     pub overlaps: bool,
     /// `__overlap="always"`: it also runs on the other nodes of the failover domain.
@@ -330,7 +330,7 @@ pub struct ActionOverride {
 pub struct Rm {
     pub disabled: bool,
     pub central_processing: bool,
-    /// `watchdog`: the device that rgmanager keeps from resetting the node, e.g. `/dev/watchdog`. Default: none.
+    /// `watchdog`: the watchdog device that rgmanager feeds, e.g. `/dev/watchdog`. Default: none.
     pub watchdog: Option<String>,
     /// `quorum_loss_reboot` (rhel6.md#durations time): a member that has not stopped everything this long after it lost
     /// quorum reboots itself. Default: never.
@@ -341,7 +341,7 @@ pub struct Rm {
 }
 
 impl Service {
-    /// A service that has a name, nothing to run, and the defaults of rhel6.md#service-attributes.
+    /// A service with a name, no resources, and the defaults of rhel6.md#service-attributes.
     pub fn empty(name: ServiceName) -> Self {
         Self {
             name,
@@ -368,7 +368,7 @@ impl Conf {
         nodes.saturating_add(self.qdevice.as_ref().map_or(0, |device| device.votes_of(self.nodes.len())))
     }
 
-    /// The votes that a partition needs if corosync counts with `expected`.
+    /// The votes that a partition needs for quorum, given `expected` votes.
     pub fn quorum_of(expected: u32) -> u32 {
         expected / 2 + 1
     }

@@ -1,7 +1,8 @@
-//! The resources of a service that can run on several nodes at once, as `__overlap` marks them: for a planned move, or always.
+//! The resources of a service that can run on several nodes at once, as `__overlap` marks them: for a planned move, or
+//! always.
 //!
-//! Used by the engine, which starts them on the other nodes first, and by the check of cluster.conf. An address, a disk or a virtual
-//! machine is never among them, whatever cluster.conf says.
+//! Used by the engine, which starts them on the other nodes first, and by the check of cluster.conf. An address, a disk
+//! or a virtual machine never overlaps, even if it is marked.
 
 use super::model::{Conf, Resource, Service};
 use crate::agents::footprint::{Thing, things};
@@ -21,8 +22,8 @@ fn marked_resources(resources: &[Resource], is_marked: fn(&Resource) -> bool) ->
     marked.map(|one| Resource { children: marked_resources(&one.children, is_marked), ..one.clone() }).collect()
 }
 
-/// Whether resources of the service run on other nodes while it runs on its owner. If the service cannot share every node, or if
-/// nothing of it is left for the owner, they start for planned moves only.
+/// Whether resources of the service run on other nodes while it runs on its owner. If the service cannot share every
+/// node, or if no resource would run on the owner alone, they start for planned moves only.
 pub(super) fn is_always_ready(conf: &Conf, service: &Service) -> bool {
     let is_marked = service.tree.iter().any(|resource| resource.isolation.always_ready && can_overlap(resource));
     is_marked && shares_nodes(conf, service) && !is_only_ready(service)
@@ -33,7 +34,7 @@ pub fn is_only_ready(service: &Service) -> bool {
     always_ready(service).tree == service.tree
 }
 
-/// Whether the service can run beside every other one.
+/// Whether the service can share a node with any other service.
 pub fn shares_nodes(conf: &Conf, service: &Service) -> bool {
     let rivals = conf.rivals.get(&service.name).into_iter().flatten();
     service.exclusive == 0 && rivals.into_iter().all(|rival| rival.anywhere)
@@ -49,7 +50,8 @@ pub fn can_kind_overlap(kind: &str) -> bool {
     !matches!(kind, "ip" | "lvm" | "drbd" | "vm")
 }
 
-/// Whether the resource would do no harm on two nodes: it has no address, volume or virtual machine, and no disk that it writes to.
+/// Whether the resource is safe to run on two nodes: it has no address, volume or virtual machine, and no disk that it
+/// writes to.
 pub fn can_overlap(resource: &Resource) -> bool {
     let is_read_only = || {
         let options = resource.attributes.get("options").map(String::as_str).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Text → lossless tree, over quick-xml's events. Called by `Document::parse` only.
+//! Parses text into a lossless tree, using quick-xml's events. Called by `Document::parse` only.
 //!
 //! quick-xml provides only the token boundaries; the bytes come from the source text, so nothing is lost. This module
 //! adds the checks that quick-xml lacks (attributes, references, single root, control characters). Document types with
@@ -12,9 +12,9 @@ use super::document::{Child, Document, Element, ElementId, advance};
 use super::finding::{Finding, Place, Severity};
 use super::xml;
 
-/// Largest cluster.conf. 2,000 services with their resources are about 600 KiB.
+/// Maximum size of a cluster.conf. 2,000 services with their resources are about 600 KiB.
 pub const BYTES_MAX: usize = 1 << 20;
-/// Deepest nesting. A real resource tree is seldom deeper than 8.
+/// Maximum nesting depth. A real resource tree is rarely deeper than 8.
 pub const DEPTH_MAX: usize = 64;
 /// Maximum number of elements.
 pub const ELEMENTS_MAX: usize = 50_000;
@@ -66,9 +66,9 @@ pub(super) fn parse(text: &str) -> (Document, Vec<Finding>) {
 struct Parser<'t> {
     body: &'t str,
     document: Document,
-    /// Elements whose end tag has not come yet, outermost first.
+    /// Unclosed elements, outermost first.
     open: Vec<ElementId>,
-    /// Bytes of the body that are in the document already, and the line and column of the next.
+    /// Number of body bytes consumed so far, and the line and column of the next byte.
     at: usize,
     line: u32,
     column: u32,
@@ -257,7 +257,8 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// Control characters cannot be written in XML at all. One finding for all of them: the file is probably not text.
+    /// XML does not allow control characters. They are reported in a single finding, because the file is probably not
+    /// text.
     fn check_characters(&mut self) {
         if let Some((offset, c)) = self.body.char_indices().find(|(_, c)| !xml::is_xml_char(*c)) {
             let place = advance((1, 1), &self.body[..offset]);

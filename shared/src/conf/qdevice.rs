@@ -2,7 +2,8 @@
 //! its votes to one partition of a split cluster. It replaces RHEL 6's quorum disk (decisions.md#quorum-device). The
 //! attributes are those of `quorum.device` in corosync.conf; see corosync-qdevice(8).
 //!
-//! Everything about the device is here, except its rules (`check::quorum`) and the table of its attributes (`elements`).
+//! Everything about the device is here, except its rules (`check::quorum`) and the table of its attributes
+//! (`elements`).
 
 use std::fmt::Write as _;
 
@@ -41,7 +42,7 @@ pub enum Algorithm {
 }
 
 impl Algorithm {
-    /// As corosync.conf spells it.
+    /// The keyword in corosync.conf.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ffsplit => "ffsplit",
@@ -75,7 +76,7 @@ pub struct Qdevice {
     pub timeout_ms: Option<u64>,
     /// The same while the membership changes. corosync's default: 30000.
     pub sync_timeout_ms: Option<u64>,
-    /// `heuristics`: `off`, `sync` (at each change of membership; default with programs) or `on` (also in between).
+    /// `heuristics`: `off`, `sync` (at each change of membership; default with programs) or `on` (also periodically).
     pub heuristics_mode: Option<String>,
     pub heuristics: Vec<Heuristic>,
 }
@@ -94,7 +95,7 @@ impl Qdevice {
         }
     }
 
-    /// The section `device` of corosync.conf.
+    /// Renders the `device` section of corosync.conf.
     pub(super) fn render(&self, text: &mut String, nodes: usize, options: &RenderOptions) {
         let _ = write!(text, "    device {{\n        model: net\n        votes: {}\n", self.votes_of(nodes));
         if let Some(timeout) = self.timeout_ms {
@@ -109,7 +110,7 @@ impl Qdevice {
         if let Some(tie_breaker) = &self.tie_breaker {
             render_setting(text, "            ", "tie_breaker", tie_breaker);
         }
-        // corosync-qdevice's default is `on`, and then it does not start without certificates.
+        // corosync-qdevice defaults to `on`, which prevents it from starting without certificates.
         let tls = self.tls.as_deref().or((!options.qdevice_certificates).then_some("off"));
         if let Some(tls) = tls {
             render_setting(text, "            ", "tls", tls);

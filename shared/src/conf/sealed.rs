@@ -12,13 +12,13 @@ use super::secret::is_secret;
 /// Prefix of a reference to a secret.
 pub const PREFIX: &str = "secret:";
 
-/// Longest name. It becomes the name of a file.
+/// Maximum length of a name, which is used as a file name.
 pub const NAME_LENGTH_MAX: usize = 100;
 
-/// Longest value, in bytes.
+/// Maximum length of a value, in bytes.
 pub const VALUE_BYTES_MAX: usize = 4096;
 
-/// The name of the secret that a value refers to; `None` if it is no reference.
+/// The name of the secret that a value refers to; `None` if it is not a reference.
 pub fn referred(value: &str) -> Option<&str> {
     value.strip_prefix(PREFIX).filter(|name| is_name(name))
 }
@@ -28,13 +28,13 @@ pub fn reference(name: &str) -> String {
     format!("{PREFIX}{name}")
 }
 
-/// Whether this may be the name of a secret: a plain file name.
+/// Whether this is a valid secret name: a plain file name.
 pub fn is_name(name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
     (1..=NAME_LENGTH_MAX).contains(&name.len()) && !name.starts_with('.') && name.chars().all(allowed)
 }
 
-/// Whether this may be the value of a secret: one line, because agents read one argument per line.
+/// Whether this is a valid secret value: one line, because agents read one argument per line.
 pub fn is_value(value: &str) -> bool {
     !value.is_empty() && value.len() <= VALUE_BYTES_MAX && !value.contains(['\n', '\r', '\0'])
 }
@@ -89,7 +89,7 @@ pub fn plain(document: &Document, also: impl Fn(&Document, ElementId, &str) -> b
     })
 }
 
-/// Puts a reference in place of a plain secret.
+/// Replaces a plain-text secret with a reference.
 pub fn replace(document: &mut Document, found: &Found, name: &str) {
     document.set_attribute(found.element, &found.attribute, &reference(name));
 }

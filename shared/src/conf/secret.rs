@@ -1,4 +1,4 @@
-//! Which attributes hold secrets, and how they are kept out of everything that people read.
+//! Identifies secret attributes and masks them in all user-visible output.
 //!
 //! Used by diffs and all other code that displays attributes of fence devices or resources.
 
@@ -32,7 +32,7 @@ pub fn mask_text(text: &str) -> String {
     mask(text, |_| MASK)
 }
 
-/// Both texts masked; a secret of the new one that the old one does not have is marked as changed.
+/// Masks both texts. A secret that appears only in the new text is marked as changed.
 pub(super) fn mask_pair(old: &str, new: &str) -> (String, String) {
     let mut known = BTreeSet::new();
     let masked_old = mask(old, |secret| {
@@ -57,7 +57,7 @@ fn mask(text: &str, mut mask_for: impl FnMut(&str) -> &'static str) -> String {
             continue;
         }
         let start = after.len() - value.len() + 1;
-        // A secret that is cut off is still a secret.
+        // Truncated secrets must be masked too.
         let end = after[start..].find(quote).map_or(after.len(), |length| start + length);
         if referred(&after[start..end]).is_some() {
             continue;

@@ -1,7 +1,7 @@
-//! Changes of a document that leave every other byte alone: one attribute, one element, the order of elements.
+//! Minimal document edits that preserve all other bytes: changing an attribute, an element or the element order.
 //!
-//! Used by `edit` only, which knows what the changes mean. A new element gets a line of its own, indented like its
-//! neighbours, with the line end of the file.
+//! Used only by `edit`, which provides the semantics. A new element gets its own line, with the indentation of its
+//! neighbours and the file's line ending.
 
 use super::document::{Child, Document, Element, ElementId};
 use super::xml;
@@ -15,7 +15,7 @@ pub(super) struct NewElement {
 }
 
 impl Document {
-    /// Sets an attribute; the rest of the start tag stays as it is. A value that is there already changes nothing.
+    /// Sets an attribute, preserving the rest of the start tag. Does nothing if the value is unchanged.
     pub(super) fn set_attribute(&mut self, id: ElementId, name: &str, value: &str) {
         if self.attribute(id, name) == Some(value) {
             return;
@@ -148,7 +148,7 @@ impl Document {
         }
     }
 
-    /// Puts the elements into this order, in the places that they have now.
+    /// Reorders the elements within the positions that they already occupy.
     fn reorder(&mut self, parent: ElementId, order: &[ElementId]) {
         let mut next = order.iter();
         for child in &mut self.element_mut(parent).children {
@@ -190,7 +190,7 @@ impl Document {
         id
     }
 
-    /// Makes `<name/>` ready for children.
+    /// Expands `<name/>` so that it can have children.
     fn open(&mut self, id: ElementId) {
         let element = self.element_mut(id);
         if let Some(start) = element.start.strip_suffix("/>") {
@@ -216,7 +216,7 @@ impl Document {
         neighbour.unwrap_or_else(|| format!("{}{}", self.indent(parent).unwrap_or_default(), self.indent_unit()))
     }
 
-    /// One step of indentation, as the children of the top element show it.
+    /// One level of indentation, inferred from the root element's children.
     fn indent_unit(&self) -> String {
         let shown = self.root().and_then(|root| self.children(root).find_map(|child| self.indent(child)));
         shown.filter(|indent| !indent.is_empty()).unwrap_or_else(|| "  ".to_owned())

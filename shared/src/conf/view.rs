@@ -25,7 +25,7 @@ use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, Servic
 /// The typed view, with the locations that the checks need.
 #[derive(Debug, Clone)]
 pub struct Reading {
-    /// `None`: there is no `<cluster>`. With errors among the findings it lacks what could not be read.
+    /// `None`: there is no `<cluster>`. If there are errors, the invalid parts are omitted.
     pub conf: Option<Conf>,
     pub findings: Vec<Finding>,
     /// Every resource of every service's tree, without its children.
@@ -40,7 +40,7 @@ pub struct LocatedResource {
     pub resource: Resource,
 }
 
-/// The typed view, and what could not be read.
+/// The typed view, with findings for the invalid parts.
 pub fn read(document: &Document) -> (Option<Conf>, Vec<Finding>) {
     let reading = read_located(document);
     (reading.conf, reading.findings)
@@ -59,7 +59,7 @@ pub fn read_located(document: &Document) -> Reading {
     Reading { conf, findings: reader.findings, resources: reader.resources }
 }
 
-/// The definitions in `<rm><resources>` by type and primary value; the first of several with one name counts.
+/// The definitions in `<rm><resources>` by type and primary value; if names are duplicated, the first wins.
 pub(super) fn definitions(document: &Document) -> BTreeMap<(String, String), ElementId> {
     let mut found = BTreeMap::new();
     for resources in document.select("/cluster/rm/resources") {
@@ -90,7 +90,7 @@ pub(super) struct Reader<'d> {
     findings: Vec<Finding>,
     resources: Vec<LocatedResource>,
     definitions: BTreeMap<(String, String), ElementId>,
-    /// How often each definition is referred to, by type and name.
+    /// Reference count of each definition, by type and name.
     uses: BTreeMap<(&'d str, &'d str), usize>,
 }
 
@@ -253,7 +253,7 @@ impl Reader<'_> {
             let altname = self.document.child(element, "altname").and_then(|altname| self.text(altname, "name"));
             let altname = altname.map(str::to_owned);
             let votes = self.number(element, "votes").unwrap_or(1);
-            // A node without a number cannot take part; the finding refuses the version.
+            // A node without an ID cannot join; the finding blocks the version.
             let Some(id) = self.required_number(element, "nodeid") else { continue };
             nodes.push(Node { name, id: NodeId(id), votes, altname, methods, unfence });
         }
@@ -485,7 +485,7 @@ impl Reader<'_> {
         self.document.attributes(element).iter().map(|(name, value)| (name.clone(), clean(value))).collect()
     }
 
-    /// `<action>` elements of the definition, then those of the element itself, which win.
+    /// `<action>` elements of the definition, then those of the element itself, which take precedence.
     fn read_actions(&self, element: ElementId) -> Vec<ActionOverride> {
         let key = |reference: &str| (self.document.name(element).to_owned(), reference.to_owned());
         let definition = self.document.attribute(element, "ref").and_then(|name| self.definitions.get(&key(name)));

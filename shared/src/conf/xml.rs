@@ -1,7 +1,7 @@
-//! The smallest pieces of XML: names, attributes inside the raw text of a start tag, references, escaping.
+//! XML primitives: names, attributes inside the raw text of a start tag, references, escaping.
 //!
 //! Used by the parser and by edits of the document, which change the bytes of one attribute and nothing else.
-//! Knows nothing about cluster.conf.
+//! Independent of cluster.conf.
 
 use std::ops::Range;
 
@@ -21,7 +21,7 @@ pub(super) struct AttributeSpan {
     pub(super) quote: char,
 }
 
-/// A start tag that cannot be read. The offset counts bytes from the `<`.
+/// A malformed start tag. The offset is in bytes from the `<`.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(super) enum TagError {
     #[error("the element has no valid name")]
@@ -165,7 +165,7 @@ fn is_name_char(c: char) -> bool {
         || (!c.is_ascii() && c.is_alphanumeric())
 }
 
-/// Whether the text may be the name of an element or attribute.
+/// Whether the text is a valid element or attribute name.
 pub(super) fn is_name(text: &str) -> bool {
     scan_name(text, 0, text.len()) == Some(text.len())
 }
@@ -195,7 +195,7 @@ pub(super) fn unescape(raw: &str) -> Result<String, (usize, String)> {
                 out.push(resolved);
                 at += end + 1;
             }
-            // A line end inside an attribute is one space, also when it is written as two bytes.
+            // A line ending inside an attribute becomes one space, even if it is CRLF.
             '\r' => {
                 out.push(' ');
                 at += if raw[at..].starts_with("\r\n") { 2 } else { 1 };

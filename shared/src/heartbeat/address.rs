@@ -1,21 +1,21 @@
-//! Addresses as `haresources` writes them: `ADDRESS/PREFIX/INTERFACE:LABEL/BROADCAST`, everything after the address being
+//! Parses `haresources` addresses: `ADDRESS/PREFIX/INTERFACE:LABEL/BROADCAST`, everything after the address being
 //! optional. Used by `scripts`.
 
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::report::{Place, Report, short};
 
-/// What an address resource needs.
+/// The settings of an address resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Address {
     pub(super) address: IpAddr,
-    /// `None`: that of the interface.
+    /// `None` uses the interface's prefix length.
     pub(super) prefix: Option<u8>,
     pub(super) interface: Option<String>,
 }
 
 impl Address {
-    /// As cluster.conf writes it.
+    /// The address in cluster.conf syntax.
     pub(super) fn text(&self) -> String {
         match self.prefix {
             Some(prefix) => format!("{}/{prefix}", self.address),
@@ -24,7 +24,7 @@ impl Address {
     }
 }
 
-/// Reads an address; `None` if it is none.
+/// Parses an address; `None` if it is invalid.
 pub(super) fn parse(specification: &str, place: Place, report: &mut Report) -> Option<Address> {
     let mut fields = specification.split('/');
     let Some(address) = fields.next().and_then(|text| text.parse::<IpAddr>().ok()) else {
@@ -45,10 +45,10 @@ pub(super) fn parse(specification: &str, place: Place, report: &mut Report) -> O
     } else if let Some(field) = fields.peek().filter(|_| !has_gap) {
         let text = format!("{} stands in the place of the prefix length of {address}", short(field));
         report.warning(place, "prefix-missing", text, "the prefix length of the interface applies");
-        // A number that is no prefix length is nothing else either.
+        // A number is valid here only as a prefix length.
         fields.next_if(|field| field.starts_with(|c: char| c.is_ascii_digit()));
     }
-    // A broadcast address follows from the prefix length.
+    // The broadcast address is derived from the prefix length.
     let interface = fields.find(|field| field.starts_with(|c: char| !c.is_ascii_digit()));
     let interface = interface.map(|field| match field.split_once(':') {
         Some((interface, label)) => {
@@ -61,7 +61,7 @@ pub(super) fn parse(specification: &str, place: Place, report: &mut Report) -> O
     Some(Address { address, prefix, interface: interface.filter(|name| is_interface(name)) })
 }
 
-/// A number of bits, or a netmask as ifconfig takes it.
+/// Parses a prefix length or an ifconfig-style netmask.
 fn read_prefix(field: &str, address: IpAddr) -> Option<u8> {
     let longest = if address.is_ipv4() { 32 } else { 128 };
     if let Ok(bits) = field.parse::<u8>() {
@@ -72,7 +72,7 @@ fn read_prefix(field: &str, address: IpAddr) -> Option<u8> {
     (bits > 0 && mask.count_ones() == bits).then(|| u8::try_from(bits).ok()).flatten()
 }
 
-/// Linux accepts more, but nobody uses it.
+/// Linux allows more names, but they are not used in practice.
 fn is_interface(name: &str) -> bool {
     (1..=15).contains(&name.len()) && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
 }

@@ -1,16 +1,16 @@
-//! `authkeys`, the keys that sign Heartbeat's messages: `auth NUMBER`, then `NUMBER METHOD KEY` for each key. Corosync gets
-//! a new key, so that only mistakes are of interest here. Keys are never kept or shown.
+//! `authkeys`, the keys that sign Heartbeat's messages: `auth NUMBER`, then `NUMBER METHOD KEY` for each key. Corosync
+//! gets a new key, so this module only reports errors. Keys are never stored or shown.
 
 use super::report::{File, Outcome, Report};
 use super::source::{Comments, Line, lines};
 
-/// Heartbeat accepts these numbers of keys.
+/// The highest key number that Heartbeat accepts.
 const NUMBER_MAX: u32 = 15;
 
 const NEW_KEY: &str = "corosync gets a new key, and its traffic is encrypted";
 const REFUSED: &str = "Heartbeat does not start with this line";
 
-/// Heartbeat checks whether others can read the file, and nothing else.
+/// Heartbeat only checks whether others can read the file.
 const READABLE: u32 = 0o044;
 
 /// Reports each line. `mode` has the permissions of the file, if they are known.
@@ -54,7 +54,7 @@ pub fn read(text: &str, mode: Option<u32>, report: &mut Report) {
     }
 }
 
-/// Any word but these can be a part of a key.
+/// Any other word could be part of a key.
 fn is_harmless(word: &str) -> bool {
     matches!(word, "auth" | "crc" | "md5" | "sha1") || word.parse::<u8>().is_ok()
 }

@@ -1,14 +1,14 @@
-//! `cib.xml`, the configuration of Heartbeat 2 with `crm on`, as haresources2cib writes it: groups of resources, each with a
-//! preferred node. Gives the same groups as `haresources`; what that file could not say is reported.
+//! `cib.xml`, the configuration of Heartbeat 2 with `crm on`, as haresources2cib writes it: groups of resources, each
+//! with a preferred node. Produces the same groups as `haresources`; anything that format cannot express is reported.
 
 use super::haresources::{ADDRESS_SCRIPT, Group, Resource};
 use super::report::{File, Place, Report, short};
 use crate::conf::{Document, ElementId};
 
-/// Scores as high as this win over the preferred node, which has 100.
+/// Scores at or above this override the preferred node's score of 100.
 const STICKINESS: u32 = 100;
 
-/// What the file says about services.
+/// The service configuration in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cib {
     pub groups: Vec<Group>,
@@ -16,7 +16,7 @@ pub struct Cib {
     pub has_failback: bool,
 }
 
-/// Parameters of agents in the order in which scripts of `haresources` take them.
+/// Agent parameters, in the argument order of the `haresources` scripts.
 const POSITIONS: &[(&str, &[&str])] = &[
     ("Filesystem", &["device", "directory", "fstype", "options"]),
     ("LVM", &["volgrpname"]),
@@ -64,7 +64,7 @@ fn stays(document: &Document) -> bool {
     value.ends_with("INFINITY") && !value.starts_with('-') || value.parse().is_ok_and(|score: u32| score >= STICKINESS)
 }
 
-/// Only the preferred nodes have a successor in every case.
+/// Only preferred-node constraints always have an equivalent.
 fn report_constraints(document: &Document, report: &mut Report) {
     for constraints in document.select("/cib/configuration/constraints") {
         for constraint in document.children(constraints).filter(|id| document.name(*id) != "rsc_location") {

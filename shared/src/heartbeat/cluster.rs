@@ -1,4 +1,4 @@
-//! The cluster that `ha.cf` describes: nodes, timeouts and logging, and the fate of each directive.
+//! The cluster that `ha.cf` describes: nodes, timeouts and logging, and how each directive is converted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,9 @@ use crate::ids::NodeName;
 
 /// Heartbeat's own limit.
 const NODES_MAX: usize = 100;
-/// A shorter token makes a busy node look dead.
+/// A shorter token timeout makes a busy node look dead.
 const TOKEN_MS_MIN: u64 = 1000;
-/// Corosync accepts no longer one.
+/// The longest token timeout that Corosync accepts.
 const TOKEN_MS_MAX: u64 = 1_000_000_000;
 const PING_INTERVAL_MS_MIN: u64 = 200;
 
@@ -47,7 +47,8 @@ pub(super) fn nodes(entries: &[Entry], renamed: &BTreeMap<String, String>, repor
     nodes
 }
 
-/// Names that were to be replaced but are in neither file. The homes of groups count, too: they may differ from `ha.cf`.
+/// Reports nodes to be renamed that appear in neither file. Home nodes of groups are included, because they may differ
+/// from `ha.cf`.
 pub(super) fn check_renamed(
     entries: &[Entry],
     homes: &[&str],
@@ -62,13 +63,13 @@ pub(super) fn check_renamed(
     }
 }
 
-/// The token with which corosync notices a dead node after `deadtime`: it waits for the token, then 1.2 times as long for a
-/// consensus.
+/// The token timeout that makes corosync detect a dead node after `deadtime`. Detection takes the token timeout plus
+/// 1.2 times that for consensus.
 fn token_ms(deadtime_ms: u64) -> u64 {
     (deadtime_ms.min(3 * TOKEN_MS_MAX) * 5 / 11).clamp(TOKEN_MS_MIN, TOKEN_MS_MAX)
 }
 
-/// How long corosync needs to notice a dead node.
+/// How long corosync takes to detect a dead node.
 fn detection_ms(token_ms: u64) -> u64 {
     token_ms * 11 / 5
 }
@@ -110,7 +111,7 @@ fn facility(entries: &[Entry]) -> Option<&str> {
     Some(entry.word()).filter(|word| FACILITIES.contains(word))
 }
 
-/// Reports what becomes of each directive.
+/// Reports how each directive is converted.
 pub(super) fn report_fates(entries: &[Entry], settings: &Settings, nodes: &[NodeName], report: &mut Report) {
     for entry in entries {
         let (outcome, reason) = match directives::find(entry.name).and_then(|directive| directive.dropped) {
@@ -124,7 +125,7 @@ pub(super) fn report_fates(entries: &[Entry], settings: &Settings, nodes: &[Node
     }
 }
 
-/// Fence devices have passwords among their parameters.
+/// Fence device parameters include passwords.
 fn shown(entry: &Entry) -> String {
     match (entry.name, entry.words()) {
         ("stonith" | "stonith_host", [first, second, _, ..]) => format!("{} {first} {second} ***", entry.name),
@@ -144,7 +145,7 @@ fn fate_of_ipfail(entry: &Entry, entries: &[Entry], settings: &Settings) -> Opti
     Some((outcome, reason.to_owned()))
 }
 
-/// Directives whose successor has a value that follows from theirs.
+/// Directives whose value is converted to an equivalent setting.
 fn fate_of_setting(entry: &Entry, settings: &Settings, nodes: &[NodeName]) -> Option<(Outcome, String)> {
     let token = token_ms(settings.deadtime_ms);
     let reason = match entry.name {

@@ -1,12 +1,12 @@
-//! What `ha.cf` cannot answer, or what has no successor that is safe without a person: each question has a default that
-//! harms nothing.
+//! Decisions for the administrator: settings that `ha.cf` does not specify or that cannot safely be converted
+//! automatically. Each question has a safe default.
 
 use super::ha_cf::{Entry, parse_switch};
 use super::ping;
 use super::report::{File, Report, short};
 use super::settings::{Settings, find, place, program, seconds};
 
-/// Programs that Heartbeat started for itself, and what replaces them.
+/// Heartbeat's helper programs and their replacements.
 const HELPERS: &[(&str, &str)] = &[
     ("dopd", "not started; set the handler fence-peer of DRBD to /usr/libexec/ricci/fence_drbd"),
     ("pingd", "not started; it only served clusters with crm on"),
@@ -14,7 +14,7 @@ const HELPERS: &[(&str, &str)] = &[
     ("mgmtd", "not started; luci replaces the graphical interface"),
 ];
 
-/// Today's fence agents for the old plugins.
+/// The current fence agents that replace the old plugins.
 const FENCE_AGENTS: &[(&str, &str)] = &[
     ("apcmaster", "fence_apc"),
     ("apcmastersnmp", "fence_apc_snmp"),
@@ -43,10 +43,10 @@ const FENCE_AGENTS: &[(&str, &str)] = &[
     ("rcd_serial", "fence_rcd_serial"),
 ];
 
-/// Plugins that report success although the node may still run.
+/// Plugins that report success although the node may still be running.
 const WITHOUT_PROOF: &[&str] = &["ssh", "external/ssh", "null", "suicide", "meatware"];
 
-/// Asks everything.
+/// Adds all questions to the report.
 pub(super) fn ask(entries: &[Entry], settings: &Settings, nodes: usize, report: &mut Report) {
     if nodes > 1 {
         ask_about_fencing(entries, report);
@@ -111,7 +111,7 @@ fn ask_about_programs(entries: &[Entry], report: &mut Report) {
     }
 }
 
-/// A file without all nodes does not describe the cluster.
+/// A file that does not list every node is not enough to define the cluster.
 fn refuse_autojoin(entries: &[Entry], report: &mut Report) {
     if let Some(entry) = find(entries, "autojoin").filter(|entry| parse_switch(entry.word()) != Some(false))
         && !entry.word().eq_ignore_ascii_case("none")

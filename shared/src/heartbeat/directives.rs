@@ -1,6 +1,6 @@
-//! The directives of `ha.cf`: the form of their values, and why those without a successor are dropped.
+//! The directives of `ha.cf`: their value syntax, and why those without an equivalent are dropped.
 
-/// How a value is written.
+/// The syntax of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Time,
@@ -12,7 +12,7 @@ pub(super) enum Form {
 pub(super) struct Directive {
     pub(super) name: &'static str,
     pub(super) form: Form,
-    /// `None`: `cluster` and `decisions` say what becomes of it.
+    /// `None` if `cluster` and `decisions` handle the directive.
     pub(super) dropped: Option<&'static str>,
 }
 
@@ -101,7 +101,7 @@ pub(super) const DIRECTIVES: &[Directive] = &[
     dropped("env", "set variables in the unit or script of the service"),
 ];
 
-/// The row of a directive.
+/// Looks up a directive.
 pub(super) fn find(name: &str) -> Option<&'static Directive> {
     DIRECTIVES.iter().find(|directive| directive.name == name)
 }

@@ -1,4 +1,4 @@
-//! `ldirectord::FILE` of `haresources`: with its file, it becomes a resource of type `lvs`, which contains the file.
+//! Converts `ldirectord::FILE` in `haresources` to an `lvs` resource that embeds the file, if it was provided.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +51,8 @@ pub(super) fn translate(text: &str, place: Place, report: &mut Report) -> Resour
     spec("lvs", [("config", config.as_str())].into_iter())
 }
 
-/// ldirectord does not start with an unknown setting or value, so such lines become comments. Line numbers do not change.
+/// ldirectord does not start with an unknown setting or value, so such lines become comments. Line numbers do not
+/// change.
 fn comment_out_unknown(text: &str, report: &mut Report) -> String {
     let mut unknown = BTreeSet::new();
     for Fault { line, problem } in parse(text).faults {
@@ -70,7 +71,7 @@ fn comment_out_unknown(text: &str, report: &mut Report) -> String {
     lines.collect()
 }
 
-/// The text becomes a part of cluster.conf, so that nearly every setting is used.
+/// The text is embedded in cluster.conf, so nearly every setting is preserved.
 fn report_lines(director: &Director, report: &mut Report) {
     let mut fate = |line: u32, text: String, (outcome, reason): (Outcome, &str)| {
         report.fate(File::Ldirectord.line(line), &text, outcome, reason);

@@ -1,5 +1,5 @@
-//! Resource groups as services: each resource is the only child of the one before it, so that they start
-//! from left to right and stop from right to left. A group that lacks something does not start by itself.
+//! Converts resource groups to services: each resource is the only child of the one before it, so that they start from
+//! left to right and stop from right to left. An incomplete group does not start automatically.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +17,14 @@ use crate::ids::{DomainName, NodeName, ServiceName};
 
 /// Limits the run time of an import. Real files have far fewer groups.
 pub const GROUPS_MAX: usize = 50;
-/// Below the depth that cluster.conf may have.
+/// Stays within the nesting limit of cluster.conf.
 pub const RESOURCES_MAX: usize = 40;
 
 /// Cluster settings that affect the services.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cluster<'a> {
     pub(super) nodes: &'a [NodeName],
-    /// New names of nodes by their old ones in lower case.
+    /// New node names, keyed by the old name in lower case.
     pub(super) renamed: &'a BTreeMap<String, String>,
     pub(super) has_failback: bool,
     pub(super) ground: Ground<'a>,
@@ -42,7 +42,7 @@ pub struct ImportedGroup {
     pub autostart: bool,
 }
 
-/// A group during its translation.
+/// A group being converted.
 pub(super) struct Draft<'g> {
     pub(super) group: &'g Group,
     pub(super) name: String,
@@ -89,7 +89,7 @@ fn draft<'g>(group: &'g Group, cluster: Cluster<'g>, names: &mut Names, report: 
     let home = cluster.nodes.iter().find(|node| node.0.eq_ignore_ascii_case(named));
     let name = names.unique("service", &service_name(group));
     let mut draft = Draft { group, name, home, resources: Vec::new(), is_complete: true };
-    // A group of cib.xml can run anywhere.
+    // A group from cib.xml can run anywhere.
     if home.is_none() && !group.home.is_empty() {
         draft.is_complete = false;
         let known: Vec<&str> = cluster.nodes.iter().take(10).map(NodeName::as_str).collect();
@@ -114,7 +114,7 @@ fn draft<'g>(group: &'g Group, cluster: Cluster<'g>, names: &mut Names, report: 
     draft
 }
 
-/// Heartbeat started the load balancer last, so that the new node resets connections until it runs.
+/// Heartbeat started the load balancer last, so the new node resets connections until it is running.
 fn ask_about_connections(draft: &Draft<'_>, report: &mut Report) {
     let first = |kind: &str| draft.resources.iter().position(|resource| resource.kind == kind);
     let (Some(address), Some(balancer)) = (first("ip"), first("lvs")) else { return };
@@ -152,7 +152,7 @@ fn add(resource: &Resource, draft: &mut Draft<'_>, (ground, place): (Ground<'_>,
     }
 }
 
-/// The first address names a group, because people know the service by it. Without one, the first resource does, as in
+/// Names a service after its group's first address, which is how users know it. Falls back to the first resource, as in
 /// Heartbeat.
 fn service_name(group: &Group) -> String {
     let is_address = |resource: &&Resource| {

@@ -1,5 +1,5 @@
-//! `ha.cf`, the main file of Heartbeat: one directive and its values per line. Reads the lines; `settings` knows what
-//! they mean together.
+//! `ha.cf`, the main file of Heartbeat: one directive and its values per line. This module parses the lines; `settings`
+//! interprets them.
 
 use super::directives::{Directive, Form, find};
 use super::report::{File, Outcome, Report, short};
@@ -15,7 +15,7 @@ pub struct Entry {
     pub text: String,
 }
 
-/// What follows a directive.
+/// The value of a directive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
     /// In milliseconds.
@@ -24,7 +24,7 @@ pub enum Value {
 }
 
 impl Entry {
-    /// The values, none for a time.
+    /// The values; empty for a duration.
     pub fn words(&self) -> &[String] {
         match &self.value {
             Value::Words(words) => words,
@@ -38,7 +38,7 @@ impl Entry {
     }
 }
 
-/// Reads the file. Lines that Heartbeat refuses are reported and left out.
+/// Parses the file. Lines that Heartbeat rejects are reported and skipped.
 pub fn parse(text: &str, report: &mut Report) -> Vec<Entry> {
     let mut entries = Vec::new();
     for line in lines(text, Comments::Anywhere) {
@@ -50,7 +50,7 @@ pub fn parse(text: &str, report: &mut Report) -> Vec<Entry> {
     entries
 }
 
-/// Values are separated by blanks or commas.
+/// Values are separated by white space or commas.
 fn words_of<'a>(line: &'a Line, report: &mut Report) -> Vec<&'a str> {
     let mut words: Vec<&str> = line.text.split([' ', '\t', ',']).filter(|word| !word.is_empty()).collect();
     if let Some(comment) = words.iter().position(|word| word.starts_with("//")) {
@@ -67,7 +67,8 @@ fn words_of<'a>(line: &'a Line, report: &mut Report) -> Vec<&'a str> {
     words
 }
 
-/// Several lines that were pasted as one. Two further directives are no accident: one can be a value, as in `crm respawn`.
+/// Splits lines that were pasted as one. Requires two more directives on the line, because a single one could be a
+/// value, as in `crm respawn`.
 fn split_joined<'w, 'a>(words: &'w [&'a str], line: &Line, report: &mut Report) -> Vec<&'w [&'a str]> {
     let is_whole_line = |word: &&str| matches!(*word, "respawn" | "failfast" | "env" | "apiauth");
     if words.is_empty() {
@@ -149,7 +150,7 @@ pub fn parse_time_ms(text: &str) -> Option<u64> {
     if (whole.is_empty() && part.is_empty()) || part.contains('.') {
         return None;
     }
-    // Nanoseconds, so that all units divide without a rest.
+    // Nanoseconds, so that all units divide evenly.
     let scale: u64 = match unit.trim() {
         "" => 1_000_000_000,
         "ms" => 1_000_000,
@@ -162,7 +163,7 @@ pub fn parse_time_ms(text: &str) -> Option<u64> {
     Some(whole.saturating_mul(scale).saturating_add(part).saturating_add(500_000) / 1_000_000)
 }
 
-/// Heartbeat's words for yes and no.
+/// Parses Heartbeat's boolean keywords.
 pub fn parse_switch(word: &str) -> Option<bool> {
     match word.to_ascii_lowercase().as_str() {
         "true" | "on" | "yes" | "y" | "1" => Some(true),

@@ -1,5 +1,5 @@
-//! `haresources`, the resource groups of Heartbeat: a home node and its resources per line. Reads the lines as the shipped
-//! scripts do, and names what those scripts misread.
+//! `haresources`, the resource groups of Heartbeat: a home node and its resources per line. Reads the lines as the
+//! shipped scripts do, and reports anything that those scripts misread.
 
 use std::net::IpAddr;
 
@@ -9,13 +9,13 @@ use super::source::{Comments, lines};
 /// A logical line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// Where it begins.
+    /// Where the line starts.
     pub place: Place,
     /// Joined, without comments.
     pub text: String,
     /// In lower case, as Heartbeat compares it.
     pub home: String,
-    /// In the order in which they start.
+    /// In start order.
     pub resources: Vec<Resource>,
 }
 
@@ -27,7 +27,7 @@ pub struct Resource {
 }
 
 impl Resource {
-    /// As the file writes it, but without the parameters of OCF agents, which can be secret.
+    /// As written in the file, but without the parameters of OCF agents, which can be secret.
     pub fn text(&self) -> String {
         if self.script.starts_with(OCF) {
             return self.script.clone();
@@ -36,10 +36,10 @@ impl Resource {
     }
 }
 
-/// Begins the name of an agent in `cib.xml`: `ocf:heartbeat:mysql`. Its arguments have the form `name=value`.
+/// Prefix of an agent name in `cib.xml`: `ocf:heartbeat:mysql`. Its arguments have the form `name=value`.
 pub const OCF: &str = "ocf:";
 
-/// The script that runs an address without one.
+/// The default script for a bare address.
 pub const ADDRESS_SCRIPT: &str = "IPaddr";
 
 /// Reads the file.
@@ -112,7 +112,7 @@ fn report_ipv6(word: &str, place: Place, report: &mut Report) {
     report.warning(place, "ipv6-split", text, "read as one address");
 }
 
-/// An address, or what Heartbeat takes for one: four numbers with dots at the start.
+/// Whether Heartbeat treats this as an address: it starts with four dot-separated numbers.
 fn is_address(word: &str) -> bool {
     let mut parts = word.splitn(4, '.');
     let is_number = |part: Option<&str>| {

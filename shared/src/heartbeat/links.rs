@@ -1,4 +1,4 @@
-//! The ways between the nodes in `ha.cf`: what they tell about the network, and what gets lost with them.
+//! The communication links in `ha.cf`: what they reveal about the network, and what the import cannot preserve.
 
 use std::net::IpAddr;
 
@@ -11,18 +11,18 @@ use super::settings::{MEDIA, place};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Link {
     pub(super) name: String,
-    /// Where it was first named.
+    /// Where the link first appears.
     place: Place,
     /// Addresses of `ucast` lines.
     peers: Vec<IpAddr>,
-    /// Lines that send to one node each.
+    /// Number of unicast lines.
     unicasts: usize,
     /// Reaches all nodes with one line.
     is_shared: bool,
     is_serial: bool,
 }
 
-/// Heartbeat opens no more.
+/// Heartbeat's limit.
 const LINKS_MAX: usize = 64;
 
 /// All links, each device once.
@@ -53,7 +53,7 @@ pub(super) fn read(entries: &[Entry]) -> Vec<Link> {
     links
 }
 
-/// What the links show and what a person must add.
+/// Reports findings about the links and what the administrator must add.
 pub(super) fn report_links(links: &[Link], nodes: usize, report: &mut Report) {
     let Some(first) = links.first() else {
         let text = "ha.cf has no link between the nodes; Heartbeat does not start".to_owned();
@@ -88,7 +88,7 @@ pub(super) fn report_links(links: &[Link], nodes: usize, report: &mut Report) {
     report.ask(second.place, "second-link", text, default);
 }
 
-/// A service address belongs to no node and to the network of its interface.
+/// A service address must be in its interface's network and must not belong to a node.
 pub(super) fn check_address(address: &Address, links: &[Link], place: Place, report: &mut Report) {
     if links.iter().any(|link| link.peers.contains(&address.address)) {
         let text = format!("{} is the address of a node in ha.cf", address.address);

@@ -1,5 +1,5 @@
-//! Import of a Heartbeat cluster: `ha.cf`, `authkeys`, and `haresources` or `cib.xml` become a cluster.conf and a report
-//! about each of their lines.
+//! Import of a Heartbeat cluster: `ha.cf`, `authkeys`, and `haresources` or `cib.xml` become a cluster.conf and a
+//! report about each of their lines.
 //!
 //! luci and `ccs` pass in the text of the files. The import changes nothing and never fails; the report lists all
 //! problems. A file has at most `BYTES_MAX` bytes.
@@ -61,7 +61,7 @@ pub struct Folder {
     pub scripts: Vec<String>,
     /// The scripts that are not executable.
     pub idle_scripts: Vec<String>,
-    /// New names of nodes by their old ones in lower case.
+    /// New node names, keyed by the old name in lower case.
     pub renamed: BTreeMap<String, String>,
     /// Nodes that the old cluster did not have.
     pub added: Vec<NodeName>,
@@ -104,7 +104,7 @@ pub struct Import {
 }
 
 impl Import {
-    /// The mistake that prevents a usable cluster.conf, even without the parts that have errors.
+    /// The error that prevents a usable cluster.conf, even without the parts that have errors.
     pub fn blocker(&self) -> Option<&Mistake> {
         self.report
             .mistakes
@@ -152,7 +152,7 @@ pub fn old_nodes(ha_cf: &str) -> Vec<String> {
     cluster::nodes(&entries, &BTreeMap::new(), &mut Report::default()).into_iter().map(|node| node.0).collect()
 }
 
-/// Home nodes of groups that `ha.cf` does not have, in lower case.
+/// Home nodes of groups that are not in `ha.cf`, in lower case.
 pub fn unknown_homes(ha_cf: &str, haresources: &str) -> Vec<String> {
     let nodes = old_nodes(ha_cf);
     let groups =
@@ -161,7 +161,7 @@ pub fn unknown_homes(ha_cf: &str, haresources: &str) -> Vec<String> {
     homes.into_iter().filter(|home| !nodes.contains(home)).take(GROUPS_MAX).collect()
 }
 
-/// The groups of the file that is in force, and whether they return to their home node.
+/// The groups from the file that Heartbeat uses, and whether they return to their home node.
 fn read_groups(folder: &Folder, settings: &Settings, report: &mut Report) -> (Vec<Group>, bool) {
     if settings.has_crm {
         let cib = cib::parse(text(folder.cib.as_deref(), File::Cib, report), report);

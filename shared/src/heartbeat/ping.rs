@@ -12,10 +12,10 @@ use crate::conf::edit::{AttributeChanges, TargetSpec};
 /// Directives that name ping nodes.
 const PING: &[&str] = &["ping", "ping6", "ping_group"];
 
-/// Targets are asked no more often.
+/// Minimum probe interval.
 const INTERVAL_MS_MIN: u64 = 1_000;
 
-/// The targets that a line of `ha.cf` names: each address by itself, or a group of which one is enough.
+/// The targets on a line of `ha.cf`: one per address, or a group in which any one address must respond.
 fn targets_of(entry: &Entry) -> Vec<TargetSpec> {
     let target = |name: &str, address: String| TargetSpec { name: name.to_owned(), address, port: None, arp: false };
     let usable = |words: &[String]| words.iter().filter(|word| is_address(word)).cloned().collect::<Vec<_>>();
@@ -35,7 +35,7 @@ fn is_address(word: &str) -> bool {
     word.parse::<IpAddr>().is_ok()
 }
 
-/// Whether services can follow anything.
+/// Whether there are any connectivity targets.
 pub(super) fn has_targets(entries: &[Entry]) -> bool {
     entries.iter().any(|entry| !targets_of(entry).is_empty())
 }
@@ -54,7 +54,7 @@ pub(super) fn edit(entries: &[Entry], settings: &Settings) -> Option<Edit> {
         ("action".to_owned(), Some(if settings.follows_ping { "move" } else { "watch" }.to_owned())),
         ("interval".to_owned(), in_seconds(interval_ms)),
         ("lost_after".to_owned(), in_seconds(lost_after_ms(entries, settings))),
-        // ipfail gave up its resources after twice the keepalive.
+        // ipfail released its resources after twice the keepalive interval.
         ("hold".to_owned(), in_seconds(interval_ms.saturating_mul(2))),
     ]
     .into();
@@ -65,7 +65,7 @@ fn lost_after_ms(entries: &[Entry], settings: &Settings) -> u64 {
     find(entries, "deadping").and_then(time_of).unwrap_or(settings.deadtime_ms)
 }
 
-/// What becomes of a line about ping nodes.
+/// How a ping node line is converted.
 pub(super) fn fate(entry: &Entry, entries: &[Entry], settings: &Settings) -> Option<(Outcome, String)> {
     if entry.name == "deadping" {
         let time = seconds(lost_after_ms(entries, settings));
@@ -81,7 +81,7 @@ pub(super) fn fate(entry: &Entry, entries: &[Entry], settings: &Settings) -> Opt
     })
 }
 
-/// Names what cannot be a target. Without ipfail, Heartbeat showed the ping nodes and did nothing.
+/// Reports entries that cannot be targets. Without ipfail, Heartbeat displayed ping nodes but did not act on them.
 pub(super) fn ask(entries: &[Entry], settings: &Settings, report: &mut Report) {
     for entry in entries.iter().filter(|entry| PING.contains(&entry.name)) {
         let skipped = usize::from(entry.name == "ping_group");

@@ -74,7 +74,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// The word that reports use.
+    /// The label used in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::Used => "used",
@@ -129,7 +129,7 @@ pub struct Report {
     pub questions: Vec<Question>,
 }
 
-/// Longer texts are cut in reports.
+/// Longer texts are truncated in reports.
 const SHOWN_MAX: usize = 200;
 
 impl Report {

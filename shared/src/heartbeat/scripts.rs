@@ -1,5 +1,5 @@
-//! What the scripts of `haresources` become: the scripts that Heartbeat shipped have resource types, all others are init
-//! scripts and have systemd units. Pure tables and their use; `groups` puts the resources together.
+//! Converts `haresources` scripts: those shipped with Heartbeat map to resource types, and all others are init scripts
+//! that map to systemd units. Pure table lookups; `groups` assembles the resources.
 
 use std::collections::BTreeMap;
 
@@ -11,30 +11,30 @@ use super::report::{Place, Report, short};
 use crate::agents::mapping;
 use crate::conf::edit::{Attributes, ResourceSpec};
 
-/// What surrounds a resource.
+/// The context for converting a resource.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ground<'a> {
-    /// Names of the scripts in `resource.d`; they win over init scripts.
+    /// Names of the scripts in `resource.d`; they take precedence over init scripts.
     pub(super) own_scripts: &'a [String],
-    /// Those that nobody may execute.
+    /// The scripts that are not executable.
     pub(super) idle_scripts: &'a [String],
     pub(super) links: &'a [Link],
     /// Files of ldirectord by name.
     pub(super) directors: &'a BTreeMap<String, String>,
 }
 
-/// What becomes of a resource.
+/// The result of converting a resource.
 pub(super) enum Translation {
     Resource(ResourceSpec),
     /// The service works without it.
     Needless(&'static str),
-    /// The service does not work until a person has replaced it.
+    /// The service does not work until an administrator replaces the resource.
     Missing(String),
 }
 
 enum Successor {
     Address,
-    /// Arguments become these attributes in order; the first `required` must be there.
+    /// Arguments become these attributes in order; the first `required` are mandatory.
     Kind {
         kind: &'static str,
         arguments: &'static [&'static str],
@@ -103,7 +103,7 @@ const SHIPPED: &[(&str, Successor)] = &[
     ("hto-mapfuncs", Successor::Needless("it is a library and not a resource")),
 ];
 
-/// Init scripts whose units have other names on Debian.
+/// Init scripts whose units have different names on Debian.
 const UNITS: &[(&str, &str)] = &[
     ("httpd", "apache2"),
     ("mysqld", "mariadb"),
@@ -123,7 +123,7 @@ const UNITS: &[(&str, &str)] = &[
     ("dhcpd", "isc-dhcp-server"),
 ];
 
-/// What a person should look at, by script.
+/// Items for the administrator to review, by script.
 const QUESTIONS: &[(&str, &str, &str)] = &[
     (
         "LVM",
@@ -164,7 +164,7 @@ pub(super) fn translate(resource: &Resource, ground: Ground<'_>, place: Place, r
     if let Some(text) = director::file_of(resource, ground.directors) {
         return Translation::Resource(director::translate(text, place, report));
     }
-    // The other names of its init script.
+    // Aliases of its init script.
     let asked = if matches!(script, "mysql" | "mysql.server" | "mariadb") { "mysqld" } else { script };
     if let Some((_, text, default)) = QUESTIONS.iter().find(|(name, _, _)| *name == asked) {
         report.ask(place, "resource", (*text).to_owned(), *default);
@@ -195,7 +195,7 @@ pub(super) fn translate(resource: &Resource, ground: Ground<'_>, place: Place, r
     }
 }
 
-/// The shipped script whose name was written with other capitals, as in `IPAddr`. Init scripts run without arguments.
+/// The shipped script whose name differs only in case, as in `IPAddr`. Init scripts run without arguments.
 fn other_case(resource: &Resource, ground: Ground<'_>) -> Option<&'static str> {
     let mut names = SHIPPED.iter().map(|(name, _)| *name);
     let is_known = ground.own_scripts.contains(&resource.script) || names.clone().any(|name| name == resource.script);

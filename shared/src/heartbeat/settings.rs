@@ -1,13 +1,13 @@
-//! What the directives of `ha.cf` mean together: the values in force, with Heartbeat's defaults, and the combinations with
-//! which it does not start.
+//! Interprets the directives of `ha.cf`: the effective values, including defaults, and the combinations that prevent
+//! Heartbeat from starting.
 
 use super::ha_cf::{Entry, Value, parse_switch};
 use super::report::{File, Place, Report};
 
-/// Directives that name a way between the nodes.
+/// Directives that define a link between the nodes.
 pub(super) const MEDIA: &[&str] = &["bcast", "udp", "ucast", "ucast6", "mcast", "mcast6", "serial", "tipc", "rds"];
 
-/// The links that `udpport` concerns.
+/// The links that `udpport` applies to.
 const WITH_PORT: &[&str] = &["bcast", "udp", "ucast", "ucast6"];
 
 /// Whether groups return to their home node.
@@ -15,11 +15,11 @@ const WITH_PORT: &[&str] = &["bcast", "udp", "ucast", "ucast6"];
 pub enum Failback {
     On,
     Off,
-    /// They return, and none of Heartbeat's commands can move them.
+    /// Groups fail back, and no Heartbeat command can move them.
     Legacy,
 }
 
-/// The settings in force. Times in milliseconds.
+/// The effective settings. Times are in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     pub keepalive_ms: u64,
@@ -28,7 +28,7 @@ pub struct Settings {
     pub failback: Failback,
     /// Heartbeat moves services when a ping target is lost.
     pub follows_ping: bool,
-    /// `haresources` is not in force.
+    /// `haresources` is ignored.
     pub has_crm: bool,
 }
 
@@ -36,7 +36,7 @@ const DEADTIME_MS: u64 = 30_000;
 const KEEPALIVE_MS: u64 = 1000;
 
 impl Settings {
-    /// Reads the values and reports what contradicts itself.
+    /// Reads the values and reports conflicts.
     pub fn read(entries: &[Entry], report: &mut Report) -> Self {
         let time = |name| find(entries, name).and_then(time_of);
         let keepalive_ms = time("keepalive").unwrap_or(KEEPALIVE_MS);
@@ -45,7 +45,7 @@ impl Settings {
         let has_ipfail = entries.iter().any(|entry| entry.name == "respawn" && program(entry) == "ipfail");
         let is_on = |entry: &Entry| parse_switch(entry.word()) != Some(false);
         let has_crm = ["crm", "pacemaker"].iter().any(|name| find(entries, name).is_some_and(is_on));
-        // Then cib.xml decides.
+        // In this case cib.xml determines the setting.
         let failback = if has_crm { Failback::On } else { read_failback(entries, report) };
         let follows_ping = has_ipfail && failback != Failback::Legacy;
         let settings = Self { keepalive_ms, deadtime_ms, initdead_ms, failback, follows_ping, has_crm };
@@ -73,7 +73,7 @@ impl Settings {
     }
 }
 
-/// The last entry of a directive; it counts.
+/// The last entry for a directive, which is the one that applies.
 pub(super) fn find<'e>(entries: &'e [Entry], name: &str) -> Option<&'e Entry> {
     entries.iter().rev().find(|entry| entry.name == name)
 }
@@ -103,7 +103,7 @@ pub(super) fn program(entry: &Entry) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// For people: `1.5 s`.
+/// Formats a duration for display: `1.5 s`.
 pub(super) fn seconds(ms: u64) -> String {
     match (ms / 1000, ms % 1000 / 100) {
         (whole, 0) => format!("{whole} s"),
@@ -131,7 +131,7 @@ fn read_failback(entries: &[Entry], report: &mut Report) -> Failback {
     }
 }
 
-/// Heartbeat opens each link when it reads its line, with the port and speed known by then.
+/// Heartbeat opens each link when it reads its line, with the port and speed set up to that point.
 fn check_order(entries: &[Entry], report: &mut Report) {
     for (setting, links, default) in [("udpport", WITH_PORT, "694"), ("baud", &["serial"][..], "19200")] {
         let Some(link) = entries.iter().position(|entry| links.contains(&entry.name)) else { continue };

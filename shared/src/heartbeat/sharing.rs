@@ -1,5 +1,5 @@
-//! Resources that several groups use. A program becomes a shared resource. An address or a disk stays in the first of its
-//! groups, because two nodes would use it at the same time. Called by `groups`.
+//! Resources that several groups use. A program becomes a shared resource. An address or a disk stays in the first of
+//! its groups, because two nodes would otherwise use it at the same time. Called by `groups`.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use crate::agents::mapping;
 use crate::conf::Edit;
 use crate::conf::edit::ResourceSpec;
 
-/// Attributes whose values no two resources of a type can have.
+/// Attributes that must be unique among resources of the same type.
 const UNIQUE: &[&str] = &["address", "device", "mountpoint", "vg_name", "instance", "unit", "file"];
 
-/// A group and the place of a resource in it.
+/// A group and the position of a resource in it.
 type Position = (usize, usize);
 
-/// Resolves what is used more than once. Returns the edits that define the shared resources.
+/// Resolves resources that are used more than once. Returns the edits that define the shared resources.
 pub(super) fn share(drafts: &mut [Draft<'_>], report: &mut Report) -> Vec<Edit> {
     let mut first: BTreeMap<(String, String), Position> = BTreeMap::new();
     let mut definitions: BTreeMap<Position, Edit> = BTreeMap::new();
@@ -47,7 +47,7 @@ pub(super) fn share(drafts: &mut [Draft<'_>], report: &mut Report) -> Vec<Edit> 
 fn identities(resource: &ResourceSpec) -> Vec<(String, String)> {
     let values = UNIQUE.iter().filter_map(|name| Some((*name, resource.attributes.get(*name)?)));
     let identity = |(name, value): (&str, &String)| {
-        // The prefix length does not make it another address.
+        // Addresses that differ only in prefix length are the same address.
         let value = if name == "address" { value.split('/').next().unwrap_or(value) } else { value };
         (format!("{} {name}", resource.kind), value.to_owned())
     };
@@ -68,7 +68,7 @@ fn ask_about_program(resource: &ResourceSpec, draft: &Draft<'_>, other: &str, re
     report.ask(draft.group.place, "program-shared", text, default);
 }
 
-/// Makes a reference of a resource that is written out. Returns the edit that defines it; `None` if it is a reference.
+/// Converts an inline resource to a reference. Returns the edit that defines it; `None` if it is already a reference.
 fn define(resource: &mut ResourceSpec) -> Option<Edit> {
     let name = primary(resource).filter(|_| resource.reference.is_none())?;
     resource.reference = Some(name);

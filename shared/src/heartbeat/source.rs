@@ -1,7 +1,7 @@
-//! The text of Heartbeat's files as people save it: with a byte-order mark, Windows line ends, and characters that a web
-//! page or a Chinese keyboard put in place of plain ones. Used by the parser of each file.
+//! Normalizes Heartbeat's files: byte-order marks, Windows line endings, and characters that a web page or a Chinese
+//! input method substituted for ASCII. Used by each file's parser.
 
-/// The longest file that is read. Heartbeat's own samples have about 10 KiB.
+/// Maximum file size. Heartbeat's own samples are about 10 KiB.
 pub const BYTES_MAX: usize = 64 * 1024;
 
 /// Where a `#` begins a comment.
@@ -12,17 +12,18 @@ pub(super) enum Comments {
     AtStart,
 }
 
-/// A line without its comment and without leading blanks. Trailing blanks stay: they matter after a backslash.
+/// A line without its comment and leading white space. Trailing white space is kept because it matters after a
+/// backslash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Line {
-    /// Counts from 1.
+    /// One-based.
     pub(super) number: u32,
     pub(super) text: String,
-    /// Heartbeat would read other characters than these.
+    /// The text was normalized and differs from what Heartbeat would read.
     pub(super) is_repaired: bool,
 }
 
-/// Text in UTF-8 or UTF-16. Comments in other encodings become unreadable, which does no harm.
+/// Decodes UTF-8 or UTF-16. Comments in other encodings become unreadable, which is harmless.
 pub fn decode(bytes: &[u8]) -> String {
     match bytes {
         [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
@@ -60,8 +61,8 @@ fn clean(number: u32, raw: &str, comments: Comments) -> Line {
     line
 }
 
-/// Text with quotes that mean something, as in `ldirectord.cf`: replaces what a web page or a word processor put in place of
-/// plain characters, but neither inside of quotes nor in comments.
+/// Replaces typographic characters from web pages and word processors with ASCII, except inside quotes and comments.
+/// For files in which quotes are significant, such as `ldirectord.cf`.
 pub(super) fn with_plain_characters(text: &str) -> String {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let (mut is_quoted, mut is_comment) = (false, false);
@@ -82,7 +83,7 @@ pub(super) fn with_plain_characters(text: &str) -> String {
     text.chars().filter_map(replace).collect()
 }
 
-/// The character that was meant; `None` for one that has no meaning in these files.
+/// The intended character; `None` for one that has no meaning in these files.
 fn plain(c: char) -> Option<char> {
     match c {
         '\t' => Some(c),

@@ -8,7 +8,7 @@ use crate::ids::{NodeId, NodeName, ServiceName};
 /// The remaining nodes and their ratings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stage {
-    /// Nodes that have failed by now, in the order in which they failed.
+    /// Nodes that have failed so far, in the order in which they failed.
     pub lost: Vec<NodeName>,
     /// The remaining nodes, by ID.
     pub nodes: Vec<(NodeName, Judgement)>,

@@ -1,4 +1,4 @@
-//! Edits as an administrator sees them: what changes in the file, in words, and what is refused.
+//! Edits from the administrator's point of view: file changes, their summaries, and rejections.
 
 use std::fmt::Write as _;
 
@@ -14,7 +14,7 @@ fn edit(json: &str) -> Edit {
     serde_json::from_str(json).unwrap_or_else(|error| panic!("{error}: {json}"))
 }
 
-/// What edits do to a sample: the changed lines and the changes in words, or the refusal.
+/// Applies edits to a sample; returns the changed lines and their summary, or the error.
 fn done(name: &str, edits: &[Edit]) -> String {
     let text = sample(name);
     let (mut document, _) = Document::parse(&text);
@@ -488,7 +488,7 @@ fn adding_then_removing_restores_file() {
         assert_eq!(diff(&old, &new), [], "{name}");
         let added = with.lines().filter(|line| line.contains("zz")).count();
         assert_eq!(added, 3, "{name}:\n{with}");
-        // Every line of the sample but those of sections that had to be opened is still there.
+        // Every line of the sample is preserved, except for empty sections that had to be expanded.
         let kept = document.print();
         let lost: Vec<_> = text.lines().filter(|line| !kept.lines().any(|other| other == *line)).collect();
         assert!(lost.len() <= 4, "{name}: {lost:?}\n{kept}");

@@ -1,4 +1,5 @@
-//! Import of Heartbeat's files: four published configurations with their mistakes, groups of all kinds, and random files.
+//! Import of Heartbeat's files: four published configurations with their mistakes, groups of all kinds, and random
+//! files.
 
 use std::path::Path;
 use std::time::Duration;
@@ -193,7 +194,7 @@ fn a_pair_of_directors() {
     assert_eq!(services(&conf), [service]);
 }
 
-/// What services follow, and when a target is lost.
+/// The connectivity targets that services follow, and their timeout.
 fn targets(conf: &Conf) -> String {
     let rules = &conf.connectivity;
     let targets = rules.targets.iter().map(|target| format!("{} {:?}", target.name, target.addresses));
@@ -343,7 +344,7 @@ fn a_group_is_named_after_its_address_wherever_that_stands() {
     assert_eq!(about_tables.count(), 1, "mysql is the same server as mysqld");
 }
 
-/// Rules of the mistakes and questions about links and ping nodes, and the fate of the last line.
+/// The rule IDs of errors and questions about links and ping nodes, and the outcome of the last line.
 fn about_network(ha_cf: &str) -> (Vec<String>, String) {
     let mut folder = with_groups("a 10.0.0.1");
     folder.ha_cf = Some(format!("node a b\nauto_failback on\n{ha_cf}"));
@@ -478,7 +479,7 @@ fn passwords_of_fence_devices_are_not_shown() {
     assert_eq!(question.text, "What are the parameters of fence_ipmilan, which replaces external/ipmi?");
 }
 
-/// A small generator, so that a seed repeats a file.
+/// A small seeded generator, so that files are reproducible.
 struct Random(u64);
 
 impl Random {
@@ -609,7 +610,7 @@ fn random_files_give_a_valid_configuration_or_a_reason() {
     }
 }
 
-/// Time that this thread has worked; a busy machine does not change it.
+/// This thread's CPU time, which is independent of machine load.
 fn worked() -> Duration {
     let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     Duration::from_nanos(statistics.split(' ').next().unwrap().parse().unwrap())

@@ -4,7 +4,7 @@
 //! required, `+` unique, `<x` inherited, `=` the RHEL 6 default. A default must be passed to the agent unless the agent
 //! has the same one or it has no effect.
 
-#![expect(clippy::print_stdout, reason = "the table is what this test is read for")]
+#![expect(clippy::print_stdout, reason = "this test prints a table for review")]
 
 use shared::agents::kinds::{Becomes, Kind, Runs};
 use shared::agents::mapping;
@@ -104,7 +104,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         "ocf:heartbeat:SAPInstance",
     ),
     (
-        // Those with a default need not be written.
+        // Attributes with a default can be omitted.
         "ASEHAagent",
         "name*! sybase_home! sybase_ase sybase_ocs server_name! login_file interfaces_file sybase_user shutdown_timeout \
          start_timeout deep_probe_timeout",

@@ -1,5 +1,5 @@
 //! Tests of cluster.conf (findings, edits, views, imports) and of agent metadata.
-#![expect(clippy::unwrap_used, reason = "helpers of tests may fail like the tests themselves")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic, like the tests themselves")]
 
 mod edits;
 mod findings;

@@ -1,5 +1,5 @@
-//! `docs/reference/resource-types.md` lists every resource type as the table of types has it, and `cluster-conf.md` every
-//! element as the table of elements has it. `UPDATE_EXPECT=1` rewrites the documents.
+//! `docs/reference/resource-types.md` lists every resource type from the type table, and `cluster-conf.md` every
+//! element from the element table. `UPDATE_EXPECT=1` rewrites the documents.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -180,7 +180,8 @@ fn describe_value(attribute: &elements::Attribute) -> String {
     format!("`{}`: {}", attribute.name, sentences.collect::<Vec<_>>().join(". ")).trim_end_matches('.').to_owned() + "."
 }
 
-/// One paragraph or list item, with the lines after the first indented by the width of the mark. Elements are set as code.
+/// One paragraph or list item, with the lines after the first indented by the width of the mark. Elements are set as
+/// code.
 fn push_wrapped(text: &mut String, mark: &str, paragraph: &str) {
     let paragraph = paragraph.replace('<', "`<").replace('>', ">`");
     let mut line = mark.to_owned();

@@ -1,5 +1,5 @@
-//! What the schema of RHEL 6 (cluster.rng) refuses is never accepted without a finding. Each row breaks one rule of the
-//! schema in a file that it accepts.
+//! Anything that the RHEL 6 schema (cluster.rng) rejects must produce a finding. Each row breaks one schema rule in an
+//! otherwise valid file.
 
 use shared::conf::{Severity, load};
 
@@ -21,7 +21,7 @@ const SOUND: &str = "<cluster name='c' config_version='5'>
 </rm>
 </cluster>";
 
-/// What is replaced, and by what.
+/// Original text and its replacement.
 const REFUSED: &[(&str, &str)] = &[
     // The whole file.
     ("<cluster name='c'", "<cluster"),
@@ -55,7 +55,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("log_level='6'", "transition_throttling=''"),
     ("log_level='6'", "central_processing='yes'"),
     ("log_level='6'", "disabled='no'"),
-    // Words.
+    // Keywords.
     ("port='5405'", "transport='tcp'"),
     ("port='5405'", "transport=''"),
     // Names that the schema requires.
@@ -102,7 +102,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("name='guest'", "name='guest' memory='0'"),
     ("file='/etc/init.d/s'", "file='/etc/init.d/s' user='0'"),
     ("file='/etc/init.d/s'", "file='/etc/init.d/s' __restarts='0'"),
-    // A reference has nothing else.
+    // A reference allows no other attributes.
     ("<ip ref='10.0.0.1/24'/>", "<ip ref='10.0.0.1/24' monitor_link='0'/>"),
     ("<vm name='guest'", "<service ref='both' domain='east'/><vm name='guest'"),
     // Elements in the wrong place.

@@ -36,7 +36,7 @@ fn generated_files_print_back_and_read_alike() {
     assert!(sizes > 100_000, "the generator made only {sizes} bytes");
 }
 
-/// Damaged text may be refused, but never lost, and never accepted when the other reader refuses it.
+/// Damaged text is always preserved, and is rejected whenever the reference parser rejects it.
 #[test]
 fn damaged_files_are_kept_and_never_accepted_where_another_reader_refuses() {
     let mut refused = 0;

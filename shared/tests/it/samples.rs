@@ -61,7 +61,7 @@ impl Generator {
         out
     }
 
-    /// The same with a few bytes lost, doubled or replaced.
+    /// A file with a few bytes dropped, duplicated or replaced.
     pub(crate) fn damaged(&mut self) -> String {
         let mut text: Vec<char> = self.document().chars().collect();
         for _ in 0..=self.below(3) {

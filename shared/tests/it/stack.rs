@@ -15,7 +15,7 @@ fn rendered(inside: &str) -> String {
     render_corosync_conf(&conf::load(&text(inside)).conf.unwrap(), &RenderOptions::default())
 }
 
-/// Errors and warnings of a piece, without those that every cluster without fencing has.
+/// Errors and warnings for a fragment, excluding those common to all clusters without fencing.
 fn faults(inside: &str) -> Vec<String> {
     let findings = conf::load(&text(inside)).findings;
     let graver = findings.into_iter().filter(|one| one.severity != Severity::Info && one.rule != "node-not-fenced");

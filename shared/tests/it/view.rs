@@ -1,4 +1,4 @@
-//! What a cluster.conf means: references resolved, inheritance and defaults filled in.
+//! The typed view of cluster.conf: references resolved, inheritance and defaults filled in.
 
 use std::fmt::Write as _;
 
@@ -77,7 +77,7 @@ fn a_service_has_its_policies_and_defaults() {
     let postgres = nested.service(&ServiceName::parse("postgres")).unwrap();
     assert_eq!((postgres.max_restarts, postgres.restart_expire_ms), (3, 5_400_000));
     assert_eq!((postgres.recovery, postgres.autostart, postgres.exclusive), (Recovery::Restart, true, 0));
-    // The domain is called DB in the file, the service says db.
+    // The domain is named DB, but the service refers to it as db.
     assert!(nested.domain(postgres.domain.as_ref().unwrap()).unwrap().ordered);
     let report = nested.service(&ServiceName::parse("report")).unwrap();
     assert_eq!(report.depend, Some(ServiceName::parse("postgres")));

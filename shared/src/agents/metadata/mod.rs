@@ -193,7 +193,7 @@ impl AgentSchema {
     }
 }
 
-/// The text in this language; else in English; else in any.
+/// The text in this language, falling back to English and then to any language.
 pub fn in_language<'t>(texts: &'t Texts, language: &str) -> &'t str {
     let found = texts.get(language).or_else(|| texts.get("en")).or_else(|| texts.values().next());
     found.map_or("", String::as_str)

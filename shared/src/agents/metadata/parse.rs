@@ -1,4 +1,4 @@
-//! XML of an agent → schema.
+//! Parses an agent's XML metadata into a schema.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -273,7 +273,7 @@ fn paragraphs(text: &str) -> String {
     text.lines().map(str::trim).collect::<Vec<_>>().join("\n").trim().to_owned()
 }
 
-/// `20`, `20s`, `20000ms`, `2m`, `2min`, `1h` as agents write times.
+/// Parses a duration from agent metadata: `20`, `20s`, `20000ms`, `2m`, `2min`, `1h`.
 fn parse_time_ms(text: &str) -> Option<u64> {
     let text = text.trim();
     let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());

@@ -109,7 +109,7 @@ fn check_node_names(ctx: &mut Context<'_>) {
     }
 }
 
-/// A second link over the address of the first one fails with it, and corosync refuses one address for two nodes.
+/// A second link on the same address provides no redundancy, and corosync rejects two nodes with the same address.
 fn check_altnames(ctx: &mut Context<'_>) {
     let address = |name: &str| parse_address(name).map_or_else(|| without_case(name), |address| address.to_string());
     let mut known: BTreeMap<String, ElementId> = BTreeMap::new();
@@ -123,7 +123,7 @@ fn check_altnames(ctx: &mut Context<'_>) {
         let is_same_host = parse_address(name).is_none() && (is_host_of(name, first) || is_host_of(first, name));
         let Some(owner) = known.insert(address(name), node) else {
             if is_same_host {
-                // The two names can have two addresses.
+                // The two names may resolve to different addresses.
                 let text = format!("altname {name} looks like another name for the first address of the node");
                 let hint = "make sure that it is the address of the node in a second network";
                 ctx.warning("altname-same-host", ctx.document.attribute_place(altname, "name"), text, hint);
@@ -253,7 +253,7 @@ fn check_votes(ctx: &mut Context<'_>) {
     check_single_failure(ctx, conf, quorum);
 }
 
-/// A node without which the others have no quorum.
+/// Reports a node whose failure alone would cause a loss of quorum.
 fn check_single_failure(ctx: &mut Context<'_>, conf: &Conf, quorum: u32) {
     let sum = conf.votes();
     // `check_two_node` covers two-node clusters.

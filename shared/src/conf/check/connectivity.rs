@@ -10,7 +10,7 @@ use crate::conf::duration::{is_duration, parse_duration_ms};
 
 pub(super) const RULES: &[Rule] = &[check_targets, check_settings, check_users];
 
-/// The shortest interval. Routers limit more frequent pings.
+/// Minimum interval; routers rate-limit more frequent pings.
 const INTERVAL_MS_MIN: u64 = 1_000;
 
 fn targets(ctx: &Context<'_>) -> Vec<ElementId> {
@@ -101,7 +101,7 @@ fn check_settings(ctx: &mut Context<'_>) {
     }
 }
 
-/// Services that name targets.
+/// Checks services that refer to targets.
 fn check_users(ctx: &mut Context<'_>) {
     let known: Vec<&str> = targets(ctx).into_iter().filter_map(|target| ctx.text(target, "name")).collect();
     for service in services(ctx) {

@@ -178,7 +178,7 @@ fn check_addresses(ctx: &mut Context<'_>) {
     }
 }
 
-/// Arguments that the fence library reads as whole numbers. With another value, no agent runs.
+/// Arguments that the fence library parses as integers. Any other value makes the agent fail.
 const NUMBERS: [&str; 8] = [
     "delay",
     "ipport",
@@ -259,7 +259,7 @@ fn check_registrations(ctx: &mut Context<'_>) {
     }
 }
 
-/// An action of the fence device counts for `<unfence>`, too.
+/// An action set on the fence device also applies to `<unfence>`.
 fn check_unfencing_switches_on(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
     for (node, element) in nodes(ctx) {
@@ -278,7 +278,7 @@ fn check_unfencing_switches_on(ctx: &mut Context<'_>) {
 
 #[cfg(test)]
 mod tests {
-    /// Rules and texts about the fence methods of nodes a and b.
+    /// The findings (rule and text) for the fence methods of nodes a and b.
     fn said(devices: &str, of_a: &str, of_b: &str) -> Vec<String> {
         let text = format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'>{of_a}</clusternode>\
@@ -312,7 +312,7 @@ mod tests {
             <fencedevice name='three' agent='fence_ipmilan' ip='10.0.0.3'/>";
         let told = ["Error: fencing b switches off a: both use the management board 10.0.0.1"];
         assert_eq!(said(boards, &method("<device name='one'/>"), &method("<device name='two'/>")), told);
-        // A board has one machine, whatever port is given.
+        // A management board controls one machine, regardless of the port.
         let ports = [1, 2].map(|port| method(&format!("<device name='one' port='{port}'/>")));
         assert_eq!(said(boards, &ports[0], &ports[1]), told);
         assert!(said(boards, &method("<device name='one'/>"), &method("<device name='three'/>")).is_empty());

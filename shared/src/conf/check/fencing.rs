@@ -124,7 +124,7 @@ fn check_argument(ctx: &mut Context<'_>, element: ElementId, key: &str, value: &
 const INSTANCES: [&str; 2] =
     ["/cluster/clusternodes/clusternode/fence/method/device", "/cluster/clusternodes/clusternode/unfence/device"];
 
-/// The agent of each device; the first of several devices with one name counts.
+/// The agent of each device; if names are duplicated, the first device wins.
 fn agents<'a>(ctx: &Context<'a>) -> BTreeMap<&'a str, &'a str> {
     let mut agents = BTreeMap::new();
     for device in devices(ctx) {
@@ -299,7 +299,7 @@ fn check_nodes_can_be_fenced(ctx: &mut Context<'_>) {
 
 #[cfg(test)]
 mod tests {
-    /// Rules that a method with these devices, and a device with this agent, break.
+    /// The rules violated by a method with these devices and a device with this agent.
     fn rules(method: &str, agent: &str) -> Vec<String> {
         let text = format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'><fence><method name='m'>\

@@ -31,13 +31,13 @@ pub const NAME_LENGTH_MAX: usize = 255;
 /// Quotes that word processors and web pages substitute for `"` and `'`. A shell treats them as ordinary characters.
 const TYPOGRAPHIC_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '‚', '«'];
 
-/// Comparisons of names for suggestions in one file: 50 unknown names among 1,000 known ones.
+/// Limit on name comparisons for suggestions per file: enough for 50 unknown names against 1,000 known ones.
 const COMPARISONS_MAX: usize = 50_000;
 
 /// Minimum length of a prefix match for suggestions.
 const BEGINNING_LENGTH_MIN: usize = 5;
 
-/// All rules that concern one configuration by itself.
+/// Runs all rules that apply to a single configuration.
 pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
     let mut ctx = Context { document, reading, findings: Vec::new(), comparisons_left: COMPARISONS_MAX };
     let rooms = [
@@ -96,7 +96,7 @@ pub fn drop_known_errors(present: &[Finding], next: &mut [Finding]) {
     }
 }
 
-/// Rules that a configuration breaks while it is built step by step, and that the next step may mend.
+/// Rules that a configuration can violate temporarily while it is being built step by step.
 const UNFINISHED: [&str; 6] =
     ["no-nodes", "nodes-missing", "expected-votes-high", "method-empty", "domain-empty", "altname-missing"];
 
@@ -178,7 +178,7 @@ impl<'a> Context<'a> {
         self.document.attribute(element, name).map(str::trim).filter(|value| !value.is_empty())
     }
 
-    /// Elements whose names must all differ: a missing, unusable or repeated name is an error.
+    /// Checks elements that need unique names: a missing, invalid or duplicate name is an error.
     fn check_names(&mut self, what: &str, elements: &[ElementId], attribute: &str, compared: fn(&str) -> String) {
         let mut seen: BTreeMap<String, ElementId> = BTreeMap::new();
         for element in elements {
@@ -251,7 +251,7 @@ fn without_case(name: &str) -> String {
     name.to_ascii_lowercase()
 }
 
-/// Whether a name is the beginning of a longer one; a short name only if it is the host name without its domain.
+/// Whether a name is a prefix of a longer one. A short name matches only if it is the unqualified host name.
 fn continues(name: &str, longer: &str) -> bool {
     (longer.starts_with(name) && name.len() >= BEGINNING_LENGTH_MIN) || is_host_of(name, longer)
 }

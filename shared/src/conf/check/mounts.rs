@@ -104,7 +104,7 @@ fn check_export_ids(ctx: &mut Context<'_>) {
 
 #[cfg(test)]
 mod tests {
-    /// Texts about the mounts of a service.
+    /// The finding texts for a service's mounts.
     fn said(inside: &str) -> Vec<String> {
         let text = format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'/></clusternodes><rm>\

@@ -9,7 +9,7 @@ use crate::conf::overlap::{can_overlap, is_only_ready, shares_nodes};
 
 pub(super) const RULES: &[Rule] = &[check_overlap, check_always_ready];
 
-/// A mark without effect: only one node can have the resource, or the resource needs one that moves last.
+/// Reports marks that have no effect: the resource can run on only one node, or depends on a resource that moves last.
 fn check_overlap(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     let resources: BTreeMap<ElementId, &Resource> =
@@ -30,7 +30,7 @@ fn check_overlap(ctx: &mut Context<'_>) {
     }
 }
 
-/// Resources that are marked as always ready and start on other nodes only for planned moves.
+/// Reports resources that are marked as always ready but start on other nodes only for planned moves.
 fn check_always_ready(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     let Some(conf) = &reading.conf else { return };

@@ -10,7 +10,7 @@ use crate::conf::qdevice::Qdevice;
 pub(super) const RULES: &[Rule] =
     &[check_qdevice, check_qdevice_words, check_heuristics, check_waiting, check_links, check_times, check_consensus];
 
-/// The element, with what was read of it.
+/// The element and its parsed settings.
 fn qdevice<'a>(ctx: &Context<'a>) -> Option<(ElementId, &'a Qdevice)> {
     let element = ctx.document.select("/cluster/qdevice").first().copied()?;
     Some((element, ctx.reading.conf.as_ref()?.qdevice.as_ref()?))
@@ -148,12 +148,12 @@ fn check_links(ctx: &mut Context<'_>) {
 /// corosync's own limits, in milliseconds (`totem_volatile_config_validate`).
 const TOKEN_MS_MIN: u64 = 126;
 const JOIN_MS_MIN: u64 = 30;
-/// What corosync computes from the token still fits its numbers.
+/// Keeps the values that corosync derives from the token timeout from overflowing.
 const TIME_MS_MAX: u64 = 1_000_000_000;
-/// Below it, corosync's own developers found the token too short for busy machines.
+/// The corosync developers found shorter token timeouts unreliable on busy machines.
 const TOKEN_MS_SAFE: u64 = 1000;
 
-/// What `token`, `join` and `consensus` mean is easily missed by a factor of a thousand.
+/// `token`, `join` and `consensus` are in milliseconds, which are easily mistaken for seconds.
 fn check_times(ctx: &mut Context<'_>) {
     let Some(conf) = &ctx.reading.conf else { return };
     let totem = ctx.document.select("/cluster/totem").first().copied();

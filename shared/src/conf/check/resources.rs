@@ -46,7 +46,7 @@ fn is_service(kind: &str) -> bool {
     matches!(kind, "service" | "vm")
 }
 
-/// Elements in `<resources>`, services left out.
+/// Elements in `<resources>`, excluding services.
 fn definitions(ctx: &Context<'_>) -> Vec<ElementId> {
     let parents = ctx.document.select("/cluster/rm/resources");
     let children = parents.into_iter().flat_map(|parent| ctx.document.children(parent));
@@ -59,7 +59,7 @@ fn tree_elements(ctx: &Context<'_>) -> Vec<ElementId> {
     elements.filter(|element| ctx.document.name(*element) != "action").collect()
 }
 
-/// Elements that define a resource: those in `<resources>` and those written out in a service.
+/// Elements that define a resource: those in `<resources>` and those defined inline in a service.
 fn defining(ctx: &Context<'_>) -> Vec<ElementId> {
     let inline = tree_elements(ctx).into_iter().filter(|element| ctx.document.attribute(*element, "ref").is_none());
     definitions(ctx).into_iter().chain(inline).collect()
@@ -214,7 +214,7 @@ fn check_mount_points(ctx: &mut Context<'_>) {
     }
 }
 
-/// With these faults, ldirectord does not start.
+/// Reports errors that prevent ldirectord from starting.
 fn check_load_balancers(ctx: &mut Context<'_>) {
     for element in defining(ctx) {
         let Some(config) = ctx.document.attribute(element, "config").filter(|_| ctx.document.name(element) == "lvs")
@@ -491,7 +491,7 @@ fn report_used_twice(ctx: &mut Context<'_>, thing: &Thing, first: &LocatedResour
     }
 }
 
-/// An address of a service that another machine has already.
+/// Reports a service address that already belongs to another machine.
 fn check_foreign_addresses(ctx: &mut Context<'_>) {
     let mut known = Vec::new();
     for (path, attributes) in [
@@ -544,7 +544,7 @@ fn check_addresses(ctx: &mut Context<'_>) {
     }
 }
 
-/// Whether an address stands for no machine or for several: `0.0.0.0`, a network, a broadcast or multicast address.
+/// Whether an address does not identify a single host: `0.0.0.0`, a network, a broadcast or multicast address.
 fn is_of_many(address: IpAddr, prefix: Option<u8>) -> bool {
     let is_edge = |address: Ipv4Addr, prefix: u8| {
         let of_host = u32::MAX.checked_shr(prefix.into()).unwrap_or(0);
@@ -564,7 +564,7 @@ fn check_notations_of_addresses(ctx: &mut Context<'_>) {
         let Some(address) = parse_address(text) else { continue };
         let first = *known.entry(address).or_insert(element);
         let other = ctx.text(first, "address").unwrap_or_default();
-        // The same text is an error of `check_primary_names`.
+        // `check_primary_names` reports exact duplicates.
         if other != text {
             let text = format!("{text} and {other} are the same address");
             let place = ctx.document.attribute_place(element, "address");
@@ -595,7 +595,7 @@ fn check_file_systems(ctx: &mut Context<'_>) {
     }
 }
 
-/// A script gets its action from the cluster.
+/// The cluster passes the action to the script.
 fn check_scripts(ctx: &mut Context<'_>) {
     for element in
         defining(ctx).into_iter().filter(|element| ctx.document.name(*element) == "script").collect::<Vec<_>>()

@@ -209,7 +209,7 @@ fn check_times(ctx: &mut Context<'_>) {
     for rm in ctx.document.select("/cluster/rm") {
         for element in ctx.document.descendants(rm) {
             let is_action = ctx.document.name(element) == "action";
-            // Agents have parameters of these names with a syntax of their own.
+            // Agents have parameters with these names but their own syntax.
             let times = if is_action { &TIMES[3..] } else { &TIMES[..3] };
             for name in times {
                 let Some(time) = ctx.text(element, name) else { continue };
@@ -295,7 +295,7 @@ fn check_counts(ctx: &mut Context<'_>) {
     for rm in ctx.document.select("/cluster/rm") {
         for element in ctx.document.descendants(rm) {
             let is_service = matches!(ctx.document.name(element), "service" | "vm");
-            // Agents have parameters of these names.
+            // Agents have parameters with these names.
             for name in if is_service { &COUNTS[..] } else { &COUNTS[2..] } {
                 let Some(value) = ctx.text(element, name).filter(|value| value.parse::<u32>().is_err()) else {
                     continue;

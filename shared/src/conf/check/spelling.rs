@@ -1,7 +1,7 @@
 //! Rules for elements, attributes, values and text that are ignored or misinterpreted, mostly typos that would
 //! otherwise go unnoticed. The table in `conf::elements` defines what is allowed where.
 //!
-//! They run last and leave out what a rule with a better explanation has reported.
+//! These rules run last and skip anything that a more specific rule has already reported.
 
 use std::collections::BTreeSet;
 
@@ -67,7 +67,7 @@ fn check_elements(ctx: &mut Context<'_>) {
 fn report_element(ctx: &mut Context<'_>, element: ElementId, parent: &Element) {
     let (name, place) = (ctx.document.name(element), ctx.document.place(element));
     let text = format!("unknown element <{name}>");
-    // Other programs keep notes of their own in the file.
+    // Other programs store their own data in the file.
     if name.contains(':') {
         return ctx.info("unknown-element", place, text, "it is kept but has no effect");
     }
@@ -99,7 +99,7 @@ fn check_attributes(ctx: &mut Context<'_>, element: ElementId, row: &Element, to
     }
 }
 
-/// An attribute that the table does not have.
+/// Checks an attribute that is not in the table.
 fn check_other(ctx: &mut Context<'_>, element: ElementId, row: &Element, name: &str) {
     let of_type = match row.others {
         Others::Arguments => return,
@@ -166,7 +166,7 @@ fn check_actions(ctx: &mut Context<'_>) {
     }
 }
 
-/// Text between elements: a value that belongs into an attribute, or the rest of a comment.
+/// Reports text between elements: a value that belongs in an attribute, or the remains of a comment.
 fn check_text(ctx: &mut Context<'_>) {
     let Some(root) = ctx.document.root() else { return };
     let mut waiting = vec![root];

@@ -1,4 +1,4 @@
-//! Edits of what corosync runs on: single links, the quorum device, connectivity targets, logging.
+//! Edits to the cluster stack: individual links, the quorum device, connectivity targets, logging.
 
 use super::{AttributeChanges, EditError, Editor, HeuristicSpec, TargetSpec, check_element, key_by_name};
 use crate::conf::document::ElementId;

@@ -1,19 +1,19 @@
-//! Changes of the text. All lines but the changed ones stay as they are.
+//! Text edits that preserve all other lines.
 
 use super::lines::{Kind, Line, lines, name_and_value};
 use super::{RealServer, is_quoted, parse, tolerates, wants_quotes};
 
-/// A change of a real server.
+/// A change to a real server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
     /// With 0, the server gets no new connections, and existing ones continue.
     Weight(u32),
-    /// Removes it from the load balancer. Its line becomes a comment.
+    /// Removes the server from the load balancer by commenting out its line.
     TakeOut,
     PutBack,
 }
 
-/// The text with a changed server. `None` if the line has no real server, or not in this state.
+/// Applies a change to a server. `None` if the line has no real server or the server is in the wrong state.
 pub fn change(text: &str, line: u32, change: Change) -> Option<String> {
     let director = parse(text);
     let server = director.services.iter().flat_map(|service| &service.servers).find(|server| server.line == line)?;
@@ -47,13 +47,13 @@ fn with_weight(old: &str, server: &RealServer, weight: u32) -> Option<String> {
     Some(format!("{head} {weight}{rest}"))
 }
 
-/// The text as it was meant: sections are indented and have no empty lines, no value contains a comment, and remarks are
-/// comments.
+/// Repairs the text: indents sections and removes their empty lines, separates comments from values, and comments out
+/// stray text.
 pub fn repair(text: &str) -> String {
     let lines = lines(text);
     let mut repaired: Vec<String> = Vec::with_capacity(lines.len());
     let mut is_in_section = false;
-    // From the end, because an empty line counts if a setting of the section follows, even after comments.
+    // Iterate backwards: an empty line matters if another setting of the section follows, even after comments.
     for line in lines.iter().rev() {
         match line.kind {
             Kind::Blank if is_in_section => continue,

@@ -1,4 +1,4 @@
-//! What ldirectord refuses or misreads in its file, as sentences for reports and findings.
+//! Errors that make ldirectord reject or misread its file, with messages for reports and findings.
 
 use super::super::report::short;
 use crate::conf::Severity;
@@ -6,7 +6,7 @@ use crate::conf::Severity;
 /// A fault and its line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// Counts from 1.
+    /// One-based.
     pub line: u32,
     pub problem: Problem,
 }
@@ -14,15 +14,15 @@ pub struct Fault {
 /// What is wrong with a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
-    /// Wrong indentation, or an empty line inside of a section.
+    /// Wrong indentation, or an empty line inside a section.
     Misplaced {
         name: String,
     },
-    /// Outside of sections, a comment after a value is a part of the value.
+    /// Outside a section, a trailing comment becomes part of the value.
     CommentInValue {
         name: String,
     },
-    /// Some values must end with their line.
+    /// Some values must not have trailing white space.
     BlanksAfterValue {
         name: String,
     },
@@ -35,7 +35,7 @@ pub enum Problem {
     Remark {
         text: String,
     },
-    /// Not one of the values that version 4.12 has for the setting.
+    /// Version 4.12 does not support this value for the setting.
     UnknownValue {
         name: String,
         value: String,
@@ -89,7 +89,7 @@ impl Problem {
         }
     }
 
-    /// With an error, ldirectord does not start.
+    /// An error prevents ldirectord from starting.
     pub fn severity(&self) -> Severity {
         match self {
             // Later versions may have more settings and values. A server that is listed twice is used once.
@@ -105,7 +105,7 @@ impl Problem {
             | Self::CommentInValue { .. }
             | Self::BlanksAfterValue { .. }
             | Self::Remark { .. } => true,
-            // A single quote shows that a part is missing.
+            // An unmatched quote means that part of the value is missing.
             Self::Unquoted { value, .. } => !value.is_empty() && !value.contains('"'),
             _ => false,
         }

@@ -1,28 +1,28 @@
-//! The lines of `ldirectord.cf`. Sections depend on blanks: a line belongs to the `virtual` line before it only if it is
-//! indented and no empty line is between them.
+//! The lines of `ldirectord.cf`. Sections depend on white space: a line belongs to the `virtual` line before it only if
+//! it is indented and no empty line is between them.
 
 use super::{OF_SERVICE, is_setting};
 
-/// What a line is, or was meant to be.
+/// The actual or intended type of a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Blank,
     Comment,
-    /// Neither a setting nor a comment. ldirectord does not start with it.
+    /// Neither a setting nor a comment. Prevents ldirectord from starting.
     Remark,
     Virtual,
-    /// A setting of the virtual service before it.
+    /// A setting of the preceding virtual service.
     OfService,
     Global,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Line<'t> {
-    /// Counts from 1.
+    /// One-based.
     pub(super) number: u32,
-    /// As it is in the file.
+    /// The unmodified line.
     pub(super) raw: &'t str,
-    /// Without indentation and comment; of a comment, its text.
+    /// The line without its indentation and comment; for a comment line, the comment text.
     pub(super) text: &'t str,
     pub(super) kind: Kind,
     /// ldirectord does not read it as a part of its section.
@@ -30,7 +30,7 @@ pub(super) struct Line<'t> {
 }
 
 impl Line<'_> {
-    /// What follows the setting: its comment, or blanks.
+    /// The trailing comment or white space.
     pub(super) fn rest(&self) -> &str {
         self.raw.trim_start().get(self.text.len()..).unwrap_or_default().trim_end_matches('\r')
     }
@@ -44,7 +44,7 @@ pub(super) fn lines<'t>(text: &'t str) -> Vec<Line<'t>> {
     let read = |(number, raw): (u32, &'t str)| {
         let trimmed = raw.trim();
         let (is_indented, is_first) = (is_indented(raw), !raw.starts_with(char::is_whitespace));
-        // In sections, ldirectord cuts comments even inside of quotes.
+        // In sections, ldirectord strips comments even inside quotes.
         let cut = trimmed.split('#').next().unwrap_or_default().trim_end();
         let (name, _) = name_and_value(cut);
         let kind = match name {
@@ -77,18 +77,18 @@ pub(super) fn lines<'t>(text: &'t str) -> Vec<Line<'t>> {
         };
         Line { number, raw, text, kind, is_misplaced }
     };
-    // Without it, a file that ends in a line break would have one more line.
+    // Otherwise, a trailing newline would produce an extra line.
     let text = text.strip_suffix('\n').unwrap_or(text);
     (1..).zip(text.split('\n')).map(read).collect()
 }
 
-/// By 4 blanks or a tab.
+/// Whether the line is indented by 4 spaces or a tab.
 fn is_indented(raw: &str) -> bool {
     let blanks = raw.chars().take_while(|c| matches!(c, ' ' | '\t')).map(|c| if c == '\t' { 4 } else { 1 });
     blanks.sum::<u32>() >= 4
 }
 
-/// Cuts the comment after a value, but not inside of quotes.
+/// Strips a trailing comment, except inside quotes.
 fn without_comment(text: &str) -> &str {
     let mut is_quoted = false;
     let end = text.find(|c| {

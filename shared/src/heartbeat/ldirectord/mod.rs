@@ -1,7 +1,7 @@
 //! `ldirectord.cf`: the virtual services of a load balancer (LVS) and their real servers.
 //!
-//! The text stays the configuration: a change replaces single lines, and whatever is not understood here keeps its
-//! place. Used by the import, by the checks of cluster.conf and by the console. Reads lines as ldirectord 4.12 does.
+//! The text is the source of truth: edits replace individual lines and preserve anything unrecognized. Used by the
+//! import, by the checks of cluster.conf and by the console. Reads lines as ldirectord 4.12 does.
 
 mod change;
 mod fault;
@@ -20,7 +20,7 @@ pub const METHODS: [&str; 3] = ["gate", "masq", "ipip"];
 /// A parsed file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Director {
-    /// Settings outside of sections.
+    /// Global settings.
     pub settings: Vec<Setting>,
     pub services: Vec<VirtualService>,
     pub faults: Vec<Fault>,
@@ -29,7 +29,7 @@ pub struct Director {
 /// `name = value`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// Counts from 1.
+    /// One-based.
     pub line: u32,
     pub name: String,
     /// Without quotes.
@@ -42,7 +42,7 @@ pub struct VirtualService {
     pub line: u32,
     /// `192.0.2.80:80`, or the number of a firewall mark.
     pub address: String,
-    /// All but the real servers.
+    /// All settings except the real servers.
     pub settings: Vec<Setting>,
     pub servers: Vec<RealServer>,
 }
@@ -57,12 +57,12 @@ pub struct RealServer {
     pub method: String,
     /// With 0, the server gets no new connections.
     pub weight: u32,
-    /// The line is a comment: the server is not used.
+    /// The line is commented out, so the server is not used.
     pub is_out: bool,
 }
 
 impl Director {
-    /// The value of a setting outside of sections.
+    /// The value of a global setting.
     pub fn setting(&self, name: &str) -> Option<&str> {
         last(&self.settings, name)
     }
@@ -144,16 +144,16 @@ const GLOBAL: &[&str] = &[
     "emailalertfrom",
 ];
 
-/// Settings with which ldirectord no longer starts.
+/// Obsolete settings that prevent ldirectord from starting.
 const REPLACED: &[&str] = &["timeout", "connecttimeout"];
 
 /// Settings that are `yes` or `no`.
 const SWITCHES: &[&str] = &["autoreload", "supervised", "fork", "quiescent", "readdquiescent", "cleanstop", "ops"];
 
-/// Settings whose values must end with their line.
+/// Settings that allow nothing after the value.
 const EXACT: &[&str] = &["netmask"];
 
-/// Settings of which ldirectord takes the first number or word, or what is in quotes. It ignores what follows.
+/// Settings for which ldirectord reads the first number, word or quoted string and ignores the rest.
 const TOLERANT: &[&str] = &[
     "checktimeout",
     "negotiatetimeout",
@@ -169,7 +169,7 @@ const TOLERANT: &[&str] = &[
 /// Settings whose values must be in quotes.
 const QUOTED: &[&str] = &["request", "receive", "login", "passwd", "database", "secret", "load", "logfile", "callback"];
 
-/// Settings with a list of values.
+/// Settings with a fixed set of allowed values.
 const VALUES: &[(&str, &[&str])] = &[
     ("checktype", &["connect", "external", "external-perl", "negotiate", "off", "on", "ping"]),
     ("httpmethod", &["GET", "HEAD", "get", "head"]),
@@ -225,12 +225,12 @@ fn tolerates(line: &Line<'_>) -> bool {
     match line.kind {
         _ if rest.is_empty() => true,
         Kind::Global if rest.contains('#') => TOLERANT.contains(&name) && !rest.contains('"'),
-        // In sections, it cuts comments, but not the blanks before them.
+        // In sections, ldirectord strips comments but not the white space before them.
         _ => rest.starts_with('#') || !is_exact,
     }
 }
 
-/// Whether ldirectord 4.12 knows the value. It reads the first word.
+/// Whether ldirectord 4.12 accepts the value. It reads only the first word.
 fn is_known_value(name: &str, value: &str) -> bool {
     let Some((_, values)) = VALUES.iter().find(|(known, _)| *known == name) else { return true };
     let is_end = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '-');
@@ -289,7 +289,7 @@ impl Director {
         self.faults.sort_by_key(|fault| fault.line);
     }
 
-    /// A real server that is out.
+    /// Parses a commented-out real server.
     fn read_comment(&mut self, line: &Line<'_>) {
         let (name, value) = name_and_value(line.text);
         if let Some(service) = self.services.last_mut()
