@@ -5,7 +5,7 @@
   const back = document.querySelector("[data-back]");
   if (back) back.addEventListener("click", () => history.back());
 
-  // The key / opens the search, unless a field has the focus.
+  // The / key opens the search, unless a field has the focus.
   document.addEventListener("keydown", (event) => {
     const field = document.getElementById("find");
     const typing = event.target instanceof Element && event.target.closest("input, select, textarea");
@@ -54,7 +54,7 @@
     });
   }
 
-  // luci writes all times in UTC, also inside of sentences. Quoted files and program output stay unchanged.
+  // luci writes all times in UTC, even within sentences. Quoted files and program output stay unchanged.
   const UTC_TIME = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d{3})?) UTC/;
   const VERBATIM = "time, pre, code, textarea, option, svg, .diff, [data-given]";
   const language = document.documentElement.lang;
@@ -127,7 +127,7 @@
   }
   document.querySelector("[aria-invalid], [data-focus]")?.focus();
 
-  // While a form changes, luci renders its page again, and the parts listed in data-updates are replaced.
+  // When a form changes, luci re-renders the page and the parts listed in data-updates are replaced.
   const TYPING_PAUSE_MS = 150;
   for (const form of document.querySelectorAll("form[data-updates]")) {
     const parts = () => form.dataset.updates.split(" ").flatMap((id) => document.getElementById(id) ?? []);
@@ -274,7 +274,7 @@
       const answer = await fetch(url, { redirect: "manual", signal: look.signal });
       stopped = answer.type === "opaqueredirect" || (answer.status >= 400 && answer.status < 500 && answer.status !== 429);
     } catch {
-      // luci does not respond yet.
+      // luci is not responding yet.
     } finally {
       look.abort();
     }

@@ -1,4 +1,5 @@
-//! Moves old entries of the audit log from the database into files in the state folder. Called by `cleanup` once an hour.
+//! Moves old entries of the audit log from the database into files in the state folder. Called by `cleanup` once an
+//! hour.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
@@ -18,7 +19,7 @@ use crate::tokens;
 /// Subfolder of the state folder for the files.
 pub const FOLDER: &str = "audit";
 
-/// Entries move once a month: otherwise there would be a file with a few entries every hour.
+/// Entries are archived monthly, to avoid creating a tiny file every hour.
 const EVERY_MS: i64 = 30 * 24 * 3600 * 1000;
 /// Maximum number of entries per file; they are held in memory.
 const ENTRIES_MAX: i64 = 2_000;

@@ -52,7 +52,7 @@ impl StateLock {
     }
 }
 
-/// Gives a file to the owner of the state folder: root may run the restore, but the service runs as another user.
+/// Changes a file's owner to that of the state folder: root may run the restore, but the service runs as another user.
 fn give_to_owner_of(state_dir: &Path, path: &Path) -> anyhow::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());

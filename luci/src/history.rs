@@ -11,12 +11,12 @@ use crate::ids::ClusterId;
 use crate::repo::RepoError;
 use crate::repo::clusters::Cluster;
 
-/// Changes that follow each other are handled together.
+/// Changes in quick succession are handled together.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Polling interval for a cluster without changes.
 const EVERY: Duration = Duration::from_secs(30);
 
-/// The revision of each cluster that was handled last, and when.
+/// The last revision handled for each cluster, and when it was handled.
 type Handled = HashMap<ClusterId, (u64, Instant)>;
 
 /// Runs until luci stops.

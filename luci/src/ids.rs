@@ -27,11 +27,11 @@ row_id!(
     NodeRow(i64)
 );
 row_id!(
-    /// An account of luci.
+    /// A luci account.
     UserId(i64)
 );
 row_id!(
-    /// A token of the API.
+    /// An API token.
     TokenId(i64)
 );
 row_id!(

@@ -1,4 +1,4 @@
-//! Log lines for the systemd journal: each with its priority in front (sd-daemon(3)).
+//! Log lines for the systemd journal, each prefixed with its priority (sd-daemon(3)).
 //!
 //! Used by `main` when standard error is connected to the journal, which adds the time itself.
 

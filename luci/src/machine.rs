@@ -1,6 +1,7 @@
 //! The name and the addresses of this machine, for luci's certificate and its one-time link.
 //!
-//! The unit hides `/proc/sys` and forbids netlink sockets, so the name comes from a system call and the addresses from `/proc/self/net`.
+//! The unit hides `/proc/sys` and forbids netlink sockets, so the name comes from a system call and the addresses from
+//! `/proc/self/net`.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -20,7 +21,7 @@ pub fn addresses() -> Vec<IpAddr> {
     all
 }
 
-/// The kernel's routing table lists each own address on one line and `/32 host LOCAL` on the next.
+/// The kernel's routing table lists each local address on one line and `/32 host LOCAL` on the next.
 fn ipv4(fib_trie: &str) -> Vec<IpAddr> {
     let lines: Vec<&str> = fib_trie.lines().map(str::trim).collect();
     let own = lines.windows(2).filter(|pair| pair[1] == "/32 host LOCAL");
@@ -29,7 +30,7 @@ fn ipv4(fib_trie: &str) -> Vec<IpAddr> {
         .filter(|ip: &Ipv4Addr| !ip.is_loopback())
         .collect();
     all.sort_unstable();
-    // The table for local addresses is printed twice while no rules split it.
+    // The local table is printed twice unless routing rules have split it from the main table.
     all.dedup();
     all.into_iter().map(IpAddr::V4).collect()
 }

@@ -1,4 +1,4 @@
-//! The program `luci`: the server, backups and account management.
+//! The `luci` binary: the server, backups and account management.
 
 // SPDX-License-Identifier: MIT OR Apache-2.0
 

@@ -1,6 +1,6 @@
-//! Metrics of all clusters in the OpenMetrics text format, from luci's own copy of their status. Every family and every node
-//! and service of the configuration is always present; what luci does not know is `NaN` or the state `unknown`. Pure
-//! functions, used by `http`.
+//! Metrics of all clusters in the OpenMetrics text format, from luci's own copy of their status. Every family and every
+//! node and service of the configuration is always present; unknown values are reported as `NaN` or the state
+//! `unknown`. Pure functions, used by `http`.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::incidents::{Incident, Outage, Phase};
 use crate::views::badge::is_down;
 use crate::watcher::Snapshot;
 
-/// What luci knows of a cluster.
+/// The cached data for one cluster.
 pub struct Observed<'a> {
     pub name: &'a str,
     pub snapshot: &'a Snapshot,
@@ -35,7 +35,7 @@ const STANDINGS: [Standing; 7] = [
     Standing::Failed,
     Standing::Untried,
 ];
-/// Phases of an outage; `other` has the rest, so that the phases add up to the duration.
+/// Phases of an outage; `other` covers the remainder, so that the phases add up to the duration.
 const PHASES: [(&str, Option<Phase>); 6] = [
     ("noticed", Some(Phase::Noticed)),
     ("waited", Some(Phase::Waited)),

@@ -149,7 +149,7 @@ mod tests {
             ("10.0.0.5", &[(SIMPLE, "10.1.0.1, 10.1.0.2")], "10.1.0.1"),
             ("fd00::1", &[(STANDARD, "for=1.1.1.1, by=x;For=\"[2001:db8::1]:4711\";proto=https")], "2001:db8::1"),
             ("10.0.0.5", &[(STANDARD, "for=_hidden")], "10.0.0.5"),
-            // Of these two, the client itself may have sent one.
+            // One of these two may have come from the client itself.
             ("10.0.0.5", &[(SIMPLE, "192.0.2.1"), (STANDARD, "for=1.1.1.1")], "10.0.0.5"),
             ("10.0.0.5", &[(SIMPLE, "192.0.2.1"), (STANDARD, "for=192.0.2.1")], "192.0.2.1"),
             // Headers from other peers are ignored.

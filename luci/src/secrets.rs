@@ -12,7 +12,7 @@ pub use shared::conf::secret::{MASK, is_secret};
 
 /// Prefix of every mark.
 const MARK: &str = "[secret ";
-/// Longest part of a mark that names an element.
+/// Maximum length of the element name in a mark.
 const OWNER_LENGTH_MAX: usize = 32;
 /// Attributes that name an element, as in `shared::conf::sealed`.
 const NAMING: [&str; 4] = ["name", "ref", "address", "mountpoint"];
@@ -35,7 +35,7 @@ struct Found {
     owner: String,
 }
 
-/// Follows the tags of a text; reads every byte once.
+/// Tracks the tags in a text in a single pass.
 struct Tags<'t> {
     text: &'t str,
     at: usize,
@@ -50,7 +50,7 @@ impl<'t> Tags<'t> {
         Self { text, at: 0, tag: String::new(), owner: String::new(), quote: None, closed: true }
     }
 
-    /// Reads up to a place and returns whether it is directly in a tag.
+    /// Advances to a position and returns whether it is directly inside a tag.
     fn read_to(&mut self, place: usize) -> bool {
         let mut begun = None;
         for at in self.at..place {

@@ -35,10 +35,10 @@ pub async fn open(store: impl Into<Store>, host_name: &str) -> anyhow::Result<Ap
     Ok(App::new(repo, RicciClients::new(identity)))
 }
 
-/// Opens the database alone, for the commands.
+/// Opens only the database, for command-line use.
 pub async fn open_repo(store: &Store) -> anyhow::Result<Repo> {
     if let Some(url) = &store.database_url {
-        // The address may hold a password.
+        // The URL may contain a password.
         return Repo::connect(url).await.context("connecting to the database that LUCI_DATABASE_URL names");
     }
     backup::make_folder(&store.state_dir)?;

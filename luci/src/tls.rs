@@ -89,7 +89,7 @@ pub fn spoken_fingerprint(fingerprint: &str) -> String {
     pairs.join(":")
 }
 
-/// Reads `<stem>.crt` and `<stem>.key` in `dir`; makes both if there are none.
+/// Reads `<stem>.crt` and `<stem>.key` in `dir`; generates both if they do not exist.
 pub fn load_or_make(dir: &Path, stem: &str, host_name: &str, purpose: Purpose) -> Result<Identity, TlsError> {
     let certificate_path = dir.join(format!("{stem}.crt"));
     let key_path = dir.join(format!("{stem}.key"));
@@ -194,7 +194,7 @@ fn client_config(identity: &Identity, verifier: Arc<dyn ServerCertVerifier>) -> 
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_client_auth_cert(vec![identity.certificate.clone()], identity.key.clone_key())?;
-    // One HTTP/2 connection per node carries everything, and its pings notice a node that lost its power.
+    // All traffic to a node shares one HTTP/2 connection, whose pings detect a power loss.
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     // Each configuration serves one node; by default rustls would allocate space for 256 sessions.
     config.resumption = Resumption::in_memory_sessions(1);
@@ -211,7 +211,8 @@ impl Seen {
     }
 }
 
-/// Trusts one certificate, by its fingerprint. Names and dates do not matter: the certificate was confirmed by a person.
+/// Trusts one certificate, by its fingerprint. Names and dates do not matter: the certificate was confirmed by a
+/// person.
 #[derive(Debug)]
 struct Pinned {
     fingerprint: String,

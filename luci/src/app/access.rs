@@ -1,5 +1,5 @@
-//! Users and their permissions: roles on all clusters and on single clusters, restricted by the token in use. Only the
-//! door of `http` rejects requests because of a missing role.
+//! Users and their permissions: roles on all clusters and on single clusters, restricted by the token in use. Only
+//! `http::door` rejects requests because of a missing role.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ impl Access {
 
     /// The role on one cluster; `None` if the cluster is not visible.
     pub fn on(&self, cluster: ClusterId) -> Option<Role> {
-        // `None` is lower than any role, so the higher of both applies.
+        // `None` is lower than any role, so the higher of the two applies.
         let own = self.everywhere.max(self.clusters.get(&cluster).copied());
         match self.limit {
             Some(Limit { cluster: Some(only), .. }) if only != cluster => None,

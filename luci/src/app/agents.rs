@@ -62,7 +62,7 @@ impl App {
         Ok(differences(loaded, &installed, &distributions))
     }
 
-    /// Everything that is wrong with a text. Checked on a separate thread, because any user can send any text.
+    /// Validates a configuration text. Runs on a separate thread, because any user can send any text.
     pub async fn check_text(&self, cluster: &Cluster, text: String) -> Result<Vec<Finding>, AppError> {
         let (installed, distributions) = self.installed_agents(cluster).await?;
         let internal = |error: &dyn std::error::Error| AppError::Internal(error.to_string());

@@ -1,5 +1,5 @@
-//! Load balancers while they run: the kernel's table on the owner of the service, compared with the configuration, and checks
-//! of real servers on request.
+//! Runtime state of load balancers: the kernel's table on the owner of the service, compared with the configuration,
+//! and on-demand checks of real servers.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ use crate::ricci_client::RicciError;
 /// How long a page waits for the owner.
 const PAGE_WAIT: Duration = Duration::from_secs(2);
 
-/// What the owner of a service reports of its load balancer.
+/// The load balancer state reported by the service's owner.
 #[derive(Debug)]
 pub enum Running {
-    /// The service has no owner, or luci does not know it.
+    /// The service has no owner, or the owner is unknown.
     Nowhere,
     On(NodeName, KernelTable),
     Unknown(NodeName, String),

@@ -94,7 +94,7 @@ fn merge(before: Vec<StoredFinding>, found: Vec<Finding>, now: i64) -> Vec<Store
     merged
 }
 
-/// Marks the findings that the next message is about, and returns them.
+/// Marks and returns the findings to include in the next notification.
 fn take_news(findings: &mut [StoredFinding], told: Told) -> Vec<Finding> {
     let is_news = |one: &StoredFinding| match told {
         Told::Nothing => false,

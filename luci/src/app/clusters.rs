@@ -60,7 +60,7 @@ fn check_entries(entries: &[NodeEntry]) -> Vec<FieldError> {
 }
 
 impl App {
-    /// Starts to create a cluster; returns the task ID.
+    /// Starts creating a cluster; returns the task ID.
     pub async fn create_cluster(&self, who: &Who, name: &str, entries: Vec<NodeEntry>) -> Result<String, AppError> {
         let mut wrong = check_entries(&entries);
         wrong.extend(check_cluster_name(name).err());
@@ -92,7 +92,7 @@ impl App {
         self.begin(who, plan, rows).await
     }
 
-    /// Starts to add an existing cluster through one of its nodes; returns the task ID.
+    /// Starts adding an existing cluster through one of its nodes; returns the task ID.
     pub async fn import_cluster(&self, who: &Who, entry: NodeEntry) -> Result<String, AppError> {
         let wrong = check_entries(std::slice::from_ref(&entry));
         if !wrong.is_empty() {

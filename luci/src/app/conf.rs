@@ -26,7 +26,7 @@ const CHANGE: &str = "change-configuration";
 /// Maximum length of the description of a change, in characters.
 const MESSAGE_MAX: usize = 1000;
 
-/// Checks a description that a user has entered. It is kept for ever, in the list of versions and in the audit log.
+/// Validates a user-entered description. It is stored permanently in the version list and the audit log.
 pub(super) fn check_message(message: &str) -> Result<(), AppError> {
     if message.chars().count() <= MESSAGE_MAX {
         return Ok(());
@@ -34,7 +34,7 @@ pub(super) fn check_message(message: &str) -> Result<(), AppError> {
     Err(AppError::field("message", format!("the description is too long: at most {MESSAGE_MAX} characters")))
 }
 
-/// Shortens a description that luci has made.
+/// Truncates a generated description.
 pub(super) fn shorten_message(message: &str) -> String {
     match message.char_indices().nth(MESSAGE_MAX - 1) {
         Some((end, _)) if message[end..].chars().count() > 1 => format!("{}…", &message[..end]),
@@ -83,7 +83,7 @@ pub struct Current {
     pub loaded: Loaded,
 }
 
-/// A change to carry out.
+/// A change to apply.
 pub struct Change<'a> {
     pub cluster: &'a Cluster,
     pub user: &'a str,
@@ -191,7 +191,7 @@ impl App {
         self.conf_with(cluster, &digest).await
     }
 
-    /// The configuration with this digest, as luci stored it.
+    /// The stored configuration with this digest.
     pub(crate) async fn conf_with(
         &self,
         cluster: ClusterId,
@@ -464,7 +464,7 @@ pub(crate) async fn delete_node(
     change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| Some(changed.version))
 }
 
-/// Adds a volume that was created to its service; `None` if it is already there.
+/// Adds a newly created volume to its service; `None` if it is already there.
 pub(crate) async fn add_volume(
     app: &App,
     cluster: &Cluster,

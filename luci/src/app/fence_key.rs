@@ -30,7 +30,7 @@ pub struct KeySent {
 pub struct HostNeeds<'a> {
     pub multicast: Option<&'a str>,
     pub port: Option<&'a str>,
-    /// Virtual machine and node, from the fence methods.
+    /// Pairs of virtual machine and node, taken from the fence methods.
     pub machines: Vec<(String, NodeName)>,
 }
 

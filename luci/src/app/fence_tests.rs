@@ -29,8 +29,8 @@ pub fn is_current(card_methods: &str, node: &ConfNode) -> bool {
     card_methods == fingerprint(node)
 }
 
-/// The line in which an agent reports the reason: the first error, or else the first line that is no warning. Python prints
-/// the line of code below each of its warnings, and agents print their usage after an error.
+/// The line in which an agent reports the reason: the first error, or else the first line that is not a warning. Python
+/// prints the line of code below each of its warnings, and agents print their usage after an error.
 pub fn telling_line(output: &str) -> &str {
     let is_warning = |line: &str| line.contains("WARNING") || line.contains("Warning:");
     let mut after_warning = false;
@@ -46,7 +46,7 @@ pub fn telling_line(output: &str) -> &str {
         |line: &&&str| ["ERROR", "CRITICAL", "Error:", "Failed:", "Unable"].iter().any(|mark| line.contains(mark));
     let told = lines.iter().find(is_error).or_else(|| lines.first()).copied();
     let told = told.or_else(|| output.lines().map(str::trim).find(|line| !line.is_empty())).unwrap_or_default();
-    // Agents of ClusterLabs begin with the time: `2026-12-19 18:00:00,123 ERROR: `.
+    // ClusterLabs agents prefix each line with a timestamp: `2026-12-19 18:00:00,123 ERROR: `.
     told.split_once("ERROR: ").map_or(told, |(_, reason)| reason)
 }
 
@@ -202,8 +202,8 @@ impl App {
         Ok(standings)
     }
 
-    /// Whether a fence method had other devices, addresses or passwords at that time. Reports of members and fingerprints
-    /// do not contain passwords, so the versions of the configuration are compared. `digests`: `Repo::digests`.
+    /// Whether a fence method had different devices, addresses or passwords at that time. Member reports and
+    /// fingerprints do not contain passwords, so the configuration versions are compared. `digests`: `Repo::digests`.
     pub async fn is_method_changed(
         &self,
         cluster: &Cluster,
@@ -211,7 +211,7 @@ impl App {
         (node, method): (&NodeName, &FenceMethod),
         at: i64,
     ) -> Result<bool, AppError> {
-        // luci did not know the configuration then.
+        // luci has no configuration from that time.
         let Some((_, digest)) = digests.iter().find(|(made, _)| *made <= at) else { return Ok(false) };
         let then = self.conf_with(cluster.id, digest).await?;
         Ok(then.is_some_and(|then| then.node(node).is_none_or(|node| !node.methods.contains(method))))

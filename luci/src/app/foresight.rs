@@ -19,7 +19,7 @@ use crate::watcher::Link;
 /// Deadline: long enough for one member that hangs and one that responds.
 const DEADLINE: Duration = Duration::from_secs(8);
 
-/// The answer of a member, with its time.
+/// A member's response, with its timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told<T> {
     pub by: NodeName,

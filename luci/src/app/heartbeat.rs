@@ -1,5 +1,5 @@
-//! A new cluster from the files of a Heartbeat cluster. It is created with its nodes alone; everything else from the files goes into
-//! the draft of the user, who reviews and applies it like any other change.
+//! Creates a cluster from Heartbeat configuration files. The new cluster contains only the nodes; everything else goes
+//! into the user's draft, to be reviewed and applied like any other change.
 
 use shared::api::ProblemCode;
 use shared::heartbeat::{HeartbeatFiles, Import};
@@ -58,7 +58,7 @@ impl App {
         Ok(files?)
     }
 
-    /// Starts to create the cluster; returns the task ID. `ignore_errors` imports the parts that have no errors.
+    /// Starts creating the cluster; returns the task ID. `ignore_errors` imports the parts that have no errors.
     pub async fn create_from_heartbeat(
         &self,
         who: &Who,

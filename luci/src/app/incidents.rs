@@ -10,7 +10,7 @@ use crate::incidents::{Incident, KINDS, Timing, incidents};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::Event;
 
-/// Events that are searched for incidents: some days of a busy cluster.
+/// Maximum number of events searched for incidents: a few days' worth on a busy cluster.
 const EVENTS_MAX: usize = 600;
 /// How far to look ahead to complete an incident that a page of older events shows only in part.
 const AFTER_MS: i64 = 6 * 3600 * 1000;
@@ -41,7 +41,8 @@ impl App {
         self.incidents_in(cluster, &events).await
     }
 
-    /// The incidents to which these events can belong, newest first. They do not depend on how the events were selected.
+    /// The incidents to which these events can belong, newest first. They do not depend on how the events were
+    /// selected.
     pub async fn incidents_of(&self, cluster: &Cluster, shown: &[Event]) -> Result<Vec<Incident>, AppError> {
         let mut events = self.latest_events(cluster).await?;
         let complete = events.len() < EVENTS_MAX;

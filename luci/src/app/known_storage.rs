@@ -1,5 +1,5 @@
-//! The storage of nodes as they last reported it, for the page Storage: the page shows at once what is known, and reports that arrive
-//! later update it. Plans do not rely on it; they are checked against new reports.
+//! Caches each node's last storage report for the Storage page. The page shows cached data immediately and updates as
+//! new reports arrive. Plans do not use the cache; they are checked against fresh reports.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -14,7 +14,7 @@ use crate::repo::clusters::Cluster;
 
 /// How long a page waits for nodes.
 const PAGE_WAIT: Duration = Duration::from_secs(1);
-/// An open page queries a node again when its report has this age.
+/// An open page queries a node again when its report reaches this age.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(4);
 /// An open page mentions a query that takes longer than this.
 const SLOW: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ struct Known {
     /// `None` before the first report.
     storage: Option<Result<NodeStorage, String>>,
     reported: Option<Instant>,
-    /// While a query is running: the time from which the page says so.
+    /// When the page starts showing the running query as overdue.
     overdue: Option<Instant>,
 }
 
@@ -53,12 +53,12 @@ impl KnownStorage {
 #[derive(Debug, Clone)]
 pub struct SeenNode {
     pub facts: NodeFacts,
-    /// It has not responded to the latest query yet.
+    /// The node has not responded to the latest query yet.
     pub is_awaited: bool,
 }
 
 impl App {
-    /// Queries all nodes and waits a moment for their reports. Later ones update open pages.
+    /// Queries all nodes and waits briefly for their reports. Late reports update open pages.
     pub async fn refresh_storage(&self, cluster: &Cluster) -> Result<(), AppError> {
         let mut all_done = self.query_storage(cluster, Duration::ZERO, Duration::ZERO).await?;
         let _ = tokio::time::timeout(PAGE_WAIT, all_done.recv()).await;
@@ -70,7 +70,7 @@ impl App {
         self.query_storage(cluster, REPORT_AGE_MAX, SLOW).await.map(drop)
     }
 
-    /// Queries the nodes whose report has at least this `age`. The channel closes when all have responded.
+    /// Queries the nodes whose report is at least `age` old. The channel closes when all have responded.
     async fn query_storage(
         &self,
         cluster: &Cluster,
@@ -95,7 +95,7 @@ impl App {
         Ok(all_done)
     }
 
-    /// What is known, without querying a node.
+    /// Returns the cached reports without querying any node.
     pub async fn seen_storage(&self, cluster: &Cluster) -> Result<Vec<SeenNode>, AppError> {
         let seen = self.repo.nodes_of(cluster.id).await?.into_iter().map(|node| {
             let known = self.known_storage.change(node.id, |known| known.clone());

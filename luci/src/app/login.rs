@@ -32,10 +32,11 @@ const PER_ACCOUNT: NonZeroU32 = NonZeroU32::new(8).expect("8 is not 0");
 /// Login attempts per address and minute; several users can share an address.
 const PER_ADDRESS: NonZeroU32 = NonZeroU32::new(30).expect("30 is not 0");
 
-/// Hashes one password at a time, on a thread of its own: the allocator keeps the 19 MiB of a hash for each thread that has made one.
+/// Hashes one password at a time on a dedicated thread, because the allocator retains 19 MiB for every thread that has
+/// computed a hash.
 static HASHER: LazyLock<Sender<Hashing>> = LazyLock::new(|| {
     let (sender, hashings) = mpsc::channel::<Hashing>();
-    // A panic costs one login, not the thread.
+    // A panic fails one login but does not kill the thread.
     std::thread::spawn(move || hashings.into_iter().for_each(|hashing| drop(catch_unwind(AssertUnwindSafe(hashing)))));
     sender
 });
@@ -74,7 +75,7 @@ const CODES_PER_HOUR: NonZeroU32 = NonZeroU32::new(25).expect("25 is not 0");
 /// Burst size, for typing errors.
 const CODES_AT_ONCE: NonZeroU32 = NonZeroU32::new(10).expect("10 is not 0");
 
-/// Names and addresses whose attempts are counted, before unused ones are removed.
+/// Number of names and addresses to track before unused entries are evicted.
 const KEYS_MAX: usize = 10_000;
 
 /// Rate limit buckets for password attempts. Unknown clients cannot exhaust the attempts of users who have logged in
@@ -153,8 +154,8 @@ async fn is_password(password: String, hash: String) -> Result<bool, AppError> {
 }
 
 thread_local! {
-    /// The working memory of argon2. glibc does not reuse aligned allocations of this size, so each wrong password would
-    /// cost another 19 MiB.
+    /// The working memory of argon2. glibc does not reuse aligned allocations of this size, so each wrong password
+    /// would cost another 19 MiB.
     static MEMORY: RefCell<Vec<Block>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -169,7 +170,7 @@ fn verify(password: &str, hash: &str, memory: &mut Vec<Block>) -> Option<bool> {
     memory.resize(params.block_count(), Block::default());
     let argon2 = Argon2::new(algorithm, version, params);
     let result = argon2.hash_password_into_with_memory(password.as_bytes(), &salt, &mut computed, &mut memory[..]);
-    // The blocks would help to guess the password.
+    // Leftover blocks would make the password easier to guess.
     memory.fill(Block::default());
     result.ok().map(|()| computed.ct_eq(expected.as_bytes()).into())
 }
@@ -205,7 +206,7 @@ pub fn check_password(password: &str) -> Result<(), AppError> {
 /// Checks the rules for account names.
 pub fn check_user_name(name: &str) -> Result<(), AppError> {
     if matches!(name, "." | "..") {
-        // Browsers remove them from addresses, so that the page of the account could not be opened.
+        // Browsers strip these from URLs, which would make the account's page unreachable.
         return Err(AppError::field("name", "the names . and .. are reserved"));
     }
     let ok = !name.is_empty()

@@ -1,6 +1,6 @@
 //! The operations of luci. Every operation writes the audit log and stores its data before it acts. `http::door` has
-//! already checked the user's role. Called by `http` and `tasks`; calls `repo`, `ricci_client` and `watcher`. Independent
-//! of HTML and HTTP.
+//! already checked the user's role. Called by `http` and `tasks`; calls `repo`, `ricci_client` and `watcher`.
+//! Independent of HTML and HTTP.
 
 pub mod access;
 pub mod agents;
@@ -53,7 +53,7 @@ pub struct App {
     pub clients: RicciClients,
     pub watchers: Watchers,
     pub background: Background,
-    /// Days for which history is kept; 0: for ever.
+    /// History retention in days; 0 means forever.
     pub keep_days: u32,
     /// Address of luci for links in messages; empty if unknown.
     pub console: String,
@@ -65,7 +65,7 @@ pub struct App {
     pub check_hour: u8,
     /// Expiry time of the certificate for browsers.
     pub certificate_ends_at: Option<i64>,
-    /// Days for which audit entries stay in the database; 0: for ever.
+    /// Days to keep audit entries in the database; 0 means forever.
     pub keep_audit_days: u32,
     /// Reverse proxies that are trusted to report client addresses.
     pub proxies: Proxies,
@@ -135,7 +135,7 @@ impl App {
             .await
     }
 
-    /// The same for a user who is not logged in yet, for changes to the user's own account.
+    /// Like `audit`, for a user who is not logged in yet, for changes to the user's own account.
     pub(crate) async fn audit_of(
         &self,
         user: &str,

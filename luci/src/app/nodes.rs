@@ -89,7 +89,7 @@ impl App {
         result
     }
 
-    /// Starts to pair a known node that is unpaired or has moved; returns the task ID.
+    /// Starts pairing a known node that is unpaired or has moved; returns the task ID.
     pub async fn pair_node(
         &self,
         who: &Who,
@@ -113,7 +113,7 @@ impl App {
         self.begin(who, plan, vec![(node.id, Some(secret))]).await
     }
 
-    /// Starts to add a node to a cluster; returns the task ID.
+    /// Starts adding a node to a cluster; returns the task ID.
     pub async fn add_node(&self, who: &Who, cluster: &Cluster, entry: NodeEntry) -> Result<String, AppError> {
         let NodeEntry { node, secret } = entry;
         let wrong: Vec<_> = [
@@ -137,7 +137,7 @@ impl App {
         self.begin(who, plan, vec![(row, secret)]).await
     }
 
-    /// Starts to remove a node from its cluster permanently; returns the task ID.
+    /// Starts removing a node from its cluster permanently; returns the task ID.
     pub async fn delete_node(&self, who: &Who, cluster: &Cluster, name: &str) -> Result<String, AppError> {
         let node = self.node(cluster, name).await?;
         if self.repo.nodes_of(cluster.id).await?.len() == 1 {

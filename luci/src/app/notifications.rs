@@ -1,4 +1,4 @@
-//! Notifications: where they go, and which messages an incident causes. `notify` delivers them.
+//! Notifications: channels, and the messages that an incident triggers. `notify` delivers them.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use crate::tls::{self, TlsError};
 use crate::url::part;
 use crate::views::trouble::troubles;
 
-/// An incident that is over within this time causes one message instead of two.
+/// An incident that ends within this time triggers one message instead of two.
 const HOLD_MS: i64 = 20_000;
 /// Older incidents cause no notification.
 const NEWS_MS: i64 = 24 * 3600 * 1000;
@@ -115,7 +115,7 @@ impl App {
         channel.ok_or_else(|| AppError::NoSuch { what: "notification channel", name: id.to_string() })
     }
 
-    /// Adds a channel, or replaces the one with this ID. Secrets that are left empty stay.
+    /// Adds a channel, or replaces the one with this ID. Empty secret fields keep their stored values.
     pub async fn set_channel(
         &self,
         who: &Who,
@@ -228,7 +228,7 @@ impl App {
     }
 }
 
-/// A target without its secrets, as lists show it.
+/// A target without its secrets, for display in lists.
 pub fn address(target: &Target) -> String {
     match target {
         Target::Mail(Mail { to, server, .. }) => format!("{} ({server})", to.join(", ")),

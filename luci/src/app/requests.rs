@@ -40,7 +40,7 @@ impl App {
             ended_at: None,
             command,
         };
-        // The audit entry first: a stored request is carried out, at the latest when luci starts again.
+        // Write the audit entry first: once stored, a request will be executed, even if luci restarts.
         let object = object(&request.command);
         self.audit(who, Some(&cluster.name), request.command.verb(), &object, &detail(&request.command), "requested")
             .await?;

@@ -1,5 +1,5 @@
-//! Collects the storage of a cluster from its nodes, and begins plans that pass their checks (`shared::storage`).
-//! `tasks` carries them out. Passwords for iSCSI targets stay in memory and on the nodes.
+//! Collects the storage of a cluster from its nodes, and starts plans that pass their checks (`shared::storage`).
+//! `tasks` runs them. Passwords for iSCSI targets stay in memory and on the nodes.
 
 use futures_util::future::join_all;
 use shared::checks::Severity;
@@ -56,7 +56,7 @@ impl App {
         Err(last)
     }
 
-    /// Checks a plan on all nodes and begins it.
+    /// Checks a plan on all nodes and starts it.
     pub async fn begin_storage(
         &self,
         who: &Who,

@@ -167,7 +167,7 @@ impl Plan {
     }
 }
 
-/// Stands for the cluster as a whole in a step.
+/// Represents the whole cluster in a step.
 pub const WHOLE_CLUSTER: NodeRow = NodeRow(0);
 
 /// Parses the stored parameters of a task.
@@ -205,7 +205,7 @@ fn apply_corrections(
     Ok(changed)
 }
 
-/// The draft of an import from Heartbeat names the nodes in its failover domains.
+/// A Heartbeat import draft refers to the nodes by name in its failover domains.
 fn rename_in_domains(steps: &mut [DraftStep], changed: &[(NodeName, Node)]) {
     for step in steps {
         let StepContent::Edits(edits) = &mut step.content else { continue };

@@ -1,4 +1,4 @@
-//! The audit log, also as a file.
+//! The audit log page and its export.
 
 use axum::extract::{Query, State};
 use serde::Deserialize;
@@ -10,7 +10,7 @@ use crate::repo::audit::AuditFilter;
 use crate::repo::users::Role;
 use crate::views::audit::{AuditLine, AuditPage, audit_csv};
 
-/// Which entries of the audit log are selected.
+/// The audit log filter.
 #[derive(Debug, Deserialize)]
 pub(super) struct Entries {
     #[serde(default)]

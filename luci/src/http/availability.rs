@@ -1,4 +1,4 @@
-//! How long the services of a cluster were up: the page, and the same as a file.
+//! The service availability page and its export.
 
 use axum::extract::{Path, State};
 
@@ -9,7 +9,7 @@ use crate::views::availability::{AvailabilityPage, DAYS_MAX, csv, days_since, pe
 use crate::views::head::HeadPanel;
 use crate::views::time;
 
-/// Days that the page shows.
+/// Number of days shown on the page.
 const DAYS: i64 = 30;
 
 pub(super) async fn availability(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {

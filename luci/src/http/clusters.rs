@@ -1,4 +1,4 @@
-//! The list of clusters, with one action for several of them; create, add and remove a cluster.
+//! The list of clusters, with bulk actions; create, add and remove a cluster.
 
 use axum::extract::{Path, Query, State};
 use axum::response::Redirect;

@@ -28,9 +28,9 @@ use crate::tokens;
 /// Who can access a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
-    /// Everyone, also without login.
+    /// Anyone; no login required.
     Open,
-    /// Every account, also one that must still set up a second factor.
+    /// Any account, even one that has yet to set up a required second factor.
     Entering,
     /// Every account; the handler shows only what the user can access.
     Account,
@@ -159,7 +159,7 @@ pub(super) fn behind_the_door(app: &App, routes: Vec<Route>) -> Router<App> {
     })
 }
 
-/// Whether programs use the path: they log in with tokens and receive errors as data.
+/// Whether this path is for API clients, which authenticate with tokens and receive structured errors.
 fn is_for_programs(path: &str) -> bool {
     path.starts_with("/api/") || path == "/metrics"
 }

@@ -13,7 +13,7 @@ use crate::ricci_client::RicciError;
 use crate::url::encode;
 use crate::views::error::ErrorPage;
 
-/// The limit is that of `BODY_MAX_BYTES`.
+/// The limit in this message must match `BODY_MAX_BYTES`.
 pub(super) const TOO_LARGE: &str = "The request is too large: at most 4 MiB. Nothing was changed.";
 
 /// Why a request failed.

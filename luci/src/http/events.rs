@@ -1,4 +1,4 @@
-//! The timeline of a cluster, also as a file.
+//! The cluster timeline and its export.
 
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;

@@ -84,7 +84,7 @@ pub(super) async fn demand(State(app): State<App>, Posted { who, fields }: Poste
     respond(&app, who, next, |who, errors| users_page(&app, who, NewUserForm::default(), errors)).await
 }
 
-/// Turns it off for another account.
+/// Turns off the second factor for another account.
 pub(super) async fn remove_of(State(app): State<App>, Path(name): Path<String>, Posted { who, .. }: Posted) -> Page {
     app.remove_factor(&who, &name).await?;
     let text = format!("two-factor authentication is off for {name}, who is now logged out everywhere");

@@ -132,7 +132,7 @@ pub(super) async fn create_form(
     draw(&device_page(&app, who, known, (None, &agent), (String::new(), &empty), Default::default()).await?)
 }
 
-/// Whether the button **Save and test** was chosen.
+/// Whether the user clicked **Save and test**.
 fn tests(fields: &Fields) -> bool {
     fields.text("save") == "test"
 }

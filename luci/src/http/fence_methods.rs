@@ -1,4 +1,4 @@
-//! The fence methods of a node. The use of a device has its own form, because its fields depend on the device's agent.
+//! The fence methods of a node. Each fence instance has its own form, because its fields depend on the device's agent.
 
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;
@@ -22,7 +22,7 @@ use crate::views::fence_devices::form;
 use crate::views::fence_methods::FenceInstancePage;
 use crate::views::form_errors::FormErrors;
 
-/// The use of a fence device from a form, with the parameter names of the device's agent; `None` if the form adds none.
+/// The fence instance from a form, with the parameter names of the device's agent; `None` if the form adds none.
 async fn sent_instance(
     app: &App,
     cluster: &Cluster,

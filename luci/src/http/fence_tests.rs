@@ -140,7 +140,7 @@ struct PowerCycleBody {
     verdict: ProofVerdict,
 }
 
-/// The same for the API.
+/// The fencing test status for the API.
 pub(super) async fn fencing_body(app: &App, cluster: &str, node: &str) -> Result<FencingBody, AppError> {
     let cluster = app.cluster(cluster).await?;
     let row = app.node(&cluster, node).await?;

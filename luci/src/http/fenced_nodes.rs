@@ -1,4 +1,4 @@
-//! The nodes that a new fence device fences, chosen with the device itself.
+//! Selecting the nodes that a new fence device will fence, as part of the device form.
 
 use shared::agents::metadata::AgentSchema;
 use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
@@ -12,10 +12,10 @@ use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::fence_devices::FencedNode;
 
-/// Name of the method that a node gets.
+/// Name of the method added to each node.
 const METHOD: &str = "power";
 
-/// The nodes without a fence method. Without a sent form, the only one is selected.
+/// The nodes without a fence method. If there is only one, a new form preselects it.
 pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {
     let unprotected: Vec<_> = conf.nodes.iter().filter(|node| node.methods.is_empty()).collect();
     let is_only = unprotected.len() == 1;

@@ -21,7 +21,7 @@ use crate::views::head::HeadPanel;
 /// Possible requests for a service, with the names from `clusvcadm`.
 const VERBS: &[&str] = &["enable", "relocate", "restart", "stop", "disable"];
 
-/// The answer, or the reason why there is none. Other errors are errors of the page.
+/// The answer, or the reason why there is none. Other errors fail the whole page.
 fn spoken<T>(told: Result<T, AppError>) -> Result<Result<T, String>, PageError> {
     match told {
         Ok(told) => Ok(Ok(told)),

@@ -42,7 +42,7 @@ impl Fields {
         self.raw(name).trim()
     }
 
-    /// The same without trimming, for passwords.
+    /// Like `text`, but without trimming, for passwords.
     pub fn raw(&self, name: &str) -> &str {
         self.0.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value.as_str())
     }
@@ -70,7 +70,7 @@ impl Fields {
         }
     }
 
-    /// The version that the page was based on, and the button that was chosen.
+    /// The version that the page was based on, and the button that was clicked.
     pub fn base(&self) -> Result<Base, AppError> {
         let version = self.text("base").parse().map(ConfVersion);
         let version =
@@ -78,8 +78,8 @@ impl Fields {
         Ok(Base { version, to_draft: self.text("save") == "draft" })
     }
 
-    /// The same for a change of a service's resources. Several of them belong together and restart the service once, so they are
-    /// collected in a draft unless the user chose *Apply now*.
+    /// Like `base`, for changes to a service's resources. Related changes should restart the service only once, so they
+    /// are collected in a draft unless the user chose *Apply now*.
     pub fn base_of_tree(&self) -> Result<Base, AppError> {
         Ok(Base { to_draft: self.text("save") != "now", ..self.base()? })
     }

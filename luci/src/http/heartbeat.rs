@@ -1,4 +1,4 @@
-//! Import from Heartbeat: one form that reads the old files, shows what becomes of them, and creates the cluster.
+//! Import from Heartbeat: one form that reads the old files, previews the result, and creates the cluster.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ fn sent_files(fields: &Fields) -> HeartbeatFiles {
     HeartbeatFiles { ha_cf, haresources, ldirectord_cf, cib_xml }
 }
 
-/// The nodes of the files, with what was entered for them, then those that were added.
+/// The nodes from the files with their entered values, followed by any added nodes.
 fn rows(fields: &Fields, ha_cf: &str) -> Vec<(String, NodeRowForm)> {
     let sent: Vec<(String, NodeRowForm)> = fields
         .node_rows()
@@ -51,7 +51,7 @@ fn rows(fields: &Fields, ha_cf: &str) -> Vec<(String, NodeRowForm)> {
     rows
 }
 
-/// The home nodes that only `haresources` has, with the row that was chosen for each.
+/// Home nodes that appear only in `haresources`, each with its selected row.
 fn homes(fields: &Fields, files: &HeartbeatFiles) -> Vec<Home> {
     let chosen = |old: &str| {
         let place =

@@ -41,7 +41,7 @@ use crate::views::matrix::MatrixPanel;
 const SETTLE: Duration = Duration::from_millis(40);
 /// Pages are redrawn at least this often, so that displayed ages stay correct.
 const AT_LEAST: Duration = Duration::from_secs(30);
-/// The same for pages with counters, which no event announces.
+/// Redraw interval for pages with counters, which change without an event.
 const COUNTERS: Duration = Duration::from_secs(5);
 /// Interval of the heartbeat while nothing changes. A page that receives nothing for longer shows that it is outdated.
 const HEARTBEAT: Duration = Duration::from_secs(5);
@@ -96,7 +96,7 @@ pub(super) async fn cluster_stream(
     let changes = changes.ok_or_else(|| AppError::NoSuch { what: "cluster", name })?;
     let menu = Menu { tab: String::new(), here: Some(cluster.name.clone()) };
     let drawing = app.clone();
-    // After a reconnect, the page can show neither its initial content nor the current state, so everything is sent.
+    // After a reconnect, the page may match neither its initial content nor the current state, so everything is sent.
     let shown = wanted.matrix.filter(|_| !headers.contains_key("last-event-id"));
     let every = if wanted.balancer.is_some() || wanted.panels.contains("storage") { COUNTERS } else { AT_LEAST };
     Ok(stream(app, sides, who, menu, changes, Opened { shown, every }, move |who| {
@@ -211,7 +211,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
     Ok(parts)
 }
 
-/// The counters of a load balancer. Its form stays as it is, because somebody may be filling it in.
+/// The counters of a load balancer. Its form is not redrawn, because the user may be filling it in.
 async fn balancer_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted) -> Result<Parts, PageError> {
     let (Some(service), Some(name)) = (&wanted.service, &wanted.balancer) else { return Ok(Vec::new()) };
     let now = balancer_now(app, who, cluster, &ServiceName::parse(service), name).await?;

@@ -1,4 +1,4 @@
-//! Cookies and forms. A form is accepted only with the CSRF token of the session that the door has authenticated.
+//! Cookies and forms. A form is accepted only with the CSRF token of the session that `door` has authenticated.
 
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
@@ -54,7 +54,7 @@ impl FromRequest<App> for Posted {
     }
 }
 
-/// State of a browser without login, which ties its form to a cookie.
+/// State of a browser that is not logged in, which ties its form to a cookie.
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) token: String,
@@ -72,7 +72,7 @@ impl FromRequestParts<App> for Entry {
     }
 }
 
-/// A form from a browser without login.
+/// A form from a browser that is not logged in.
 #[derive(Debug)]
 pub(super) struct EntryPosted {
     pub(super) fields: Fields,

@@ -1,5 +1,4 @@
-//! The page "Storage": log in to iSCSI targets on all nodes, create volumes for services, enlarge them, and
-//! manage DRBD.
+//! The Storage page: log in to iSCSI targets on all nodes, create volumes for services, enlarge them, and manage DRBD.
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse as _, Redirect};
@@ -60,7 +59,7 @@ pub(super) async fn storage_panel(app: &App, who: &Who, cluster: &Cluster) -> Re
     Ok(StoragePanel::new(&cluster.name, who, &app.seen_storage(cluster).await?, conf.as_deref()))
 }
 
-/// The page without answers to a request.
+/// The base page, without the results of any request.
 async fn page(app: &App, who: Who, cluster: &Cluster, form: Option<VolumeForm>) -> Result<StoragePage, PageError> {
     app.refresh_storage(cluster).await?;
     let form = match form {
@@ -80,7 +79,7 @@ async fn page(app: &App, who: Who, cluster: &Cluster, form: Option<VolumeForm>) 
     })
 }
 
-/// The form with what the nodes and the configuration offer.
+/// Fills in the form's options from the nodes and the configuration.
 async fn complete(app: &App, cluster: &Cluster, form: VolumeForm) -> Result<VolumeForm, PageError> {
     let seen = app.seen_storage(cluster).await?;
     let storages = seen.iter().filter_map(|node| node.facts.storage.as_ref().ok());

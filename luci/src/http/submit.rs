@@ -1,4 +1,4 @@
-//! What follows a submitted form: the next page, or the form again with its errors.
+//! Responds to a submitted form: redirects to the next page, or redisplays the form with its errors.
 
 use askama::Template;
 use axum::response::{IntoResponse, Redirect};
@@ -12,13 +12,13 @@ use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::form_errors::FormErrors;
 
-/// What follows an accepted form.
+/// Where to go after a form is accepted.
 pub(super) enum Next {
     /// The page at this path.
     Page(String),
-    /// The same with a message.
+    /// A page with a message.
     Message { to: String, text: String },
-    /// The same with a message about the new version of the configuration.
+    /// A page with a message about the new configuration version.
     Version { to: String, what: String, done: Changed },
 }
 
@@ -31,8 +31,8 @@ impl Next {
         Self::Version { to, what: what.into(), done }
     }
 
-    /// The same after a change that can move or stop running services: one that was added to a draft for this reason is reviewed
-    /// first.
+    /// The next page after a change that can move or stop running services. If the change was added to a draft for that
+    /// reason, the review comes first.
     pub(super) fn placement(cluster: &Cluster, to: String, what: impl Into<String>, base: Base, done: Changed) -> Self {
         if base.to_draft || done.draft != Some(1) {
             return Self::version(to, what, done);
@@ -46,7 +46,7 @@ impl Next {
     }
 }
 
-/// Leads to the next page, or shows the form again with its errors.
+/// Redirects to the next page, or shows the form again with its errors.
 pub(super) async fn respond<P: Template>(
     app: &App,
     who: Who,

@@ -78,7 +78,7 @@ pub(super) async fn retry_task(State(app): State<App>, Path(id): Path<String>, P
         .into_iter()
         .filter_map(|(place, row)| Some((place.parse().ok()?, NodeRow(row.parse().ok()?))))
         .collect();
-    // If the form says so, the first password is used for all nodes.
+    // If that option is selected, the first password is used for all nodes.
     let given = || rows.iter().find_map(|(place, _)| fields.pair_secret(*place));
     let same = if fields.checked("same-secret") { given() } else { None };
     let secrets = rows

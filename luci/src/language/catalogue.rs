@@ -1,5 +1,5 @@
 //! The catalogue: one file per language in `locales/`, with the English text as the key. A key may end in ` [context]`,
-//! which no reader sees, where one English word has two meanings.
+//! which is never displayed, where one English word has two meanings.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -46,10 +46,10 @@ fn is_quoted(text: &str, name: &str) -> bool {
     [('“', '”'), ('「', '」')].iter().any(|(open, close)| text.contains(&format!("{open}{{{name}}}{close}")))
 }
 
-/// The section of the messages that luci gives to versions of a configuration. Other messages were typed by a person.
+/// The section for version messages that luci generates. All other version messages are user input.
 const MESSAGES: &str = "messages";
 
-/// The section of texts that only join others, such as `{service}: {failure}`. They would recognise almost any text.
+/// The section of texts that only join others, such as `{service}: {failure}`. They would match almost any text.
 const JOINED: &str = "joined";
 
 /// Size limit of the translation cache; times and names keep producing new sentences.
@@ -66,7 +66,7 @@ pub struct Catalogue {
     translated: Mutex<HashMap<(Language, String), Option<String>>>,
 }
 
-/// The catalogue of this program.
+/// The built-in catalogue.
 pub fn catalogue() -> &'static Catalogue {
     static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
         let files = Language::ALL.into_iter().filter_map(|language| {
@@ -239,7 +239,7 @@ impl Catalogue {
         None
     }
 
-    /// A part may begin with a capital letter because a full stop stands before it.
+    /// A part may begin with a capital letter because it follows a full stop.
     fn part(&self, english: &str, between: &str, language: Language) -> Option<String> {
         self.part_as_written(english, between, language).or_else(|| {
             let letter = english.chars().next().filter(char::is_ascii_uppercase)?;

@@ -7,13 +7,13 @@ use askama::{Result, Values};
 
 use super::{Html, Speech, catalogue, plain_told, spoken};
 
-/// A text of the catalogue.
+/// Translates a catalogue text.
 #[askama::filter_fn]
 pub fn say<T: AsRef<str>>(english: T, _: &dyn Values) -> Result<Html> {
     Ok(Html::said(english.as_ref()))
 }
 
-/// A text of the engine, of a node, of the database or of a view.
+/// Translates a text from the engine, a node, the database or a view.
 #[askama::filter_fn]
 pub fn told<T: Speech>(text: T, _: &dyn Values) -> Result<Html> {
     Ok(Html::told(&text))
@@ -25,7 +25,7 @@ pub fn known<T: Speech>(text: T, _: &dyn Values) -> Result<String> {
     Ok(plain_told(&text))
 }
 
-/// The message of a version: only what luci wrote itself is translated.
+/// Translates a version's message, but only if luci generated it.
 #[askama::filter_fn]
 pub fn message<T: AsRef<str>>(english: T, _: &dyn Values) -> Result<String> {
     Ok(catalogue().message(english.as_ref(), spoken()))

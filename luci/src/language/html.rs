@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::{Language, Speech, catalogue, spoken};
 
-/// Safe in a page, in text and in attributes in double quotes (there without marks).
+/// HTML that is safe in text content and, if it has no markup, in double-quoted attributes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Html(String);
 

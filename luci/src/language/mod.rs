@@ -49,7 +49,7 @@ impl Language {
         }
     }
 
-    /// The file of its texts in `locales/`; English texts are the keys of the others.
+    /// The language's file in `locales/`. English has none, because its texts are the keys.
     pub(super) fn file(self) -> Option<&'static str> {
         match self {
             Self::English => None,
@@ -81,7 +81,7 @@ impl Language {
         Self::ALL.into_iter().find(|language| language.tag() == tag)
     }
 
-    /// The best of what a browser accepts (`Accept-Language`, RFC 9110 §12.5.4); English if it accepts none of ours.
+    /// The browser's preferred language (`Accept-Language`, RFC 9110 §12.5.4); English if none is supported.
     pub fn accepted(header: &str) -> Self {
         let mut best = (0.0_f32, Self::English);
         for range in header.split(',') {
@@ -96,7 +96,7 @@ impl Language {
         best.1
     }
 
-    /// Chinese without a script is read by its region: Taiwan, Hong Kong and Macau write traditional characters.
+    /// Without a script subtag, the region decides: Taiwan, Hong Kong and Macau use Traditional Chinese.
     fn of_range(tag: &str) -> Option<Self> {
         let tag = tag.to_ascii_lowercase();
         let mut parts = tag.split('-');
@@ -136,12 +136,12 @@ pub fn plain(english: &str) -> String {
     catalogue().plain(english, spoken())
 }
 
-/// A text in the language of the request, without markup; in English if the catalogue does not know it.
+/// A text in the language of the request, without markup; in English if it is not in the catalogue.
 pub fn plain_told(text: &(impl Speech + ?Sized)) -> String {
     text.translated(spoken()).unwrap_or_else(|| text.english().to_owned())
 }
 
-/// A text that is shown in the language of its reader.
+/// A text that is displayed in the user's language.
 pub trait Speech {
     /// `None` if the text is not in the catalogue.
     fn translated(&self, language: Language) -> Option<String>;

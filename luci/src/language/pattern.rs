@@ -1,7 +1,7 @@
 //! Matches a formatted English text against catalogue texts with placeholders, to find its values and its translation.
 //!
-//! Only for texts that are not data: stored ones, those of members of the first release, and those that views compose.
-//! The engine sends its texts as data (`shared::sentence`).
+//! Only for unstructured texts: those stored in the database, sent by members running the first release, or composed by
+//! views. The engine sends its texts as data (`shared::sentence`).
 
 /// A text with at least one placeholder.
 #[derive(Debug)]

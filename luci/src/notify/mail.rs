@@ -1,4 +1,4 @@
-//! Messages by e-mail.
+//! Delivers messages by e-mail.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(super) async fn send(mail: &Mail, notice: &Notice) -> Result<(), String> {
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 fn message(mail: &Mail, notice: &Notice) -> Result<Message, AnyError> {
-    // The same in every attempt, so that a message that arrives twice can be recognised.
+    // Stays the same across retries, so that duplicates can be detected.
     let id = format!("<luci.{}.{}@{}>", notice.id, notice.at, machine::name());
     let mut message = Message::builder()
         .from(mail.from.parse()?)

@@ -82,7 +82,7 @@ impl Subject<'_> {
         for trouble in troubles {
             let detail = if trouble.detail.is_empty() { String::new() } else { format!(" ({})", trouble.detail) };
             lines.push(format!("- {}{detail}", trouble.text));
-            // Forms cannot be sent from a message; the overview has their buttons.
+            // A message cannot submit a form, so those remedies get no link; their buttons are on the overview.
             let remedies = trouble.remedies.iter().map(|remedy| match (&remedy.form, self.link(&remedy.to)) {
                 (None, link) if !link.is_empty() => format!("  {}: {link}", remedy.label),
                 _ => format!("  {}", remedy.label),

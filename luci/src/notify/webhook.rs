@@ -26,7 +26,7 @@ pub(super) async fn send(webhook: &Webhook, notice: &Notice) -> Result<(), Strin
     if !webhook.token.is_empty() {
         request = request.bearer_auth(&webhook.token);
     }
-    // The address is secret.
+    // The URL is secret.
     let answer = request.send().await.map_err(|error| shared::chain(&error.without_url()))?;
     let status = answer.status();
     if status.is_success() {

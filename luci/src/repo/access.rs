@@ -7,10 +7,10 @@ use crate::clock;
 use crate::ids::{ClusterId, TokenId, UserId};
 use crate::repo::users::Role;
 
-/// `used_at` is written at most this often, so that a client that reads does not write to the disk.
+/// `used_at` is written at most this often, so that read-only requests do not each cause a disk write.
 const USED_STEP_MS: i64 = 60_000;
 
-/// A token of the API, without its secret.
+/// An API token, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct ApiToken {
     pub id: TokenId,

@@ -33,7 +33,7 @@ impl Repo {
         Ok(())
     }
 
-    /// The agents of every node of a cluster that gave a list.
+    /// The agent lists reported by a cluster's nodes.
     pub async fn agents(&self, cluster: ClusterId, class: AgentClass) -> Result<BTreeMap<NodeName, Vec<AgentSummary>>> {
         let rows: Vec<(String, String)> = self
             .query_as(
@@ -83,7 +83,7 @@ impl Repo {
         row.map(|(schema,)| from_json("schema of an agent", &schema)).transpose()
     }
 
-    /// Which versions of the agents' schemas luci has: name, digest.
+    /// Name and digest of each stored agent schema.
     pub async fn schema_digests(&self, cluster: ClusterId, class: AgentClass) -> Result<BTreeMap<String, String>> {
         let rows: Vec<(String, String)> = self
             .query_as("SELECT name, digest FROM agent_schemas WHERE cluster_id = $1 AND class = $2")

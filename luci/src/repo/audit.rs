@@ -1,11 +1,11 @@
-//! Who changed what, with what result. Written once, never altered; see `audit_files` for how old entries leave.
+//! The audit log: who changed what, and the result. Entries are immutable; `audit_files` archives old ones.
 
 use std::borrow::Cow;
 
 use super::{Query, Repo, Result};
 use crate::clock;
 
-/// Longest text of an entry, in characters. Entries are kept for years, and users determine parts of them.
+/// Maximum length of an entry's text, in characters. Entries are kept for years and include user input.
 const TEXT_MAX: usize = 4000;
 
 /// Truncates a text to the limit of an entry.
@@ -49,7 +49,7 @@ pub struct AuditFilter {
     pub user: Option<String>,
     /// Only entries with a smaller id.
     pub before: Option<i64>,
-    /// Names of the clusters whose entries the reader may see; `None`: all entries, also those about luci itself.
+    /// Names of the clusters whose entries the user may see; `None`: all entries, including those about luci itself.
     pub visible: Option<Vec<String>>,
 }
 

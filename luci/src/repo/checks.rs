@@ -7,7 +7,7 @@ use super::notifications::NewNotice;
 use super::{Repo, Result, from_json, to_json};
 use crate::ids::{ChannelId, ClusterId};
 
-/// Days for which solved problems are kept.
+/// Days to keep resolved problems.
 pub const KEPT_DAYS: i64 = 90;
 const KEPT_MS: i64 = KEPT_DAYS * 24 * 3600 * 1000;
 

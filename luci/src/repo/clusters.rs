@@ -19,7 +19,7 @@ pub struct Cluster {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 pub enum ClusterState {
-    /// The task that creates it has not ended.
+    /// The creation task has not finished yet.
     Creating,
     Managed,
 }

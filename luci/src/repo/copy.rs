@@ -44,10 +44,10 @@ const TABLES: [&str; 28] = [
 /// Tables with a PostgreSQL sequence, which must continue after the highest copied ID.
 const NUMBERED: [&str; 9] =
     ["users", "clusters", "nodes", "events", "audit", "api_tokens", "drafts", "channels", "notices"];
-/// Rows that are read at once.
+/// Number of rows per batch.
 const CHUNK: i64 = 500;
 
-/// One value of a row, of the few kinds that luci stores.
+/// A column value of one of the few types that luci stores.
 #[derive(Debug, Clone)]
 enum Value {
     Nothing,
@@ -237,7 +237,7 @@ impl Repo {
         Ok(rows.into_iter().map(|(name, kind)| (name, Kind::of(&kind))).collect())
     }
 
-    /// Tables of this database, for the test that none is forgotten.
+    /// Lists the tables, so that a test can check that none is missed.
     pub async fn tables(&self) -> Result<Vec<String>> {
         let sql = match &self.pool {
             Pool::Sqlite(_) => {
@@ -251,8 +251,8 @@ impl Repo {
         Ok(rows.into_iter().map(|(name,)| name).filter(|name| name != "_sqlx_migrations").collect())
     }
 
-    /// Columns of a table by name, and whether each is a number, a text or a flag (a number in SQLite); for the test that both
-    /// databases have the same ones.
+    /// Lists a table's columns by name, with their types: number, text or flag (a number in SQLite). Used to test that
+    /// both databases have the same columns.
     pub async fn columns_of(&self, table: &str) -> Result<Vec<String>> {
         let mut tx = self.pool.begin().await?;
         let mut columns: Vec<String> = self.columns(table, &mut tx).await?.into_iter().map(|(name, _)| name).collect();

@@ -30,7 +30,7 @@ pub enum StepContent {
 /// A draft.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draft {
-    /// The version that it changes.
+    /// The version that the draft is based on.
     pub base: ConfVersion,
     pub steps: Vec<Step>,
     pub created_at: i64,

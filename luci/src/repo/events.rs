@@ -91,7 +91,7 @@ pub struct EventFilter {
     pub before: Option<i64>,
 }
 
-/// Events that a page searches for words and kinds at once: more would take noticeable time.
+/// Maximum number of events that one page searches by word or kind; more would be noticeably slow.
 pub const SEARCHED_MAX: i64 = 15_000;
 /// Maximum number of search words; each one slows the query.
 const WORDS_MAX: usize = 10;
@@ -198,11 +198,11 @@ impl Condition {
     }
 }
 
-/// A part of the events that match.
+/// One batch of matching events.
 #[derive(Debug)]
 pub struct Found {
     pub events: Vec<Event>,
-    /// Older events follow after this one; `None`: all were searched.
+    /// The event after which the search can resume; `None` if all events were searched.
     pub searched_to: Option<i64>,
 }
 
@@ -316,7 +316,8 @@ impl Repo {
         Ok(Found { events, searched_to })
     }
 
-    /// Limits a condition to the newest `SEARCHED_MAX` events that match so far. Also returns the last of them, if there are more.
+    /// Limits a condition to the newest `SEARCHED_MAX` events that match so far. Also returns the last of them, if
+    /// there are more.
     async fn nearest(&self, mut condition: Condition) -> Result<(Condition, Option<i64>)> {
         let sql = format!(
             "SELECT at, id FROM events WHERE {} ORDER BY at DESC, id DESC LIMIT 1 OFFSET {}",
@@ -389,7 +390,7 @@ mod tests {
     async fn events_of_members_with_different_clocks_are_all_listed_once_page_by_page() {
         let (_folder, repo, cluster) = stage().await;
         let hour = 3_600_000;
-        // Each second event comes from a member whose clock is an hour late.
+        // Every other event comes from a member whose clock is an hour behind.
         let facts: Vec<Fact> = (0..30).map(|n| frozen(10 * hour + n * 60_000 - (n % 2) * hour)).collect();
         repo.store_facts(cluster, &facts, &mut Told::default()).await.expect("stored");
         let (mut seen, mut before) = (Vec::new(), None);

@@ -71,7 +71,7 @@ impl Repo {
     /// Checks that the database is writable; the disk may be full, or another process may hold a lock.
     pub async fn can_write(&self) -> Result<()> {
         let mut tx = self.pool.begin().await?;
-        // Written and removed again: a statement that changes no row would succeed on a full disk.
+        // Insert a row and delete it: a statement that changes no row would succeed on a full disk.
         self.query("INSERT INTO settings (name, value) VALUES ('ready', '')").execute(&mut tx).await?;
         self.query("DELETE FROM settings WHERE name = 'ready'").execute(&mut tx).await?;
         Ok(tx.commit().await?)

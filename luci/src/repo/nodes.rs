@@ -23,7 +23,7 @@ pub struct Node {
     pub paired_at: Option<i64>,
     pub report: Option<NodeReport>,
     pub report_at: Option<i64>,
-    /// Since when the node's ricci has not answered, and why.
+    /// When the node's ricci stopped responding, and why.
     pub silent_since: Option<i64>,
     pub silent_why: Option<String>,
 }

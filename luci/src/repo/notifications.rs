@@ -8,7 +8,7 @@ use super::{Repo, Result, from_json, to_json};
 use crate::clock;
 use crate::ids::{ChannelId, ClusterId, NoticeId};
 
-/// Messages are kept for this time.
+/// How long messages are kept.
 const KEPT_MS: i64 = 30 * 24 * 3600 * 1000;
 
 /// A mail server and the recipients.
@@ -118,7 +118,7 @@ pub enum NoticeKind {
 /// A message to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewNotice {
-    /// Empty if it is about luci.
+    /// Empty if the message is about luci itself.
     pub cluster: String,
     pub incident: Option<i64>,
     pub kind: NoticeKind,
@@ -258,7 +258,7 @@ impl Repo {
         Ok(self.query_as("SELECT * FROM notices ORDER BY id DESC LIMIT $1").bind(most).fetch_all(&self.pool).await?)
     }
 
-    /// Which messages about these incidents of a cluster were written.
+    /// The messages already queued for these incidents of a cluster.
     pub async fn noticed(&self, cluster: &str, since: i64) -> Result<Vec<(ChannelId, i64, NoticeKind)>> {
         Ok(self
             .query_as(
@@ -271,7 +271,7 @@ impl Repo {
             .await?)
     }
 
-    /// The next message of each channel that is to be sent.
+    /// The next pending message for each channel.
     pub async fn next_notices(&self) -> Result<Vec<Notice>> {
         Ok(self
             .query_as(

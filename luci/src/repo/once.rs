@@ -14,7 +14,7 @@ const UNDER_WAY_MS: i64 = 120_000;
 pub enum Known {
     /// The key was unused and is now marked as in progress.
     New,
-    /// It was used for another request.
+    /// The key was used for another request.
     Other,
     UnderWay,
     Answered(StoredAnswer),

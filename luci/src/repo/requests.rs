@@ -132,7 +132,7 @@ impl Repo {
         row.map(Row::into_request).transpose()
     }
 
-    /// Requests that have not ended, of all clusters.
+    /// Unfinished requests across all clusters.
     pub async fn open_requests(&self) -> Result<Vec<StoredRequest>> {
         let sql = format!("SELECT {COLUMNS} FROM requests WHERE state IN ('sending', 'accepted') ORDER BY at, id");
         let rows: Vec<Row> = self.query_as(sqlx::AssertSqlSafe(sql)).fetch_all(&self.pool).await?;

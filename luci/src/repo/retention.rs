@@ -4,17 +4,17 @@
 use super::{Repo, Result};
 use crate::ids::ClusterId;
 
-/// Days for which history is kept unless `LUCI_KEEP_DAYS` says otherwise.
+/// Default history retention in days; `LUCI_KEEP_DAYS` overrides it.
 pub const KEEP_DAYS: u32 = 400;
-/// Days for which audit entries stay in the database unless `LUCI_KEEP_AUDIT_DAYS` says otherwise.
+/// Default number of days to keep audit entries in the database; `LUCI_KEEP_AUDIT_DAYS` overrides it.
 pub const KEEP_AUDIT_DAYS: u32 = 1100;
-/// The newest versions stay, however old they are.
+/// Number of recent versions to keep regardless of age.
 pub const VERSIONS_KEPT: i64 = 100;
 /// Maximum number of versions per cluster: seven months at one version per hour.
 pub const VERSIONS_MAX: i64 = 5_000;
 /// Maximum number of events per cluster: one year of failing and recovering every minute.
 pub const EVENTS_MAX: i64 = 1_000_000;
-/// Rows that are removed at once; others can write in between.
+/// Rows deleted per batch, so that other writers are not blocked for long.
 const CHUNK: u64 = 1_000;
 
 impl Repo {
@@ -40,7 +40,7 @@ impl Repo {
                 before,
             ),
             (
-                // The result of a fencing test counts until the next one of the same node.
+                // A fencing test result applies until the same node is tested again.
                 "DELETE FROM tasks WHERE id IN
                  (SELECT id FROM tasks WHERE cluster_id = $1 AND ended_at < $2 AND state IN ('done', 'given-up')
                   AND NOT EXISTS (SELECT 1 FROM fence_proofs AS own WHERE task_id = tasks.id AND asked_at =

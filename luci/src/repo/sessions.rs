@@ -9,7 +9,7 @@ use crate::repo::users::{Preferences, Role};
 const IDLE_MS: i64 = 12 * 3600 * 1000;
 /// Maximum lifetime of a session.
 const LIFE_MS: i64 = 7 * 24 * 3600 * 1000;
-/// An address from which an account has not logged in for this long is unknown again.
+/// A known address expires after this long without a login to the account.
 const KNOWN_MS: i64 = 90 * 24 * 3600 * 1000;
 /// `seen_at` is written at most this often, so that reading a page does not write to the disk.
 const SEEN_STEP_MS: i64 = 60_000;
@@ -70,7 +70,7 @@ impl Repo {
         Ok(())
     }
 
-    /// Notes that an account has logged in from an address.
+    /// Records that an account has logged in from an address.
     pub async fn remember_address(&self, user: UserId, address: &str) -> Result<()> {
         let now = clock::now_ms();
         let sql = "INSERT INTO known_addresses (user_id, address, at) VALUES ($1, $2, $3)
@@ -88,7 +88,8 @@ impl Repo {
         Ok(found.is_some())
     }
 
-    /// The session, unless it is over or another browser uses it. `browser` is `None` for a page that is open already.
+    /// Returns the session unless it has expired or belongs to another browser. `browser` is `None` for a page that is
+    /// already open.
     pub async fn session(&self, token_hash: &str, browser: Option<&str>) -> Result<Option<Session>> {
         let now = clock::now_ms();
         let found: Option<Session> = self.query_as(

@@ -198,7 +198,7 @@ impl Repo {
         Ok(())
     }
 
-    /// From `confirm` to `running`; false if the task was not waiting for that.
+    /// Moves a task from `confirm` to `running`; false if it was not awaiting confirmation.
     pub async fn confirm_task(&self, id: &str) -> Result<bool> {
         let done = self
             .query("UPDATE tasks SET state = 'running', confirmed_at = $2 WHERE id = $1 AND state = 'confirm'")
@@ -209,7 +209,7 @@ impl Repo {
         Ok(done.rows_affected() == 1)
     }
 
-    /// From `failed` to `running`, failed steps waiting again; false if the task had not failed.
+    /// Moves a task from `failed` to `running` and requeues its failed steps; false if the task had not failed.
     pub async fn retry_task(&self, id: &str) -> Result<bool> {
         let mut tx = self.pool.begin().await?;
         let done = self

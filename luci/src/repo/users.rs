@@ -1,4 +1,4 @@
-//! Accounts and the one-time link that makes the first one.
+//! Accounts, and the one-time link for creating the first account.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Every version of a cluster's configuration that luci has seen or made.
+//! Every version of a cluster's configuration that luci has seen or created.
 
 use shared::ids::{ConfDigest, ConfVersion};
 
@@ -11,12 +11,12 @@ pub struct StoredConf {
     pub version: ConfVersion,
     pub digest: ConfDigest,
     pub text: String,
-    /// The account that made it; `None` if it was made on a node.
+    /// The account that created the version; `None` if it was created on a node.
     pub author: Option<String>,
     pub message: String,
     pub origin: Origin,
     pub at: i64,
-    /// False while the answer of the node is not known.
+    /// False until the node's response is received.
     pub accepted: bool,
 }
 
@@ -39,7 +39,7 @@ impl From<&StoredConf> for ConfEntry {
     }
 }
 
-/// Where a version was made.
+/// Where a version was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "TEXT", rename_all = "lowercase")]
 pub enum Origin {

@@ -43,25 +43,26 @@ const QUICK: Duration = Duration::from_secs(5);
 const SLOW: Duration = Duration::from_secs(60);
 /// Timeout for a fence device test; ricci's own timeout is 70 s.
 const FENCE_TEST: Duration = Duration::from_secs(80);
-/// How long a page waits until all members have saved a new version. A version that becomes active later is noticed.
+/// How long a page waits until all members have saved a new version. A version that becomes active later is still
+/// detected.
 pub(crate) const STORE: Duration = Duration::from_secs(25);
 /// How long a background task waits for the save; ricci's own timeout is `STORE_LIMIT`.
 pub(crate) const STORE_OF_TASK: Duration = STORE_LIMIT.saturating_add(Duration::from_secs(20));
-/// Disks and volume groups are read by programs, which a slow disk delays.
+/// Timeout for listing disks and volume groups; a slow disk delays the tools that do this.
 const STORAGE: Duration = Duration::from_secs(20);
-/// File systems are created; ricci itself gives up after 120 s.
+/// Allows time to create a file system; ricci's own timeout is 120 s.
 const STORAGE_STEP: Duration = Duration::from_secs(130);
-/// ldirectord checks one real server after the other; ricci itself gives up after 70 s.
+/// ldirectord checks real servers sequentially; ricci's own timeout is 70 s.
 const BALANCER_TEST: Duration = Duration::from_secs(75);
 /// Timeout for the long poll on the result of a request.
 const OUTCOME_WAIT: Duration = Duration::from_secs(90);
-/// Longest body that is read from a node.
+/// Maximum size of a response body from a node.
 const BODY_MAX_BYTES: usize = 8 * 1024 * 1024;
 
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RicciError {
-    /// No connection, no answer in time, or the connection broke.
+    /// The connection failed, timed out or was lost.
     #[error("cannot reach ricci on {node}: {why}")]
     Silent { node: NodeName, why: String },
     /// The node responds, but not all members have saved the new configuration yet.
@@ -196,7 +197,7 @@ impl RicciClients {
 }
 
 fn base(host: &str, port: u16) -> String {
-    // A bare IPv6 address needs brackets in an address.
+    // A bare IPv6 address needs brackets in a URL.
     if host.contains(':') && !host.starts_with('[') {
         format!("https://[{host}]:{port}")
     } else {
@@ -204,7 +205,7 @@ fn base(host: &str, port: u16) -> String {
     }
 }
 
-/// A name as one part of a path.
+/// Encodes a name as a path segment.
 fn part(name: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~:".contains(&byte);
     name.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
@@ -368,7 +369,7 @@ impl Ricci {
         self.send(Method::POST, path::REQUESTS, Some(request), QUICK).await.map(|_| ())
     }
 
-    /// Waits a while for the end of a request; `None` if it has not ended.
+    /// Waits a limited time for a request to finish; `None` if it is still in progress.
     pub async fn outcome(&self, id: &RequestId) -> Result<Option<Outcome>> {
         let path = path::REQUEST.replace("{id}", id.as_str());
         let answer = self.send(Method::GET, &path, None::<&()>, OUTCOME_WAIT).await?;
@@ -402,7 +403,7 @@ impl Ricci {
     pub async fn put_conf(&self, put: &PutConf, wait: Duration) -> Result<ConfAccepted> {
         let ricci = if wait > STORE { &self.patient()? } else { self };
         let call = ricci.call(Method::PUT, path::CONF, Some(put), STORE_OF_TASK);
-        // A node that is down fails the call sooner.
+        // The call fails sooner if the node is down.
         let saving = |_| Err(RicciError::Saving { node: self.node.clone() });
         tokio::time::timeout(wait, call).await.unwrap_or_else(saving)
     }
@@ -455,7 +456,7 @@ impl Ricci {
         self.call(Method::GET, &path::SECRET.replace("{name}", name), None::<&()>, QUICK).await
     }
 
-    /// The names of the secrets of that node.
+    /// The names of the node's secrets.
     pub async fn secret_names(&self) -> Result<SecretNames> {
         self.call(Method::GET, path::SECRETS, None::<&()>, QUICK).await
     }

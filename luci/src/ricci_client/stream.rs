@@ -9,7 +9,7 @@ use super::{RicciError, silent};
 
 /// A member sends an item at least every five seconds. Two missed items mean that it hangs.
 const SILENCE: Duration = Duration::from_secs(11);
-/// Longest item that is read.
+/// Maximum size of an item.
 const LINE_MAX_BYTES: usize = 16 * 1024 * 1024;
 
 /// An open stream.

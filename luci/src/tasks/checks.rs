@@ -202,7 +202,7 @@ async fn query(app: &App, cluster: &Cluster, tester: &Node, device: &FenceInstan
         arguments: fence_tests::arguments(device),
         action: FenceTestAction::Status,
     };
-    // Devices that accept one session only would report an error otherwise.
+    // Otherwise, devices that accept only one session would report an error.
     let _one_at_a_time = app.fence_tests.lock().await;
     let tested = async {
         let ricci: Ricci = app.clients.paired(tester)?;
@@ -210,7 +210,7 @@ async fn query(app: &App, cluster: &Cluster, tester: &Node, device: &FenceInstan
     };
     Ok(match tested.await {
         Ok(tested) => answer(tester, &tested),
-        // A password or an agent that is missing on the node; or a device that hangs.
+        // A password or agent is missing on the node, or the device hangs.
         Err(error) if error.problem().is_some() => {
             DeviceAnswer::Failed { by: tester.name.clone(), said: error.to_string() }
         }

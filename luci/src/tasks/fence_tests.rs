@@ -66,7 +66,7 @@ async fn target(app: &App, task: &Task) -> Result<Target, AppError> {
 /// Runs the non-disruptive checks from one node.
 pub(super) async fn test_from(app: &App, task: &Task, tester: &Node) -> Result<String, AppError> {
     let target = target(app, task).await?;
-    // Devices that accept one session only would make tests from two nodes fail each other.
+    // Concurrent tests from two nodes would fail on devices that accept only one session.
     let _one_at_a_time = app.fence_tests.lock().await;
     let ricci = app.clients.paired(tester)?;
     let mut failures = Vec::new();
@@ -174,12 +174,12 @@ async fn climb(app: &App, target: &Target, ricci: &Ricci, device: &FenceInstance
     Ok(results)
 }
 
-/// What an agent needs to find the device, without an action.
+/// The agent arguments that identify the device, without an action.
 pub(super) fn arguments(device: &FenceInstance) -> Vec<(String, String)> {
     device.arguments.iter().filter(|(name, _)| !matches!(name.as_str(), "action" | "option")).cloned().collect()
 }
 
-/// Exit codes of fence agents: 0 fine or on, 2 off, else failed.
+/// Fence agent exit codes: 0 means success or on, 2 means off, and anything else is a failure.
 pub(super) fn judge(rung: Rung, tested: &FenceTested, plug: Option<&str>) -> RungVerdict {
     let passed = |fine: bool| if fine { RungVerdict::Passed } else { RungVerdict::Failed };
     match rung {

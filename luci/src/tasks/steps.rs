@@ -21,7 +21,8 @@ use crate::ricci_client::{RicciError, STORE_OF_TASK};
 use crate::tls::spoken_fingerprint;
 use crate::watcher::Snapshot;
 
-/// How long a node may take to become a member: its daemons start, and a node that must first stop something takes longer.
+/// How long a node may take to become a member: its daemons start, and a node that must first stop something takes
+/// longer.
 const MEMBER_WAIT: Duration = Duration::from_secs(180);
 /// Timeout for a node to move its services away and stop.
 const LEAVE_WAIT: Duration = Duration::from_secs(300);
@@ -69,7 +70,7 @@ fn cluster_of(task: &Task) -> Result<ClusterId, AppError> {
 
 async fn contact(app: &App, node: &Node) -> Result<String, AppError> {
     let (alive, fingerprint) = app.clients.look(&node.name, &node.host, node.port).await?;
-    // A node that is paired keeps its pin; another certificate must be seen and confirmed as a new one.
+    // A paired node keeps its pinned certificate; a different one must be reviewed and confirmed first.
     if node.fingerprint.as_ref() != Some(&fingerprint) {
         app.repo.set_fingerprint(node.id, &fingerprint).await?;
     }
@@ -163,7 +164,7 @@ async fn offline_conf(app: &App, task: &Task, node: &Node) -> Result<String, App
     let put = PutConf { text: conf.text, origin, offline: true, despite_agents: false };
     match ricci.put_conf(&put, STORE_OF_TASK).await {
         Ok(accepted) => Ok(format!("configuration version {} saved", accepted.version)),
-        // The cluster runs there already: the step was done before and the next ones were, too.
+        // The cluster is already running on the node, so this step and the following ones have already completed.
         Err(error) if error.problem().is_some_and(|p| p.code == shared::api::ProblemCode::ClusterRunning) => {
             let there = ricci.conf().await?;
             if there.digest == conf.digest { Ok("configuration is active".into()) } else { Err(error.into()) }
@@ -324,7 +325,7 @@ async fn adopt(app: &App, task: &Task, node: &Node) -> Result<String, AppError> 
     })
 }
 
-/// Which of the configured nodes this one is.
+/// Finds this node's name in the configuration.
 fn own_name(report: &NodeReport, node: &Node, names: &[NodeName]) -> NodeName {
     let short = |name: &str| name.split('.').next().unwrap_or(name).to_owned();
     names

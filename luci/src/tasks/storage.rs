@@ -1,4 +1,4 @@
-//! The steps of storage tasks: hands each node its step, then compares what the nodes see.
+//! Storage task steps: runs each node's step, then compares the storage that the nodes report.
 
 use shared::storage::{Step, StepRequest, compare as compare_nodes};
 
@@ -23,7 +23,7 @@ pub(super) async fn perform(app: &App, task: &Task, node: &Node, stage: i64) -> 
     Ok(app.clients.paired(node)?.storage_step(&StepRequest { step, password }).await?.text)
 }
 
-/// All nodes must see what one of them has created; only then the configuration refers to it.
+/// Storage created on one node must be visible on all nodes before the configuration refers to it.
 pub(super) async fn compare(app: &App, task: &Task) -> Result<String, AppError> {
     let Input::Storage { plan, .. } = input(task)? else { return Err(other_task()) };
     let cluster = match task.cluster_id {

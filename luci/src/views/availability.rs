@@ -1,4 +1,4 @@
-//! The availability page: how long each service was up, as a strip and in numbers; and the same as a file.
+//! The availability page and its export: each service's uptime as a chart and as numbers.
 
 use askama::Template;
 use shared::ids::ServiceName;
@@ -75,7 +75,7 @@ pub struct AvailabilityPage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub periods: Vec<Period>,
-    /// Until when there is planned work, and who began it.
+    /// When the planned work ends, and who started it.
     pub work: Option<(String, String)>,
 }
 
@@ -137,7 +137,7 @@ pub fn periods(record: &Record, now: i64) -> Vec<Period> {
     vec![period("Last 24 hours", HOUR_MS, 24), period("Last 30 days", DAY_MS, 30)]
 }
 
-/// When the oldest of the last days began.
+/// The start of the earliest day in the period.
 pub fn days_since(now: i64, days: i64) -> i64 {
     edges(now, DAY_MS, days)[0]
 }

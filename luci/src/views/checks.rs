@@ -13,7 +13,7 @@ use crate::language::filters;
 use crate::repo::checks::{KEPT_DAYS, StoredFinding};
 use crate::repo::users::Role;
 
-/// Solved problems on the page.
+/// Maximum number of resolved problems shown.
 const SOLVED_MAX: usize = 20;
 
 /// Name and meaning of a check.
@@ -38,7 +38,7 @@ fn badge(state: State) -> Badge {
     }
 }
 
-/// A problem, or what could not be checked.
+/// A problem, or a check that could not run.
 #[derive(Debug)]
 pub struct FindingLine {
     pub text: Text,

@@ -17,7 +17,7 @@ pub struct Connectivity {
 #[derive(Debug)]
 pub struct Cell {
     pub badge: Badge,
-    /// Response time, or since when the target is lost.
+    /// Response time, or when the target became unreachable.
     pub note: String,
 }
 

@@ -1,4 +1,4 @@
-//! DRBD on the page "Storage": the state of each resource on its nodes, and the form for a new one.
+//! DRBD on the Storage page: the state of each resource on its nodes, and the form for a new one.
 
 use std::collections::BTreeMap;
 

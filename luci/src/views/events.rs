@@ -1,4 +1,4 @@
-//! The timeline: events, newest first, with the incidents that they belong to; also as CSV.
+//! The timeline: events, newest first, with the incidents that they belong to, and its CSV export.
 
 use askama::Template;
 use shared::sentence::Text;
@@ -56,7 +56,7 @@ pub struct EventsPanel {
 }
 
 impl EventsPanel {
-    /// `incidents`: those of the whole cluster, so that a selection of events changes none of them.
+    /// `incidents` covers the whole cluster, so filtering the events does not affect them.
     pub fn new(events: &[Event], incidents: &[Incident]) -> Self {
         let now = clock::now_ms();
         let mut lines: Vec<EventLine> = events.iter().map(EventLine::new).collect();
@@ -89,7 +89,7 @@ pub struct EventsPage {
     pub older: Option<i64>,
     /// How many events were searched, if there are more.
     pub searched: Option<i64>,
-    /// Days for which events are kept; 0: for ever.
+    /// Event retention in days; 0 means forever.
     pub keep_days: u32,
 }
 

@@ -1,4 +1,4 @@
-//! The fence methods of a node, and the form for the use of a device.
+//! The fence methods of a node, and the form for a fence instance.
 
 use askama::Template;
 use shared::conf::model::{Conf, Node as ConfNode};
@@ -75,7 +75,7 @@ pub struct DeviceChoice {
     pub agent: String,
 }
 
-/// The use of a fence device by a node.
+/// The page for a node's fence instance.
 #[derive(Debug, Template)]
 #[template(path = "fence_method_instance.html")]
 pub struct FenceInstancePage {

@@ -16,7 +16,7 @@ pub enum Widget {
     /// Default, on or off.
     Switch,
     Secret,
-    /// Text with several lines.
+    /// Multi-line text.
     Lines,
     Choice(&'static [(&'static str, &'static str)]),
     /// The field lists the options.

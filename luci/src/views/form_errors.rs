@@ -32,7 +32,8 @@ impl FormErrors {
     }
 }
 
-/// What is wrong with a submitted value, and what to do. Without the place in cluster.conf, which the form does not show.
+/// Describes why a submitted value is invalid and how to fix it. Omits the location in cluster.conf, which the form
+/// does not show.
 pub fn explain(finding: &Finding) -> String {
     let (text, hint) = (&finding.text, &finding.hint);
     let first_word = hint.split(' ').next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Import from Heartbeat: the old files, what becomes of each line, and the form of the new cluster.
+//! Import from Heartbeat: the old files, how each line is converted, and the form for the new cluster.
 
 use askama::Template;
 use shared::heartbeat::report::Place;
@@ -16,7 +16,7 @@ pub struct HeartbeatPage {
     pub shell: Shell,
     pub files: HeartbeatFiles,
     pub source: SourceForm,
-    /// `None`: nothing was read yet.
+    /// `None` until the files have been read.
     pub read: Option<Read>,
     pub errors: FormErrors,
 }
@@ -67,7 +67,7 @@ pub struct Read {
 #[derive(Debug)]
 pub struct Home {
     pub old: String,
-    /// Place of the node among the rows.
+    /// The node's row index.
     pub row: Option<usize>,
 }
 

@@ -135,7 +135,7 @@ impl IncidentView {
         }
     }
 
-    /// One line for each kind of part: a service that failed to start ten times has as many parts.
+    /// One line per kind of part, because a service that failed to start ten times has ten parts.
     pub fn legend(&self) -> Vec<LegendLine> {
         let mut kinds: Vec<(&PartView, i64)> = Vec::new();
         for part in &self.parts {
@@ -164,7 +164,7 @@ fn parts(outage: &Outage, now: i64) -> Vec<PartView> {
     outage.parts.iter().map(view).collect()
 }
 
-/// The states of each node and service, as they were: a service is shown as down exactly while it was down.
+/// The state history of each node and service. A service is shown as down only for the time it was actually down.
 fn lanes(incident: &Incident, now: i64) -> Vec<Lane> {
     let end = incident.until.unwrap_or(now);
     let total = (end - incident.from).max(1);

@@ -1,4 +1,4 @@
-//! The pages before the login.
+//! The pages shown before login.
 
 use askama::Template;
 

@@ -1,5 +1,5 @@
-//! Searches clusters, nodes, services, failover domains, resources and fence devices by name, address or other settings. Pure functions.
-//! Secrets are never searched.
+//! Searches clusters, nodes, services, failover domains, resources and fence devices by name, address or other
+//! settings. Pure functions. Secrets are never searched.
 
 use shared::conf::model::{Conf, Resource};
 use shared::conf::secret::is_secret;

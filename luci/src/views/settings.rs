@@ -1,6 +1,6 @@
 //! The settings pages of a cluster: quorum, network, logging, fencing and rgmanager (rhel6.md#configure). Each field is
-//! one attribute of cluster.conf: its label is here, everything else in `shared::conf::elements`. `http::settings` builds
-//! the pages and converts submitted values to edits.
+//! one attribute of cluster.conf: its label is here, everything else in `shared::conf::elements`. `http::settings`
+//! builds the pages and converts submitted values to edits.
 
 use askama::Template;
 use shared::agents::mapping::is_true;
@@ -16,7 +16,7 @@ use super::form_errors::FormErrors;
 use super::head::HeadPanel;
 use crate::language::filters;
 
-/// An attribute with its field. Values, default and effect are those of the table of cluster.conf.
+/// An attribute with its field. Values, default and effect come from the cluster.conf element table.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting {
     pub name: &'static str,

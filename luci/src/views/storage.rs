@@ -1,4 +1,4 @@
-//! The page "Storage": disks and volumes as the nodes see them, and the forms that change them.
+//! The Storage page: disks and volumes as the nodes see them, and the forms that change them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,11 +52,11 @@ pub struct VolumeLine {
     pub missing_on: Vec<String>,
 }
 
-/// The form for a new volume, with what was entered.
+/// The form for a new volume, with the entered values.
 #[derive(Debug, Default)]
 pub struct VolumeForm {
     pub disk: String,
-    /// What is on the disk and would be erased.
+    /// Existing disk contents that would be erased.
     pub content: Vec<String>,
     pub group: String,
     pub volume: String,
@@ -128,7 +128,7 @@ pub struct StoragePage {
     pub portal: String,
     /// CHAP user, as entered.
     pub user: String,
-    /// Targets of the portal; `None`: not searched for.
+    /// The portal's targets; `None` if discovery has not run.
     pub targets: Option<Vec<String>>,
     pub form: Option<VolumeForm>,
     pub drbd_form: Option<DrbdForm>,

@@ -1,4 +1,4 @@
-//! What is down or blocked in a cluster, with the buttons that help, and nodes without proven fencing. Updated live.
+//! Outages and blockers in a cluster, with buttons to resolve them, and nodes without proven fencing. Updated live.
 
 use askama::Template;
 use shared::conf::model::Conf;
@@ -72,7 +72,7 @@ impl TroublePanel {
     }
 }
 
-/// What is down or blocked, with the remedies for these roles.
+/// Outages and blockers, with the remedies available to these roles.
 pub fn troubles(root: &str, snapshot: &Snapshot, operator: bool, administrator: bool) -> Vec<Trouble> {
     let Some(status) = snapshot.live() else { return Vec::new() };
     let place = Place { root, snapshot, status, operator, administrator };
@@ -164,7 +164,7 @@ impl Place<'_> {
                 let start = self.form("Retry now".into(), &request, start);
                 (format!("{name} is down"), Some(start).filter(|_| offers.start.is_none()))
             }
-            // The cluster is still recovering it, or waits for something that is listed itself.
+            // The cluster is still recovering the service, or is blocked by a problem that is listed separately.
             _ => return None,
         };
         let remedies = remedy.into_iter().filter(|_| self.operator).collect();

@@ -73,7 +73,7 @@ struct Follower {
     position: Option<StreamPosition>,
     /// The member followed last; tried first.
     last: Option<NodeName>,
-    /// Configurations that are stored already.
+    /// Configurations that are already stored.
     learned: HashSet<ConfDigest>,
     /// Events of the current stream.
     told: Told,

@@ -71,7 +71,7 @@ impl NodeSeen {
 }
 
 impl Snapshot {
-    /// The status, if a member confirms it now.
+    /// The status, if a member is currently reporting it.
     pub fn live(&self) -> Option<&ClusterStatus> {
         match self.link {
             Link::Live { .. } => self.status.as_deref(),
@@ -127,7 +127,7 @@ impl Watchers {
         }
     }
 
-    /// Begins to watch a cluster; does nothing if it is watched already.
+    /// Starts watching a cluster; does nothing if it is already watched.
     pub async fn start(&self, cluster: ClusterId) -> Result<(), crate::repo::RepoError> {
         let stored = self.repo.stored_status(cluster).await?;
         let nodes = self.repo.nodes_of(cluster).await?;

@@ -20,7 +20,7 @@ const EVERY: Duration = Duration::from_secs(3600);
 /// How long a secret must be unused at every poll before it is deleted.
 const UNUSED_FOR: Duration = Duration::from_secs(24 * 3600);
 
-/// Names of secrets to which texts refer.
+/// Names of referenced secrets.
 type References = BTreeSet<String>;
 
 /// When each secret of a node was first found unused.
@@ -63,7 +63,7 @@ async fn look(watcher: &Watcher, since: &mut Since) -> Result<(), AppError> {
     Ok(())
 }
 
-/// Returns the secrets to delete from a node now, and records since when the others are unused.
+/// Returns the secrets to delete from a node now, and records when the others became unused.
 fn forgettable(node: &NodeName, present: &[String], used: &References, since: &mut Since, now: Instant) -> Vec<String> {
     let unused: BTreeSet<&String> = present.iter().filter(|name| is_made(name) && !is_used(name, used)).collect();
     // Resets the timer of secrets that are used again or no longer exist.

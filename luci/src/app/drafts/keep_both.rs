@@ -1,6 +1,6 @@
-//! Repeats an edit on a newer version without undoing what was changed there. Edits contain whole lists (resource trees,
-//! fence methods, nodes of a failover domain), so both lists are merged against the version that the edit was made for.
-//! Pure functions.
+//! Reapplies an edit on a newer version without undoing that version's changes. Edits contain whole lists (resource
+//! trees, fence methods, nodes of a failover domain), so both lists are merged against the version that the edit was
+//! made for. Pure functions.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,7 @@ fn pick<T: Clone + PartialEq>(base: &T, mine: &T, theirs: &T) -> T {
     if mine == base { theirs.clone() } else { mine.clone() }
 }
 
-/// Forms send all attributes, also those that were not changed.
+/// Forms submit all attributes, including unchanged ones.
 fn own_changes(base: &Attributes, changes: &AttributeChanges) -> AttributeChanges {
     let changed = changes.iter().filter(|(name, value)| base.get(*name) != value.as_ref());
     changed.map(|(name, value)| (name.clone(), value.clone())).collect()
@@ -145,7 +145,7 @@ mod tests {
         let theirs = document(
             r#"<service name="web" recovery="relocate"><fs name="data" device="/dev/sdb"/><ip address="10.0.0.1"/><ip address="10.0.0.3"/></service>"#,
         );
-        // A form sends recovery although it was not changed.
+        // The form submits recovery even though it is unchanged.
         let edit = Edit::SetService {
             name: ServiceName::parse("web"),
             attributes: [("recovery".to_owned(), Some("restart".to_owned()))].into(),

@@ -26,7 +26,7 @@ use merge::merge;
 /// Maximum number of changes in a draft.
 const STEPS_MAX: usize = 500;
 
-/// What a change from a form is based on, and where it goes.
+/// The base version and destination of a change submitted from a form.
 #[derive(Debug, Clone, Copy)]
 pub struct Base {
     pub version: ConfVersion,
@@ -65,7 +65,7 @@ pub struct Moved {
     pub conflicts: Vec<Conflict>,
 }
 
-/// A draft for its review.
+/// A draft, prepared for review.
 #[derive(Debug, Clone)]
 pub struct Review {
     pub draft: Draft,
@@ -135,7 +135,7 @@ fn merge_text(before: &str, edited: &str, onto: &str, newest: ConfVersion, messa
     Ok(merged)
 }
 
-/// The changes of a draft for the latest version, and the text with them.
+/// Reapplies a draft's changes to the latest version; returns the changes and the resulting text.
 fn repeat_steps(
     base: &str,
     steps: &[Step],
@@ -226,8 +226,8 @@ impl App {
         Ok(step.message)
     }
 
-    /// Saves the changes from a form: in the user's draft if there is one or if the user asks for it, otherwise as a new
-    /// version.
+    /// Saves the changes from a form: in the user's draft if there is one or if the user asks for it, otherwise as a
+    /// new version.
     pub async fn change_conf(
         &self,
         who: &Who,

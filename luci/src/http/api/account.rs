@@ -23,7 +23,7 @@ use crate::repo::users::{Preferences, Role, Theme, User};
 /// repeated request fails because the name is taken.
 pub(super) const TOKENS: &str = "/api/v1/account/tokens";
 
-/// The preference for the language of the browser.
+/// The preference value that selects the browser's language.
 const BROWSER: &str = "browser";
 
 pub(super) fn routes() -> Vec<Route> {

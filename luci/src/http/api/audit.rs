@@ -1,4 +1,4 @@
-//! The audit log of the API.
+//! The audit log in the API.
 
 use axum::Json;
 use axum::extract::{Query, State};

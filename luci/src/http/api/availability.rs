@@ -1,4 +1,4 @@
-//! How long the services of a cluster were up.
+//! Service availability in the API.
 
 use schemars::JsonSchema;
 use std::collections::BTreeMap;

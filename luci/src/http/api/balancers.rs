@@ -1,4 +1,4 @@
-//! Load balancers in the API: real servers beside their state in the kernel.
+//! Load balancers in the API: real servers and their kernel state.
 
 use std::sync::Arc;
 

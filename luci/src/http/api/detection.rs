@@ -1,4 +1,4 @@
-//! How soon a cluster notices a failed node, and which token timeout is safe.
+//! Failure detection time and the safe token timeout for a cluster.
 
 use axum::Json;
 use axum::extract::{Path, State};

@@ -1,4 +1,4 @@
-//! Notifications of the API: channels, messages and planned work.
+//! Notifications in the API: channels, messages and planned work.
 
 use axum::Json;
 use axum::extract::{Path, State};

@@ -1,5 +1,5 @@
 //! Idempotency keys: a repeated request with the same `Idempotency-Key` returns the first response and has no further
-//! effect. The door calls this module for every changing API request with a key.
+//! effect. `door` calls this module for every mutating API request with a key.
 
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request;
@@ -24,7 +24,7 @@ const KEY_MAX: usize = 255;
 /// Maximum length of a request body to compare, and of a response to store.
 const BODY_MAX_BYTES: usize = 4 * 1024 * 1024;
 
-/// The idempotency key of a changing request.
+/// The idempotency key of a mutating request.
 pub(crate) fn key(request: &Request) -> Option<HeaderValue> {
     // The response contains a secret, so it is never stored.
     if request.method() == Method::GET || request.uri().path() == super::account::TOKENS {
@@ -42,7 +42,7 @@ fn fingerprint(secret: &[u8; 32], method: &Method, path: &str, body: &[u8]) -> S
     tokens::keyed_hash(secret, &format!("{method} {path}\n{content}"))
 }
 
-/// Carries out a request unless its key was already used.
+/// Executes a request unless its key was already used.
 pub(crate) async fn once(app: &App, who: &Who, key: HeaderValue, request: Request, next: Next) -> Response {
     match carry_out(app, who, &key, request, next).await {
         Ok(response) => response,

@@ -234,7 +234,7 @@ async fn change(
     let message = if body.message.is_empty() { format!("resources of {service} changed") } else { body.message };
     let done = app
         .edit_conf(&who, &cluster, ConfVersion(body.base), &message, |current| {
-            // Repeats the change on the latest version while holding the lock; `base` is the version that the caller
+            // Reapplies the change to the latest version while holding the lock; `base` is the version that the caller
             // has seen.
             let all = |tree: &mut Vec<ResourceSpec>| body.changes.iter().try_for_each(|one| tree::apply(tree, one));
             Ok(vec![tree::edit(current, &service, all)?])

@@ -1,4 +1,4 @@
-//! Accounts of the API.
+//! Accounts in the API.
 
 use std::collections::BTreeMap;
 

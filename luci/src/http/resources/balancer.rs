@@ -12,7 +12,7 @@ use crate::url::part;
 use crate::views::resources::ResourcePage;
 use crate::views::resources::balancer::{BalancerNow, TestPanel};
 
-/// The state of a load balancer, by the configuration that this user sees.
+/// The state of a load balancer, based on the configuration that this user sees.
 pub(in crate::http) async fn balancer_now(
     app: &App,
     who: &Who,

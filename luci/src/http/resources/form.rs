@@ -196,8 +196,8 @@ pub(super) fn at_fields(mut errors: FormErrors) -> FormErrors {
     errors
 }
 
-/// Validates a form without saving it: first its own errors, then the agent's results on all nodes that can run one of these
-/// services.
+/// Validates a form without saving it: first its own errors, then the agent's results on all nodes that can run one of
+/// these services.
 pub(super) async fn checked(
     app: &App,
     known: &Known,

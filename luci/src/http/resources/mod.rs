@@ -241,8 +241,8 @@ pub(super) async fn edit(
     respond(&app, who, next, |who, errors| page(&app, who, known, Some(&name), &after, at_fields(errors))).await
 }
 
-/// A change of a used resource is saved like a change of a service's tree. A change of an unused resource is handled like any
-/// other.
+/// A change to a resource in use is saved like a change to a service's tree. A change to an unused resource is handled
+/// like any other.
 async fn change_used(
     app: &App,
     who: &Who,

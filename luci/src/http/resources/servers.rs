@@ -1,5 +1,5 @@
-//! The real servers of a load balancer: their own form on the resource's page. It changes single lines of the
-//! configuration, so that settings that luci does not know stay as they are.
+//! The form for a load balancer's real servers, on the resource's page. It edits individual lines of the configuration,
+//! so settings that luci does not recognize are preserved.
 
 use shared::conf::edit::AttributeChanges;
 use shared::heartbeat::ldirectord::{Change, change, parse};
@@ -18,7 +18,7 @@ pub(super) fn changes(fields: &Fields, subject: &Subject) -> Result<Option<Attri
     }
     let before = subject.attributes.get(CONFIG).map_or("", String::as_str);
     let mut text = before.to_owned();
-    // A change keeps the number of lines, so that the line of a server stays the same.
+    // Changes preserve the line count, so each server keeps its line number.
     for server in parse(before).services.iter().flat_map(|service| &service.servers) {
         let line = server.line;
         let weight = fields.text(&format!("weight-{line}"));

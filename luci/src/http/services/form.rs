@@ -36,7 +36,7 @@ fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
         ("restart_expire_time".to_owned(), fields.optional("restart_expire_time")),
         ("depend".to_owned(), fields.optional("depend")),
     ]);
-    // The field is there only in clusters with connectivity targets.
+    // The field exists only in clusters with connectivity targets.
     if fields.checked("targets") {
         changes.insert("targets".to_owned(), fields.optional("targets"));
     }

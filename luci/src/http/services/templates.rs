@@ -109,7 +109,7 @@ async fn add(
     Ok((name, done))
 }
 
-/// Errors of a resource at the fields of its part.
+/// Maps a resource's errors to the fields of its template part.
 fn at_part(part: &Part, error: AppError) -> AppError {
     match error {
         AppError::Invalid { mut fields } => {

@@ -122,7 +122,7 @@ fn show_again(section: &mut SectionForm, fields: &Fields) {
     }
 }
 
-/// Puts errors of the configuration check at the matching fields.
+/// Maps validation errors to the matching form fields.
 fn at_fields(error: AppError, section: &str) -> AppError {
     let AppError::Findings(findings) = error else { return error };
     let at_field = |finding: &Finding| {

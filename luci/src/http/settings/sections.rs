@@ -90,7 +90,7 @@ pub(super) fn connectivity(document: &Document, values: &Attributes) -> SectionF
     SectionForm { targets: Some(targets), removable, ..form }
 }
 
-/// The submitted rows, also those that are empty.
+/// The submitted rows, including empty ones.
 pub(super) fn sent_targets(fields: &Fields) -> Vec<TargetRow> {
     let text = |row: usize, name: &str| fields.text(&format!("target-{row}-{name}")).to_owned();
     let row = |row| TargetRow { name: text(row, "name"), address: text(row, "address"), port: text(row, "port") };

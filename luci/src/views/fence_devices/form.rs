@@ -8,7 +8,7 @@ use super::agents::{FENCE_FIELDS, PLUG, fence_agent};
 use crate::views::fields::{AttributeForm, Field, extras, field};
 use crate::views::schema_form::{Drawing, Place, language_of_agents};
 
-/// Parameters that nearly every device needs, in the order of the form. All others are folded away.
+/// Parameters that nearly every device needs, in the order of the form. All others are collapsed.
 const FIRST: &[&str] = &[
     "ip",
     "ipaddr",
@@ -38,7 +38,7 @@ pub fn device(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes
     form
 }
 
-/// Fields for the use of a device by one node.
+/// Fields for one node's fence instance.
 pub fn instance(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
     let Some(schema) = schema else { return AttributeForm::instance(agent, attributes) };
     drawn(schema, attributes, &[], |parameter| match parameter.given {
@@ -90,7 +90,7 @@ impl AttributeForm {
         }
     }
 
-    /// The form for the use of a fence device by a node.
+    /// The form for a node's fence instance.
     pub fn instance(agent: &str, attributes: &Attributes) -> Self {
         let names = fence_agent(agent).map_or(PLUG, |known| known.instance);
         let fields: Vec<Field> = names.iter().map(|name| field(FENCE_FIELDS, name, attributes, false)).collect();

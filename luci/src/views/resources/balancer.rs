@@ -1,5 +1,5 @@
-//! What the kernel does with the real servers of a load balancer, as small parts of the table with their settings, and the
-//! results of checks on request.
+//! The kernel state of a load balancer's real servers, as fragments of their settings table, and the results of
+//! on-demand checks.
 
 use askama::Template;
 use shared::balancer::{Live, LiveServer, NetworkFacts, Requirement, RequirementState, TestedServer, Use, checklist};
@@ -22,7 +22,7 @@ pub struct BalancerPart {
 #[template(path = "parts/live_server.html")]
 pub struct ServerPart {
     pub id: String,
-    /// Several for a range of addresses.
+    /// An address range has several entries.
     pub servers: Vec<(Badge, LiveServer)>,
 }
 
@@ -54,7 +54,7 @@ impl BalancerNow {
     }
 }
 
-/// Results of checks on request: a row for each real server, a column for each node.
+/// Results of on-demand checks: a row for each real server, a column for each node.
 #[derive(Debug)]
 pub struct TestPanel {
     pub nodes: Vec<String>,

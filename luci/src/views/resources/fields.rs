@@ -53,7 +53,7 @@ const LABELS: &[(&str, &str)] = &[
     ("xmlfile", "Definition file"),
 ];
 
-/// Whether an attribute has a label of ours: those are shown first.
+/// Whether an attribute has a built-in label; such attributes are shown first.
 pub(super) fn has_label(name: &str) -> bool {
     LABELS.iter().any(|(attribute, _)| *attribute == name)
 }
@@ -73,7 +73,7 @@ pub(crate) fn resource_field(row: &Attribute, attributes: &Attributes, required:
     let mut choices = Vec::new();
     if let Values::Words(words) = row.values {
         choices.push((String::new(), "default".to_owned()));
-        // A value that is not in the table stays; otherwise saving the form would remove it.
+        // Keep a value that is not in the table; otherwise saving the form would remove it.
         let other = Some(plain.value.as_str()).filter(|value| !value.is_empty() && !words.contains(value));
         choices.extend(words.iter().copied().chain(other).map(|word| (word.to_owned(), word.to_owned())));
     }

@@ -13,7 +13,7 @@ use crate::views::schema_form::{Drawing, Place, language_of_agents};
 
 /// Attributes that are not passed to the agent: rgmanager or the engine uses them, or child resources inherit them.
 const OURS: &[&str] = &["monitor_link", "self_fence", "fsid", "path", "device", "name"];
-/// Rarely used ones of these attributes.
+/// The rarely used subset of those attributes.
 const RARE: &[&str] = &["fsid", "path", "device"];
 /// Forms for agents with at most this many parameters show all of them.
 const FEW: usize = 8;

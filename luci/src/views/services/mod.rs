@@ -138,7 +138,7 @@ pub struct ServicePanel {
     pub request: Option<String>,
     pub failure: Option<(Text, String)>,
     pub resources: Vec<ResourceLine>,
-    /// The other nodes that keep resources of the service ready, and whether they are.
+    /// The other nodes that keep resources of the service ready, and their readiness.
     pub ready: Vec<(NodeName, Text)>,
     /// Whether a member reports the service.
     pub known: bool,

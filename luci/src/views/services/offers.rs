@@ -115,7 +115,7 @@ impl Offers {
     }
 }
 
-/// Why nothing has to be done.
+/// Why the request would have no effect.
 fn already(command: &Command) -> &'static str {
     match command {
         Command::Convalesce { .. } => "no resources of the service are stopped",

@@ -1,5 +1,6 @@
-//! Templates for usual services: name, failover domain, address, file system and program on one page. The table says which
-//! resources a template has and which of their attributes it offers; labels are those of the resource forms.
+//! Templates for common services: name, failover domain, address, file system and program on one page. The table
+//! defines which resources a template has and which of their attributes it offers; labels are those of the resource
+//! forms.
 
 use askama::Template;
 use shared::agents::mapping;
@@ -12,10 +13,10 @@ use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
 use crate::views::resources::fields::resource_field;
 
-/// A usual service.
+/// A template for a common type of service.
 #[derive(Debug)]
 pub struct ServiceTemplate {
-    /// In addresses.
+    /// Used in URLs.
     pub id: &'static str,
     pub title: &'static str,
     pub parts: &'static [Part],
@@ -30,13 +31,13 @@ pub struct Part {
     pub kind: &'static str,
     /// Attributes that the page offers.
     fields: &'static [&'static str],
-    /// What stands in them at first.
+    /// Initial field values.
     suggested: &'static [(&'static str, &'static str)],
     /// Attributes that the page does not show.
     fixed: &'static [(&'static str, &'static str)],
-    /// Created also if nothing is entered.
+    /// Created even if its fields are left empty.
     always: bool,
-    /// Stands below the part before it.
+    /// Nested under the previous part.
     below: bool,
 }
 
@@ -119,7 +120,7 @@ impl ServiceTemplate {
         self.parts.iter().any(|part| part.kind == "vm")
     }
 
-    /// The resources of a service with this name; `entered` has what was typed into the fields of a part.
+    /// The resources of a service with this name; `entered` provides each part's field values.
     pub fn resources(&self, service: &str, entered: impl Fn(&Part) -> Attributes) -> Vec<(&Part, ResourceSpec)> {
         let mut resources = Vec::new();
         for part in self.parts {
@@ -141,7 +142,7 @@ impl ServiceTemplate {
     }
 }
 
-/// The resources with those inside that stand below another one.
+/// Nests each child resource under its parent.
 pub fn nested(mut resources: Vec<(&Part, ResourceSpec)>) -> Vec<ResourceSpec> {
     while let Some(place) = resources.iter().rposition(|(part, _)| part.below).filter(|place| *place > 0) {
         let (_, inner) = resources.remove(place);
@@ -151,18 +152,18 @@ pub fn nested(mut resources: Vec<(&Part, ResourceSpec)>) -> Vec<ResourceSpec> {
 }
 
 impl Part {
-    /// Name of an attribute's field, without the prefix of all fields.
+    /// Name of an attribute's field, without the common prefix.
     pub fn field(&self, attribute: &str) -> String {
         format!("{}-{attribute}", self.id)
     }
 
-    /// What was typed into its fields.
+    /// The values entered in this part's fields.
     pub fn entered(&self, value: impl Fn(&str) -> String) -> Attributes {
         let typed = self.fields.iter().map(|name| ((*name).to_owned(), value(&format!("a-{}", self.field(name)))));
         typed.filter(|(_, value)| !value.is_empty()).collect()
     }
 
-    /// What is suggested.
+    /// The suggested values.
     pub fn suggestions(&self) -> Attributes {
         self.suggested.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
@@ -195,7 +196,7 @@ pub struct ServiceTemplatePage {
 }
 
 impl ServiceTemplate {
-    /// Its fields with these values.
+    /// The form fields, filled in with these values.
     pub fn forms(&self, values: impl Fn(&Part) -> Attributes) -> Vec<Group> {
         self.parts.iter().filter(|part| !part.fields.is_empty()).map(|part| part.drawn(&values(part))).collect()
     }
@@ -209,7 +210,7 @@ mod tests {
 
     use super::*;
 
-    /// Something valid for every attribute that a template offers.
+    /// A valid value for every attribute that a template offers.
     fn typed(part: &Part) -> Attributes {
         let value = |name: &str| {
             let value = match name {
