@@ -53,7 +53,7 @@ fn title(task: &Task, cluster: Option<&str>) -> String {
         }
         TaskKind::AddNode => format!("Adding a node to {cluster}"),
         TaskKind::PairNode => format!("Pairing a node of {cluster}"),
-        TaskKind::DeleteNode => format!("Deleting a node of {cluster}"),
+        TaskKind::DeleteNode => format!("Deleting a node from {cluster}"),
         TaskKind::ProveFencing => match app::tasks::input(task) {
             Ok(Input::ProveFencing { name, .. }) => format!("Testing the fencing of {name} in {cluster}"),
             _ => format!("Testing the fencing of a node in {cluster}"),

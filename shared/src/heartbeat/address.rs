@@ -38,12 +38,11 @@ pub(super) fn parse(specification: &str, place: Place, report: &mut Report) -> O
     if let Some(prefix) = prefix {
         fields.next();
         if has_gap {
-            let text =
-                format!("two slashes are between {address} and its prefix length, so that Heartbeat does not use it");
+            let text = format!("two slashes separate {address} from its prefix length, so Heartbeat does not use it");
             report.warning(place, "prefix-misplaced", text, format!("read as /{prefix}"));
         }
     } else if let Some(field) = fields.peek().filter(|_| !has_gap) {
-        let text = format!("{} stands in the place of the prefix length of {address}", short(field));
+        let text = format!("{} appears in place of the prefix length of {address}", short(field));
         report.warning(place, "prefix-missing", text, "the prefix length of the interface applies");
         // A number is valid here only as a prefix length.
         fields.next_if(|field| field.starts_with(|c: char| c.is_ascii_digit()));
@@ -53,7 +52,7 @@ pub(super) fn parse(specification: &str, place: Place, report: &mut Report) -> O
     let interface = interface.map(|field| match field.split_once(':') {
         Some((interface, label)) => {
             let text = format!("{address} has the label {interface}:{label}, which ifconfig may show differently");
-            report.note(place, "label-dropped", text, "addresses need no label today; ip address shows them all");
+            report.note(place, "label-dropped", text, "addresses no longer need a label; ip address shows them all");
             interface.to_owned()
         }
         None => field.to_owned(),

@@ -32,7 +32,7 @@ pub fn read(text: &str, mode: Option<u32>, report: &mut Report) {
             }
             _ => {
                 if selected.is_none() {
-                    let text = "the key stands before the auth line, where Heartbeat does not find it".to_owned();
+                    let text = "the key comes before the auth line, where Heartbeat does not find it".to_owned();
                     report.warning(File::Authkeys.line(line.number), "key-before-auth", text, NEW_KEY);
                 }
                 keys.extend(words[0].parse::<u32>().ok().filter(|_| selected.is_some()));

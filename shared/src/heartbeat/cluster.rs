@@ -162,7 +162,7 @@ fn fate_of_setting(entry: &Entry, settings: &Settings, nodes: &[NodeName]) -> Op
             format!("a failed node is noticed after about {detection} (token {token} ms)")
         }
         "initdead" => {
-            format!("a node that is missing at the start is fenced after {}", seconds(settings.initdead_ms))
+            format!("a node that is missing at startup is fenced after {}", seconds(settings.initdead_ms))
         }
         "auto_failback" | "nice_failback" if !settings.has_crm => match settings.failback {
             Failback::Off => "services stay where they are when their home node returns".to_owned(),
@@ -184,13 +184,13 @@ fn fate_of_part(entry: &Entry) -> (Outcome, String) {
         }
         "serial" => (Outcome::Dropped, "corosync has no serial links"),
         "tipc" | "rds" => (Outcome::Dropped, "corosync does not support this kind of link"),
-        "warntime" => (Outcome::Dropped, "corosync logs late messages without a setting"),
+        "warntime" => (Outcome::Dropped, "corosync logs late messages automatically"),
         "respawn" | "failfast" => (Outcome::Dropped, "the cluster does not start this program"),
-        "stonith" | "stonith_host" => (Outcome::Dropped, "fence devices have other parameters today"),
+        "stonith" | "stonith_host" => (Outcome::Dropped, "fence devices now use different parameters"),
         "watchdog" => (Outcome::Dropped, "the watchdog needs a longer timeout than before"),
         "quorum_server" => (Outcome::Dropped, "a quorum device replaces it"),
-        "crm" | "pacemaker" if parse_switch(entry.word()) == Some(false) => (Outcome::Used, "haresources is in force"),
-        "crm" | "pacemaker" => (Outcome::Dropped, "haresources is not in force"),
+        "crm" | "pacemaker" if parse_switch(entry.word()) == Some(false) => (Outcome::Used, "haresources is used"),
+        "crm" | "pacemaker" => (Outcome::Dropped, "haresources is not used"),
         "auto_failback" | "nice_failback" => (Outcome::Dropped, "cib.xml decides whether services return"),
         "autojoin" => (Outcome::Dropped, "nodes join only if they are in cluster.conf"),
         _ => (Outcome::Dropped, "no successor"),

@@ -28,7 +28,7 @@ const fn dropped(name: &'static str, reason: &'static str) -> Directive {
     Directive { name, form: Form::Words, dropped: Some(reason) }
 }
 
-const CORE: &str = "internal setting of Heartbeat";
+const CORE: &str = "internal Heartbeat setting";
 const CRM: &str = "only for clusters with crm on";
 const LOGS: &str = "logs go to the journal: journalctl -u rgmanager -u corosync";
 const SCHEDULING: &str = "corosync sets its own priority";

@@ -40,7 +40,8 @@ pub(super) fn translate(text: &str, place: Place, report: &mut Report) -> Resour
     }
     let settings = director.services.iter().flat_map(|service| &service.settings);
     if let Some(setting) = settings.into_iter().find(|setting| matches!(setting.name.as_str(), "passwd" | "secret")) {
-        let question = "May everyone who can view the cluster read the passwords in ldirectord.cf?".to_owned();
+        let question =
+            "Should everyone who can view the cluster be able to read the passwords in ldirectord.cf?".to_owned();
         let default =
             "yes, the file becomes a part of cluster.conf; to avoid this, use checktype = external with a script";
         report.ask(File::Ldirectord.line(setting.line), "ldirectord-password", question, default);
@@ -82,17 +83,14 @@ fn report_lines(director: &Director, report: &mut Report) {
     };
     for setting in &director.settings {
         let is_replaced = REPLACED.contains(&setting.name.as_str());
-        let reason = if is_replaced {
-            "the cluster starts ldirectord with its own value"
-        } else {
-            "setting of the load balancer"
-        };
+        let reason =
+            if is_replaced { "the cluster starts ldirectord with its own value" } else { "load balancer setting" };
         fate(setting.line, show(setting), (if is_replaced { Outcome::Dropped } else { Outcome::Used }, reason));
     }
     for service in &director.services {
         fate(service.line, format!("virtual = {}", service.address), (Outcome::Used, "virtual service"));
         for setting in &service.settings {
-            fate(setting.line, show(setting), (Outcome::Used, "setting of the virtual service"));
+            fate(setting.line, show(setting), (Outcome::Used, "virtual service setting"));
         }
         for server in service.servers.iter().filter(|server| !server.is_out) {
             let text = format!("real = {} {} {}", server.address, server.method, server.weight);

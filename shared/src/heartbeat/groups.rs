@@ -145,7 +145,7 @@ fn add(resource: &Resource, draft: &mut Draft<'_>, (ground, place): (Ground<'_>,
         }
         Translation::Missing(reason) => {
             draft.is_complete = false;
-            let text = format!("{} has no direct successor: {reason}", short(&resource.text()));
+            let text = format!("{} has no direct equivalent: {reason}", short(&resource.text()));
             let default = format!("{} lacks this resource and does not start automatically", draft.name);
             report.ask(place, "resource-missing", text, default);
         }

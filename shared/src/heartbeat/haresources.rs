@@ -57,7 +57,7 @@ pub fn parse(text: &str, report: &mut Report) -> Vec<Group> {
             None => (line.text.as_str(), false),
         };
         if continues && !line.text.ends_with('\\') {
-            let text = "a blank or comment follows the backslash, so that Heartbeat does not join the lines".to_owned();
+            let text = "a space or comment follows the backslash, so Heartbeat does not join the lines".to_owned();
             report.error(place, "backslash-blank", text, "remove everything after the backslash");
         }
         joined.push_str(content);

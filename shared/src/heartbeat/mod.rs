@@ -178,7 +178,7 @@ fn text<'t>(text: Option<&'t str>, file: File, report: &mut Report) -> &'t str {
             let text = format!("the file {} is missing", file.name());
             let hint = match file {
                 File::Cib => "with crm on, copy it from /var/lib/heartbeat/crm",
-                _ => "copy all files of /etc/ha.d",
+                _ => "copy all files from /etc/ha.d",
             };
             report.error(file.whole(), "file-missing", text, hint);
             ""

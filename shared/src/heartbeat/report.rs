@@ -160,7 +160,7 @@ impl Report {
     }
 
     pub(super) fn note_repair(&mut self, place: Place) {
-        let text = "the line contains quotes or characters of a web page that Heartbeat cannot read".to_owned();
+        let text = "the line contains quotes or characters from a web page that Heartbeat cannot read".to_owned();
         self.note(place, "characters-replaced", text, "read as plain characters");
     }
 

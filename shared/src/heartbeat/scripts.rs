@@ -143,7 +143,7 @@ const QUESTIONS: &[(&str, &str, &str)] = &[
     (
         "keepalived",
         "keepalived: does keepalived.conf contain a vrrp_instance? Then keepalived moves addresses, too.",
-        "the service starts keepalived with its present configuration; remove the vrrp_instance, or keepalived from the service if nothing else is left",
+        "the service starts keepalived with its current configuration; remove the vrrp_instance, or keepalived from the service if nothing else is left",
     ),
     (
         "mysqld",
@@ -247,7 +247,7 @@ fn translate_script(resource: &Resource, ground: Ground<'_>, place: Place, repor
     if ground.own_scripts.iter().any(|own| own == script) {
         let file = format!("/etc/ha.d/resource.d/{script}");
         if ground.idle_scripts.iter().any(|idle| idle == script) {
-            let text = format!("{file} is not executable, so that Heartbeat does not find it");
+            let text = format!("{file} is not executable, so Heartbeat does not find it");
             report.warning(place, "script-permission", text, "make it executable on every node: chmod +x");
         }
         let text = format!("{file}: does \"status\" return 0 while it runs and 3 when it is stopped?");

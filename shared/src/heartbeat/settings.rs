@@ -55,7 +55,7 @@ impl Settings {
     }
 
     fn check_times(&self, entries: &[Entry], report: &mut Report) {
-        const HINT: &str = "Heartbeat does not start with these times; corosync gets times that fit together";
+        const HINT: &str = "Heartbeat does not start with these times; corosync gets consistent values";
         let least = self.keepalive_ms.saturating_mul(2);
         for name in ["deadtime", "deadping"] {
             let Some(entry) = find(entries, name) else { continue };
@@ -114,7 +114,7 @@ pub(super) fn seconds(ms: u64) -> String {
 fn read_failback(entries: &[Entry], report: &mut Report) -> Failback {
     let found = entries.iter().rev().find(|entry| matches!(entry.name, "auto_failback" | "nice_failback"));
     let Some(entry) = found else {
-        let text = "auto_failback is missing, so that services always return to their home node".to_owned();
+        let text = "auto_failback is missing, so services always return to their home node".to_owned();
         report.note(File::HaCf.whole(), "failback-missing", text, "kept; to change it, set nofailback in the domains");
         return Failback::Legacy;
     };
@@ -138,7 +138,7 @@ fn check_order(entries: &[Entry], report: &mut Report) {
         let setting = entries.iter().enumerate().find(|(_, entry)| entry.name == setting);
         if let Some((_, entry)) = setting.filter(|(index, _)| *index > link) {
             let text =
-                format!("{} stands below a link of line {} and does not apply to it", entry.name, entries[link].line);
+                format!("{} comes after the link on line {} and does not apply to it", entry.name, entries[link].line);
             report.note(
                 place(entry),
                 "setting-late",

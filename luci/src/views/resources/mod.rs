@@ -56,7 +56,7 @@ impl CheckedPanel {
             Verdict::Silent => (
                 Kind::Unknown,
                 "not responding",
-                "These nodes did not respond. The settings can be invalid there.".to_owned(),
+                "These nodes did not respond. The settings may be invalid there.".to_owned(),
             ),
             Verdict::Doubtful => {
                 (Kind::Warn, "warning", "The agent accepts these settings but reports a problem.".to_owned())

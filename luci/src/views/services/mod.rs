@@ -173,7 +173,7 @@ impl ServicePanel {
         let blocked = if !who.may(Role::Operator) {
             Some("your account is read-only".to_owned())
         } else if live.is_none() {
-            Some("no cluster node responds".to_owned())
+            Some("no cluster node is responding".to_owned())
         } else if status.is_none() {
             Some("the service is not active in the cluster yet".to_owned())
         } else {

@@ -22,13 +22,18 @@ fn check_targets(ctx: &mut Context<'_>) {
     ctx.check_names("connectivity target", &targets, "name", as_written);
     if let Some(one) = targets.get(TARGETS_MAX) {
         let text = format!("{} connectivity targets; at most {TARGETS_MAX} are allowed", targets.len());
-        ctx.error("targets-many", ctx.document.place(*one), text, "remove targets that stand for the same network");
+        ctx.error("targets-many", ctx.document.place(*one), text, "remove targets that test the same network");
     }
     for target in targets {
         let name = ctx.text(target, "name").unwrap_or_default();
         if let Some(c) = name.chars().find(|c| *c == ',' || c.is_whitespace()) {
             let text = format!("invalid name \"{name}\" of a connectivity target: contains \"{c}\"");
-            ctx.error("target-name", ctx.document.attribute_place(target, "name"), text, "services list these names");
+            ctx.error(
+                "target-name",
+                ctx.document.attribute_place(target, "name"),
+                text,
+                "services refer to targets by name",
+            );
         } else if name == NO_TARGETS {
             let text = format!("a connectivity target cannot be called {NO_TARGETS}");
             ctx.error("target-name", ctx.document.attribute_place(target, "name"), text, "choose another name");

@@ -528,7 +528,7 @@ fn check_addresses(ctx: &mut Context<'_>) {
         let Some(parsed) = parse_address(address) else { continue };
         if parsed.is_loopback() {
             let text = format!("clients cannot reach the loopback address {address}");
-            let hint = "use a free address of the network of the clients";
+            let hint = "use a free address on the clients' network";
             ctx.warning("address-unusable", ctx.document.attribute_place(element, "address"), text, hint);
         } else if matches!(parsed, IpAddr::V6(v6) if v6.is_unicast_link_local())
             && ctx.text(element, "prefer_interface").is_none()
@@ -538,7 +538,7 @@ fn check_addresses(ctx: &mut Context<'_>) {
             ctx.warning("address-unusable", ctx.document.attribute_place(element, "address"), text, hint);
         } else if is_of_many(parsed, prefix) {
             let text = format!("{address} is not an address of one machine");
-            let hint = "use a free address of the network of the clients";
+            let hint = "use a free address on the clients' network";
             ctx.warning("address-unusable", ctx.document.attribute_place(element, "address"), text, hint);
         }
     }

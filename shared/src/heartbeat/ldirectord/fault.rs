@@ -116,12 +116,12 @@ impl Problem {
         match self {
             Self::Misplaced { name } => format!("the indentation of {name} is wrong, or an empty line is before it"),
             Self::CommentInValue { name } => format!("ldirectord reads the comment as a part of the value of {name}"),
-            Self::BlanksAfterValue { name } => format!("{name} has blanks after its value"),
+            Self::BlanksAfterValue { name } => format!("{name} has spaces after its value"),
             Self::Unquoted { name, .. } => format!("the value of {name} is not in quotes"),
             Self::Remark { text } => format!("{} is neither a setting nor a comment", short(text)),
             Self::UnknownValue { name, value } => format!("{} is not a valid value for {name}", short(value)),
             Self::Unknown { name } => format!("ldirectord 4.12 does not know the setting {}", short(name)),
-            Self::NotHere { name } => format!("{name} is not valid in this place"),
+            Self::NotHere { name } => format!("{name} is not valid here"),
             Self::Replaced { name } => format!("{name} is no longer supported"),
             Self::Address { address } => format!("{} is not the address of a virtual service", short(address)),
             Self::Twice { address } => format!("the virtual service {} exists twice", short(address)),
@@ -138,11 +138,11 @@ impl Problem {
                 "begin virtual in the first column; indent its settings by 4 blanks, without empty lines between them"
             }
             Self::CommentInValue { .. } => "write the comment on a line of its own",
-            Self::BlanksAfterValue { .. } => "remove the blanks",
+            Self::BlanksAfterValue { .. } => "remove the spaces",
             Self::Unquoted { .. } => "write the value in double quotes; it cannot contain #",
             Self::Remark { .. } => "begin comments with #",
             Self::ServerTwice { .. } => "correct the address of one of them, or remove the line",
-            Self::Unknown { .. } => "check its spelling; ldirectord does not start with settings that it does not know",
+            Self::Unknown { .. } => "check its spelling; ldirectord does not start with unknown settings",
             Self::NotHere { .. } => "move it into or out of the section of a virtual service",
             Self::Replaced { .. } => "use checktimeout and negotiatetimeout",
             Self::Address { .. } => "use ADDRESS:PORT or the number of a firewall mark",
