@@ -72,10 +72,15 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
             )) => Some(*on),
             _ => None,
         };
-        let postponed = undecided && starts.is_some();
-        let asked = load.take_asked();
-        if postponed || (asked && flight.as_ref() != Some(&own)) {
+        let relocates = matches!(decided, Some((Decision::Stop { after: AfterStop::Relocate { to: Some(_) }, .. }, _)));
+        let postponed = undecided && (starts.is_some() || relocates);
+        let asked = load.take_asked() && flight.as_ref() != Some(&own);
+        if postponed || asked {
             agenda.wait(name);
+        }
+        // `load` includes the starts of this plan, but will lack them next time unless they have been delivered.
+        if asked && !planned.is_empty() && !conf.exclusive_services().is_empty() {
+            agenda.postpone(name);
         }
         if postponed {
             continue;

@@ -35,6 +35,12 @@ fn a_migration_that_waits_for_a_start_is_not_forgotten() {
 }
 
 #[test]
+fn service_does_not_stop_for_a_node_where_an_exclusive_service_is_about_to_start() {
+    let verdict = run_seed(4464, Options { targets: true, ..Options::default() });
+    assert!(verdict.violation.is_none(), "{}; with --targets", describe(&verdict));
+}
+
+#[test]
 fn a_seed_runs_the_same_every_time() {
     for seed in 0..20 {
         let (first, second) = (run_seed(seed, Options::default()), run_seed(seed, Options::default()));
