@@ -1,6 +1,6 @@
-//! How long services were up. An unplanned downtime is an outage as `incidents` computes it; any other time in which a service
-//! did not run is planned; time that luci did not observe is unknown and counts as neither up nor down. `app` stores the result,
-//! because it outlives the events. Pure functions.
+//! How long services were up. An unplanned downtime is an outage as `incidents` computes it; any other time in which a
+//! service did not run is planned; time that luci did not observe is unknown and counts as neither up nor down. `app`
+//! stores the result, because it outlives the events. Pure functions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -173,8 +173,8 @@ impl Outage {
     }
 }
 
-/// All incidents in these events, newest first. `live`: the status, if a member confirms it; it ends what no event ended,
-/// for example because luci followed a node that was cut off.
+/// All incidents in these events, newest first. `live`: the status, if a member confirms it; it ends what no event
+/// ended, for example because luci followed a node that was cut off.
 pub fn incidents(newest_first: &[Event], timing: Timing, live: Option<&ClusterStatus>, now: i64) -> Vec<Incident> {
     let mut scan = Scan { timing, losses: Vec::new(), outages: Vec::new(), owners: BTreeMap::new(), fence_asked: None };
     for event in newest_first.iter().rev() {
@@ -404,7 +404,8 @@ impl<'e> Scan<'e> {
                 }
             }
             "service-failed" => self.fail(event).given_up = Some(event.at),
-            // Warnings are about resources that are restarted alone, tolerated or not critical: the service keeps running.
+            // Warnings are about resources that are restarted alone, tolerated or not critical: the service keeps
+            // running.
             "resource-failed" if event.severity == "error" && event.reason.is_some() => {
                 let known = self.open(service).is_some();
                 let outage = self.fail(event);
@@ -500,8 +501,8 @@ impl<'e> Scan<'e> {
         incidents
     }
 
-    /// Losses that overlap are one incident, with the services that they took down. A service that fails by itself is an
-    /// incident of its own.
+    /// Losses that overlap are one incident, with the services that they took down. A service that fails by itself is
+    /// an incident of its own.
     fn group(self) -> Vec<Incident> {
         let Self { losses, outages, .. } = self;
         let mut groups: Vec<(Vec<usize>, i64)> = Vec::new();

@@ -220,7 +220,7 @@ fn check_rest(edited: &str, part: Range<usize>, base: &str, known: &HashMap<Stri
 fn misplaced(text: &str, at: usize, mark: &str) -> String {
     let line = text[..at].matches('\n').count() + 1;
     format!(
-        "line {line}: {mark} does not stand for a password here. Enter the password, or start again from the current version"
+        "line {line}: {mark} is not a valid password placeholder here. Enter the password, or start again from the current version"
     )
 }
 

@@ -14,8 +14,8 @@ use crate::sentence::{Sentence, Text};
 
 /// Days that a node keeps.
 const DAYS_KEPT: usize = 30;
-/// Minutes of records before a token timeout is advised: a day, or two weeks for a virtual machine, whose host may move or
-/// pause it.
+/// Minutes of records before a token timeout is advised: a day, or two weeks for a virtual machine, whose host may move
+/// or pause it.
 const MINUTES_ENOUGH: u32 = 24 * 60;
 const MINUTES_ENOUGH_VIRTUAL: u32 = 14 * MINUTES_ENOUGH;
 /// The advised timeout is this multiple of the longest pause, with a lower limit.

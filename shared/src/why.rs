@@ -352,7 +352,7 @@ impl Test {
             Self::Targets { lost, .. } => sentence!("does not reach {targets}", targets = lost.join(", ")),
             Self::TargetMoves { moves, allowed } if moves >= allowed => {
                 sentence!(
-                    "{moves} of {allowed} used; the service stays here until the first one is forgotten",
+                    "{moves} of {allowed} used; the service stays here until the oldest move expires",
                     moves,
                     allowed
                 )

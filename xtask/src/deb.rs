@@ -1,5 +1,6 @@
-//! Debian packages: `ricci` for cluster nodes, `luci` for the console, `heartbeat-compat` for the habits of Heartbeat. All are made from one build. The control files and maintainer
-//! scripts are in `packaging/debian`; the list of installed files is here.
+//! Debian packages: `ricci` for cluster nodes, `luci` for the console, `heartbeat-compat` for the habits of Heartbeat.
+//! All are made from one build. The control files and maintainer scripts are in `packaging/debian`; the list of
+//! installed files is here.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -98,8 +99,8 @@ pub(crate) const PACKAGES: [Package; 3] = [
     },
 ];
 
-/// Fence agents that are installed with a node unless the administrator declines: those that need nothing large. Debian 12 has all
-/// agents in one package; elsewhere each has its own, and those for clouds bring hundreds of megabytes.
+/// Fence agents that are installed with a node unless the administrator declines: those that need nothing large. Debian
+/// 12 has all agents in one package; elsewhere each has its own, and those for clouds bring hundreds of megabytes.
 pub(crate) const FENCE_AGENTS: [&str; 29] = [
     "apc",
     "apc-snmp",
@@ -154,8 +155,8 @@ pub(crate) struct Revision {
 }
 
 impl Revision {
-    /// From the commit, so that apt takes a later build of the same version as an upgrade. Debug builds always have the same, so that the
-    /// same programs make the same archive.
+    /// From the commit, so that apt takes a later build of the same version as an upgrade. Debug builds always have the
+    /// same, so that the same programs make the same archive.
     pub(crate) fn of(profile: Profile) -> Self {
         let commit = |format: &str| {
             let words = ["TZ=UTC", "git", "log", "-1", "--date=format-local:%Y%m%d.%H%M", format];

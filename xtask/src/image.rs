@@ -1,6 +1,6 @@
-//! The Debian system that the lab's hosts boot, in two layers below `target/lab`: Debian with everything that tests need, and our
-//! packages as apt installs them there. The first is made again when a list of packages changes (minutes), the second whenever
-//! our packages do (seconds). The lab finds them by the list `target/lab/image`.
+//! The Debian system that the lab's hosts boot, in two layers below `target/lab`: Debian with everything that tests
+//! need, and our packages as apt installs them there. The first is made again when a list of packages changes
+//! (minutes), the second whenever our packages do (seconds). The lab finds them by the list `target/lab/image`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -68,8 +68,8 @@ const DISABLED: &str = "apache2 apache-htcacheclean keepalived mariadb nginx pos
     nfs-server nfs-blkmap nfs-client.target rpcbind rpcbind.socket smbd nmbd samba-ad-dc \
     apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap fstrim.timer man-db.timer";
 
-/// Ends the installation of Debian; the argument is its folder. What our packages need is installed as they word it, since names
-/// differ between releases.
+/// Ends the installation of Debian; the argument is its folder. What our packages need is installed as they word it,
+/// since names differ between releases.
 const COMPLETE: &str = r#"
 set -eu
 export DEBIAN_FRONTEND=noninteractive
@@ -224,7 +224,8 @@ pub(crate) fn finish(new: &Path, layer: &Path) -> Result<PathBuf> {
     Ok(layer.to_owned())
 }
 
-/// Removes layers that neither this image nor a running lab uses. Those of other releases stay, since they take long to make.
+/// Removes layers that neither this image nor a running lab uses. Those of other releases stay, since they take long to
+/// make.
 fn remove_old(folder: &Path, used: &[PathBuf]) -> Result<()> {
     let base = used.first().and_then(|base| base.file_name()?.to_str()?.split_once('-')).map_or("", |(suite, _)| suite);
     for entry in fs::read_dir(folder)? {

@@ -1,6 +1,6 @@
-//! The kernel of hosts that have their own: Debian's, unpacked, with the modules that storage and networks need, an initrd, and the
-//! layer that lies above the hosts' system, with the programs that only such kernels can run. Made again when a list or Debian's
-//! kernel changes; the lab finds it by `target/lab/kernel`.
+//! The kernel of hosts that have their own: Debian's, unpacked, with the modules that storage and networks need, an
+//! initrd, and the layer that lies above the hosts' system, with the programs that only such kernels can run. Made
+//! again when a list or Debian's kernel changes; the lab finds it by `target/lab/kernel`.
 
 use std::fs::{self, File};
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Programs of tests, one after another in each of several lanes. Tests on hosts mostly wait, for tokens, agents and each other.
+//! Programs of tests, one after another in each of several lanes. Tests on hosts mostly wait, for tokens, agents and
+//! each other.
 
 use std::path::PathBuf;
 use std::process::Command;

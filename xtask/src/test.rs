@@ -125,8 +125,8 @@ fn test_targets() -> Result<BTreeSet<String>> {
     Ok(tests.filter_map(|target| target["name"].as_str().map(str::to_owned)).collect())
 }
 
-/// Counts the tests, and runs those few that failed once more: members that the machine lets wait for seconds are lost to the others,
-/// whatever the programs do. Returns the names of those that passed the second time only.
+/// Counts the tests, and runs those few that failed once more: members that the machine lets wait for seconds are lost
+/// to the others, whatever the programs do. Returns the names of those that passed the second time only.
 fn count(ended: Vec<(&Program, Counts)>, scratch: Option<&Scratch>, counts: &mut Counts) -> Result<Vec<String>> {
     let mut again = Vec::new();
     let mut left = AGAIN_MAX;

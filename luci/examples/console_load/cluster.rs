@@ -77,7 +77,8 @@ struct Server {
     sequence: Arc<Mutex<u64>>,
 }
 
-/// cluster.conf of a simulated cluster: a domain per eight nodes, a fence device per node, an address and a script per service.
+/// cluster.conf of a simulated cluster: a domain per eight nodes, a fence device per node, an address and a script per
+/// service.
 fn conf_text(name: &str, size: Size) -> String {
     let mut nodes = String::new();
     let mut devices = String::new();

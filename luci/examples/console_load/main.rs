@@ -2,7 +2,7 @@
 //! every page and the latency of events, then repeats while one cluster's nodes hang. Started by
 //! `cargo xtask bench console`. Bounded in count and time; leaves nothing behind.
 
-#![expect(clippy::print_stdout, reason = "the figures go to the person who asked for them")]
+#![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod browsers;
 mod cluster;

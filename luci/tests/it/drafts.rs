@@ -398,7 +398,11 @@ async fn text_is_not_saved_over_a_draft_that_has_changed_since_the_editor_was_op
     // Even without the digest, no password goes to another device.
     fields.pop();
     let refused = anna.post(editor, &fields).await;
-    assert!(refused.text().contains("[secret bmc1.passwd] does not stand for a password here"), "{}", refused.text());
+    assert!(
+        refused.text().contains("[secret bmc1.passwd] is not a valid password placeholder here"),
+        "{}",
+        refused.text()
+    );
     done(&mut anna, DRAFT, "/clusters/alpha/draft/apply", &[]).await;
     let conf = conf_of(&fake, "node1");
     assert!(!conf.contains("bmc1") && conf.contains("geheim-2") && !conf.contains("[secret"), "{conf}");
@@ -413,7 +417,7 @@ async fn a_password_stays_hidden_when_its_mark_is_moved_into_a_comment() {
         text_of(&anna.get(editor).await).replace("<fencedevices>", "<!-- [secret bmc1.passwd] --><fencedevices>");
     let refused = anna.submit(editor, editor, &[("text", &text)]).await;
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
-    assert!(refused.text().contains("does not stand for a password here"), "{}", refused.text());
+    assert!(refused.text().contains("is not a valid password placeholder here"), "{}", refused.text());
     let mut reader = luci.login("rita", Role::Viewer).await;
     for version in 1..=3 {
         let page = reader.get(&format!("/clusters/alpha/configure/versions/{version}")).await;

@@ -62,7 +62,8 @@ pub struct Options {
     #[arg(long, global = true, value_name = "FILE", env = "RICCI_COROSYNC", default_value = "/usr/sbin/corosync")]
     pub corosync_program: PathBuf,
 
-    /// Path of rgmanager (`--init direct`). Default: rgmanager in the directory of this program, or /usr/sbin/rgmanager.
+    /// Path of rgmanager (`--init direct`). Default: rgmanager in the directory of this program, or
+    /// /usr/sbin/rgmanager.
     #[arg(long, global = true, value_name = "FILE", env = "RICCI_RGMANAGER")]
     pub rgmanager_program: Option<PathBuf>,
 

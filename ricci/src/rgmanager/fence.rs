@@ -217,8 +217,8 @@ async fn defaults(agent: PathBuf, deadline: Duration) -> BTreeMap<String, String
     parameters.filter_map(|parameter| Some((parameter.name, parameter.default?))).collect()
 }
 
-/// Whether an agent reads its arguments with the library of fence-agents, which removes blanks around a line and one pair of double
-/// quotes around a value (`_parse_input_stdin` in fencing.py). Other agents take a value as it is.
+/// Whether an agent reads its arguments with the library of fence-agents, which removes blanks around a line and one
+/// pair of double quotes around a value (`_parse_input_stdin` in fencing.py). Other agents take a value as it is.
 fn reads_quotes(agent: &Path) -> bool {
     std::fs::read(agent).is_ok_and(|text| text.starts_with(b"#!") && text.windows(7).any(|part| part == b"fencing"))
 }

@@ -1,4 +1,5 @@
-//! Addresses that a node or another machine has are refused before any service gets them. `ping` is a script, so that nothing is sent.
+//! Addresses that a node or another machine has are refused before any service gets them. `ping` is a script, so that
+//! nothing is sent.
 
 use std::os::unix::fs::PermissionsExt;
 

@@ -245,7 +245,7 @@ const DEVICE: Attribute = same("device")
     .example("/dev/vg0/data");
 const FSTYPE: Attribute = same("fstype").effect("Default: detected automatically.").example("ext4");
 const MOUNT_OPTIONS: Attribute = same("options").example("noatime");
-const FSID: Attribute = known("fsid").effect("Default: made from the path.");
+const FSID: Attribute = known("fsid").effect("Default: derived from the path.");
 const USER: Attribute = same("user").required().effect("The owner of the installation.").example("oracle");
 const HOME: Attribute = same("home").required().path();
 /// The agent kills processes by default; RHEL 6 did not.
@@ -291,7 +291,7 @@ pub const KINDS: &[Kind] = &[
             NFSLOCK,
             ignored("sleeptime", "stop no longer waits after the address is removed").holds(COUNT),
             ignored("disable_rdisc", "router discovery is now configured in the operating system").yes_or_no(),
-            to("prefer_interface", "nic").effect("Default: the interface of the same network.").example("eth0"),
+            to("prefer_interface", "nic").effect("Default: the interface in the same subnet.").example("eth0"),
         ],
         compose: &[Compose::AddressAndPrefix],
         max_instances: 1,
@@ -658,8 +658,8 @@ pub const KINDS: &[Kind] = &[
                 .example("10.0.0.0/24"),
             to("path", "directory").required().inherits("path").path(),
             known("svcname").inherits_from("service", "name"),
-            composed("fsid").inherits("fsid").effect("Default: made from the path."),
-            same("options").effect("Options of the export.").example("rw,sync"),
+            composed("fsid").inherits("fsid").effect("Default: derived from the path."),
+            same("options").effect("Export options.").example("rw,sync"),
             ignored("allow_recover", "use __independent_subtree to control recovery"),
             SERVICE_NAME,
             known("use_cache").inherits_from("service", "nfs_client_cache"),

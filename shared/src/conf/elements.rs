@@ -623,7 +623,7 @@ pub const ELEMENTS: &[Element] = &[
             )
             .default("5"),
             number("max_moves", "The maximum number of moves of a service within the window.").default("3"),
-            attribute("window", Values::Duration, "The time in which moves are counted.").default("600"),
+            attribute("window", Values::Duration, "Time window for counting moves.").default("600"),
         ],
     ),
     element(

@@ -198,7 +198,7 @@ fn cluster_name(entries: &[Entry]) -> &str {
 
 fn build(name: &str, nodes: &[NodeName], edits: &[Edit], report: &mut Report) -> Option<Document> {
     if nodes.is_empty() {
-        let text = "ha.cf names no nodes, so that no cluster.conf can be created".to_owned();
+        let text = "ha.cf lists no nodes, so no cluster.conf can be created".to_owned();
         report.error(File::HaCf.whole(), "nodes-missing", text, "add a line with node and the names of all nodes");
         return None;
     }

@@ -87,7 +87,8 @@ fn add_volume(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> 
             if known.resources.iter().any(is_group) {
                 return Ok(Vec::new());
             }
-            // The group belongs to one node at a time. Its agent hands it to the next one, after the failed node was fenced.
+            // The group belongs to one node at a time. Its agent hands it to the next one, after the failed node was
+            // fenced.
             let lvm = attributes(&[("name", group), ("vg_name", group), ("vg_access_mode", "system_id")]);
             let mount = mount.into_iter().chain(attributes(&[("force_unmount", "1")])).collect();
             Ok(vec![first_in(document, service, vec![resource("lvm", lvm), resource("fs", mount)])?])

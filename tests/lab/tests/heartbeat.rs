@@ -1,6 +1,6 @@
 //! Migrates Heartbeat pairs by following the manual, then tests each pair as its source article does.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::fs;
 use std::net::{IpAddr, SocketAddrV4};

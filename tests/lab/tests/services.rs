@@ -1,7 +1,7 @@
 //! Services on lab hosts: corosync, the packaged OCF agents, fencing over IPMI, our rgmanager and commands. The holder
 //! of the address is read from the hosts, not from the engine.
 
-#![expect(clippy::unwrap_used, reason = "a test stops where it cannot look")]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::time::Duration;
 

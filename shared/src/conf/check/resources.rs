@@ -537,7 +537,7 @@ fn check_addresses(ctx: &mut Context<'_>) {
             let hint = "add prefer_interface=\"…\", or use another address";
             ctx.warning("address-unusable", ctx.document.attribute_place(element, "address"), text, hint);
         } else if is_of_many(parsed, prefix) {
-            let text = format!("{address} is not an address of one machine");
+            let text = format!("{address} is not a valid host address");
             let hint = "use a free address on the clients' network";
             ctx.warning("address-unusable", ctx.document.attribute_place(element, "address"), text, hint);
         }
@@ -649,10 +649,10 @@ mod tests {
             ("127.0.0.1", "clients cannot reach the loopback address 127.0.0.1"),
             ("::1", "clients cannot reach the loopback address ::1"),
             ("fe80::5", "the link-local address fe80::5 needs an interface"),
-            ("0.0.0.0", "0.0.0.0 is not an address of one machine"),
-            ("224.0.0.9", "224.0.0.9 is not an address of one machine"),
-            ("10.0.0.0/24", "10.0.0.0 is not an address of one machine"),
-            ("10.0.0.255/24", "10.0.0.255 is not an address of one machine"),
+            ("0.0.0.0", "0.0.0.0 is not a valid host address"),
+            ("224.0.0.9", "224.0.0.9 is not a valid host address"),
+            ("10.0.0.0/24", "10.0.0.0 is not a valid host address"),
+            ("10.0.0.255/24", "10.0.0.255 is not a valid host address"),
         ] {
             assert_eq!(rules(&format!("<ip address='{address}'/>")), [format!("address-unusable {text}")]);
         }

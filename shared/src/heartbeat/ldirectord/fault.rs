@@ -135,7 +135,7 @@ impl Problem {
     pub fn hint(&self) -> &'static str {
         match self {
             Self::Misplaced { .. } => {
-                "begin virtual in the first column; indent its settings by 4 blanks, without empty lines between them"
+                "begin virtual in the first column; indent its settings by 4 spaces, without empty lines between them"
             }
             Self::CommentInValue { .. } => "write the comment on a line of its own",
             Self::BlanksAfterValue { .. } => "remove the spaces",

@@ -185,7 +185,7 @@ pub fn compare(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Finding> {
                     findings.push(error(
                         Some(node),
                         sentence!("{node} is not logged in to {target}", node, target),
-                        sentence!("Look for the reason on {node} with: journalctl -u iscsid", node),
+                        sentence!("Find the cause on {node} with: journalctl -u iscsid", node),
                     ));
                 }
             }

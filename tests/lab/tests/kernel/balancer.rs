@@ -8,7 +8,8 @@ use lab::{Lab, LabOptions, Place, Running, wait_for};
 use crate::{SOON, TOKEN_MS};
 
 const SERVICE: &str = "http://10.77.0.100";
-/// The web servers have a place of their own, in the network of the clients. Their answers go through the load balancer.
+/// The web servers have a place of their own, in the network of the clients. Their answers go through the load
+/// balancer.
 const SERVERS: Place = Place::Luci;
 const ADDRESSES: [&str; 2] = ["10.77.0.201", "10.77.0.202"];
 const DOWNLOAD_BYTES: usize = 12_000_000;

@@ -1,5 +1,5 @@
-//! Imports a pair of Heartbeat load balancers by the steps of the manual, then tests them as the article does from which their
-//! files come.
+//! Imports a pair of Heartbeat load balancers by the steps of the manual, then tests them as the article does from
+//! which their files come.
 
 use std::fs;
 use std::path::{Path, PathBuf};

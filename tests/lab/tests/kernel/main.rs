@@ -1,10 +1,6 @@
 //! Hosts with a kernel of their own: what namespaces cannot show. `cargo xtask lab --kernel` runs these tests.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test stops where it cannot look, and says how long it took"
-)]
+#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic and print durations")]
 
 mod balancer;
 mod crashes;

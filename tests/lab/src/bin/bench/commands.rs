@@ -1,9 +1,10 @@
-//! How long an administrator waits for `clustat`: wall time of the whole program, beside `crm_mon -1` and `pcs status` of
-//! Pacemaker on hosts of the same kind.
+//! How long an administrator waits for `clustat`: wall time of the whole program, beside `crm_mon -1` and `pcs status`
+//! of Pacemaker on hosts of the same kind.
 //!
 //! Small: three hosts with fifty services each, on the lab, also while a fence agent hangs; neither luci nor ricci runs
-//! there. Large: 32 nodes with 2,000 services, once held by a true rgmanager whose 31 fellows are away, once all at work as a
-//! status served to `clustat` by a control socket, and to `crm_mon` as a CIB in a file, because no machine holds 32 hosts. Times are taken by a small program on the host itself.
+//! there. Large: 32 nodes with 2,000 services, once held by a true rgmanager whose 31 fellows are away, once all at
+//! work as a status served to `clustat` by a control socket, and to `crm_mon` as a CIB in a file, because no machine
+//! holds 32 hosts. Times are taken by a small program on the host itself.
 
 use std::fmt::Write as _;
 use std::process::{Command, Stdio};
@@ -173,7 +174,7 @@ pub(crate) fn tell(name: &str, microseconds: &str) -> Result<()> {
     Ok(())
 }
 
-#[expect(clippy::print_stdout, reason = "the figures go to the person who asked for them")]
+#[expect(clippy::print_stdout, reason = "prints the results")]
 pub(crate) fn print(text: &str) {
     println!("{text}");
 }

@@ -1,8 +1,9 @@
-//! How soon a failure is noticed: the server is killed, its address removed, its directory unmounted, by hand, again and again.
+//! How soon a failure is noticed: the server is killed, its address removed, its directory unmounted, by hand, again
+//! and again.
 //!
-//! Our suite and Pacemaker run the same agents over the same things on one host each, at the interval of 10 s that both have by
-//! default. What is measured is the world: the next answered request, the address on the interface, the entry in the table of
-//! mounts. What the agents themselves take is read from our log and told apart.
+//! Our suite and Pacemaker run the same agents over the same things on one host each, at the interval of 10 s that both
+//! have by default. What is measured is the world: the next answered request, the address on the interface, the entry
+//! in the table of mounts. What the agents themselves take is read from our log and told apart.
 
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
@@ -18,8 +19,8 @@ use crate::stamps::{Clock, Line};
 
 /// Pacemaker may need a whole interval and the timeouts of its actions.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Between a recovery and the next failure, so that each failure meets a service at rest. Pacemaker's checks come every 10 s:
-/// the odd number lets the failures fall at other points of its interval each time.
+/// Between a recovery and the next failure, so that each failure meets a service at rest. Pacemaker's checks come every
+/// 10 s: the odd number lets the failures fall at other points of its interval each time.
 const REST: Duration = Duration::from_millis(1370);
 /// An address on its own, so that no server has to be stopped before it is put back.
 pub(crate) const ADDRESS: &str = "10.77.0.120";
@@ -40,7 +41,8 @@ pub(crate) struct Detection {
     address: Vec<f64>,
     /// What the agent's own stop and start took of it; ours only.
     address_agent: Vec<f64>,
-    /// The same stop and start, run by hand on the other host in the same round: what nobody can be faster than; ours only.
+    /// The same stop and start, run by hand on the other host in the same round: what nobody can be faster than; ours
+    /// only.
     address_alone: Vec<f64>,
     /// Unmounted → the first run of the agent about it begins; ours only.
     noticed: Vec<f64>,
@@ -60,7 +62,7 @@ pub(crate) fn measure(runs: usize, with_pacemaker: bool) -> Result<Vec<Detection
 }
 
 /// Prints them side by side.
-#[expect(clippy::print_stdout, reason = "the figures go to the person who asked for them")]
+#[expect(clippy::print_stdout, reason = "prints the results")]
 pub(crate) fn print(all: &[Detection]) {
     let row = |title: &str, values: fn(&Detection) -> &Vec<f64>| {
         let mut line = format!("{title:<58}");

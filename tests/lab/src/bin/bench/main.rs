@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-//! Measurements on the lab: `bench failover` cuts the power of the host that serves, again and again, and tells where the time
-//! until the next answer goes, for our suite and beside it for Pacemaker, if that is installed; `bench commands` tells how long
-//! commands take.
+//! Measurements on the lab: `bench failover` cuts the power of the host that serves, again and again, and tells where
+//! the time until the next answer goes, for our suite and beside it for Pacemaker, if that is installed; `bench
+//! commands` tells how long commands take.
 //!
 //! Started by `cargo xtask bench`. Reads logs of the hosts (they share one clock) and what an HTTP client gets; asks no
 //! program for its own opinion of how fast it was.
 
-#![expect(clippy::print_stdout, reason = "the figures go to the person who asked for them")]
+#![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod commands;
 mod detect;

@@ -1,7 +1,7 @@
 //! Measures a failover of rgmanager on real corosync, from its log.
 //!
-//! An agent's end is its beginning plus the run time that the runner measured, not the moment when the daemon took notice,
-//! so that what the daemon needs to notice counts as its own.
+//! An agent's end is its beginning plus the run time that the runner measured, not the moment when the daemon took
+//! notice, so that what the daemon needs to notice counts as its own.
 
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};

@@ -68,7 +68,7 @@ pub(crate) fn spread(mut values: Vec<f64>) -> String {
 }
 
 /// Prints the tables side by side, then the details of each.
-#[expect(clippy::print_stdout, reason = "the figures go to the person who asked for them")]
+#[expect(clippy::print_stdout, reason = "prints the results")]
 pub(crate) fn print(tables: &[(&str, Table)]) {
     let mut head = format!("{:<34}", "");
     for (name, table) in tables {
