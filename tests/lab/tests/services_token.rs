@@ -62,6 +62,9 @@ fn with_a_token_of_250_ms_the_service_is_back_within_5_s_and_the_others_stay_tog
     watch.finish().unwrap();
 }
 
+/// Long runs spread this many moves over their duration.
+const MOVES_MAX: u32 = 240;
+
 /// Uses processor, disk and network until it is killed.
 const LOAD: &str = "while :; do head -c 5M /dev/urandom | gzip >/var/tmp/load; sync /var/tmp/load; \
     ping -qf -c 300 -s 20000 -w 1 10.77.0.200 >/dev/null; done";
@@ -87,6 +90,7 @@ fn two_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() 
         let pause = "corosync=$(pidof corosync); kill -STOP $corosync; sleep 0.05; kill -CONT $corosync";
         cluster.lab.sh_ok(Place::Host(2), pause).unwrap();
         moves += 1;
+        std::thread::sleep(together() / MOVES_MAX);
     }
     println!("{moves} moves\n{}", detection(&cluster));
     assert_eq!(memberships(&cluster, 1), before, "the nodes lost each other\n{}", cluster.log(1));

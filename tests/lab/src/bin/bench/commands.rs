@@ -1,10 +1,9 @@
 //! How long an administrator waits for `clustat`: wall time of the whole program, beside `crm_mon -1` and `pcs status`
 //! of Pacemaker on hosts of the same kind.
 //!
-//! Small: three hosts with fifty services each, on the lab, also while a fence agent hangs; neither luci nor ricci runs
-//! there. Large: 32 nodes with 2,000 services, once held by a true rgmanager whose 31 fellows are away, once all at
-//! work as a status served to `clustat` by a control socket, and to `crm_mon` as a CIB in a file, because no machine
-//! holds 32 hosts. Times are taken by a small program on the host itself.
+//! Small: three lab hosts with fifty services each, also while a fence agent hangs. Large: 32 nodes with 2,000
+//! services, first on a real rgmanager whose 31 peers are offline, then as a simulated status (for `crm_mon`, a CIB
+//! file). A small program on the host measures the time.
 
 use std::fmt::Write as _;
 use std::process::{Command, Stdio};
@@ -21,10 +20,10 @@ use crate::{large, pacemaker};
 const HOSTS: usize = 3;
 const SERVICES: usize = 50 * HOSTS;
 const FORMING: Duration = Duration::from_secs(180);
-/// Before rgmanager joins, the agents of all services are asked whether they run here.
+/// Before rgmanager joins, it probes all services.
 const FORMING_LARGE: Duration = Duration::from_secs(600);
 const FAILOVER: Duration = Duration::from_secs(60);
-/// Of one series of runs.
+/// Timeout of one series of runs.
 const SERIES: Duration = Duration::from_secs(300);
 
 /// What is measured, and how often.
@@ -38,7 +37,7 @@ pub(crate) struct Wanted {
     without_pacemaker: bool,
 }
 
-/// A series taken on the spot, for `measure` to print.
+/// The options of one series, which runs on the host.
 #[derive(Args)]
 pub(crate) struct Series {
     #[arg(long)]
@@ -118,7 +117,7 @@ fn small(runs: usize) -> Result<()> {
     series(&cluster.lab, "clustat, a fence hangs", runs, &["clustat"])
 }
 
-/// One host holds the state of all services of 32 nodes; the others are away, and the services are not started.
+/// One host has the state of 32 nodes; the others are offline, and no service is started.
 fn true_large(runs: usize) -> Result<()> {
     let mut options = ClusterOptions::web(1);
     options.absent = large::NODES as usize - 1;

@@ -1,9 +1,7 @@
-//! How soon a failure is noticed: the server is killed, its address removed, its directory unmounted, by hand, again
-//! and again.
+//! Measures how soon a failure is repaired: a killed server, a removed address, an unmounted directory.
 //!
-//! Our suite and Pacemaker run the same agents over the same things on one host each, at the interval of 10 s that both
-//! have by default. What is measured is the world: the next answered request, the address on the interface, the entry
-//! in the table of mounts. What the agents themselves take is read from our log and told apart.
+//! rgmanager and Pacemaker run the same agents with a check interval of 10 s. Recovery is observed from outside: the
+//! next response, the address on the interface, the mount table. The agents' share is read from our log.
 
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
@@ -19,8 +17,7 @@ use crate::stamps::{Clock, Line};
 
 /// Pacemaker may need a whole interval and the timeouts of its actions.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Between a recovery and the next failure, so that each failure meets a service at rest. Pacemaker's checks come every
-/// 10 s: the odd number lets the failures fall at other points of its interval each time.
+/// Delay between a recovery and the next failure. The odd number varies the position in Pacemaker's check interval.
 const REST: Duration = Duration::from_millis(1370);
 /// An address on its own, so that no server has to be stopped before it is put back.
 pub(crate) const ADDRESS: &str = "10.77.0.120";
@@ -41,8 +38,7 @@ pub(crate) struct Detection {
     address: Vec<f64>,
     /// What the agent's own stop and start took of it; ours only.
     address_agent: Vec<f64>,
-    /// The same stop and start, run by hand on the other host in the same round: what nobody can be faster than; ours
-    /// only.
+    /// The same stop and start, run directly on the other host as a lower bound; ours only.
     address_alone: Vec<f64>,
     /// Unmounted → the first run of the agent about it begins; ours only.
     noticed: Vec<f64>,
@@ -54,7 +50,7 @@ pub(crate) struct Detection {
 pub(crate) fn measure(runs: usize, with_pacemaker: bool) -> Result<Vec<Detection>> {
     let mut all = vec![ours(runs).context("our suite")?];
     if with_pacemaker {
-        // Pacemaker needs a whole interval for each failure: whoever does not wait that long has ours.
+        // Pacemaker needs a whole interval per failure, so our results come first.
         print(&all);
         all.push(theirs(runs).context("Pacemaker")?);
     }
@@ -158,7 +154,7 @@ fn poll(lab: &Lab) -> Result<HttpPoller> {
     Ok(poller)
 }
 
-/// Does something on the host; the moment right before it, by the clock that all hosts share.
+/// Runs a script on the host and returns its start time.
 fn harm(lab: &Lab, command: &str) -> Result<f64> {
     let said = lab.sh_ok(Place::Host(1), &format!("date +%s.%N; {command}"))?;
     let first = said.lines().next().unwrap_or_default();
@@ -188,12 +184,12 @@ fn answered_after(poller: &HttpPoller, at: f64) -> Result<f64> {
 fn remove_address(lab: &Lab) -> Result<(f64, f64)> {
     let at = harm(lab, &format!("ip addr del {ADDRESS}/24 dev eth0"))?;
     let address = ADDRESS.parse()?;
-    // Looked at from outside, as often as the machine allows.
+    // Polled from outside as fast as possible.
     wait_for("the address", LIMIT, || lab.holders(address).contains(&1).then_some(()))?;
     Ok((at, epoch_s(SystemTime::now()) - at))
 }
 
-/// The agent's stop of an address that is gone and its start, without any of us.
+/// Times the agent's stop and start without a cluster manager.
 fn address_alone(lab: &Lab) -> Result<f64> {
     let said = lab.sh_ok(
         Place::Host(2),
@@ -241,13 +237,13 @@ fn agents_took(lines: &[Line], service: &str, until: f64, operations: &[&str]) -
             let number = begun.text.split(" run ").nth(1)?.split(' ').next()?;
             let ended = lines.iter().find(|line| line.text.contains(&format!("run {number} ended with")))?;
             let took: f64 = ended.text.strip_suffix(" ms")?.rsplit(' ').next()?.parse().ok()?;
-            // A server may answer before its agent has made sure of it.
+            // A server may respond before its agent exits.
             Some((took / 1000.0).min((until - begun.at).max(0.0)))
         })
         .sum()
 }
 
-/// Fails unless the promises are kept; for those who want an exit code.
+/// Fails if a limit is exceeded.
 pub(crate) fn judge(all: &[Detection]) -> Result<()> {
     let Some(ours) = all.first() else { return Ok(()) };
     for (what, values, limit) in [

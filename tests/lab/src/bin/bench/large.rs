@@ -1,5 +1,5 @@
-//! A cluster larger than a machine can hold: a status of 32 nodes and 2,000 services behind a true control socket, made
-//! into JSON once as the daemon does for each change, and the same cluster as a CIB in a file for `crm_mon`.
+//! A simulated cluster of 32 nodes and 2,000 services: a status served on a real control socket, and a CIB file for
+//! `crm_mon`.
 
 use std::fmt::Write as _;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -83,7 +83,7 @@ fn serve(socket: &Path, status: ClusterStatus) -> Result<()> {
     // Ends with the program.
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            // Whoever hangs up early is measured all the same.
+            // The client may disconnect early.
             let _ = answer(&stream, &reply);
         }
     });
@@ -105,7 +105,7 @@ fn node_name(number: u32) -> String {
     format!("node{number:02}.example.com")
 }
 
-/// Every service with three resources, as such services have.
+/// Each service has three resources, which is typical.
 fn status() -> ClusterStatus {
     let node = |number: u32| NodeStatus {
         id: NodeId(number),

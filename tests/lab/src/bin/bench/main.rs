@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-//! Measurements on the lab: `bench failover` cuts the power of the host that serves, again and again, and tells where
-//! the time until the next answer goes, for our suite and beside it for Pacemaker, if that is installed; `bench
-//! commands` tells how long commands take.
+//! Benchmarks on lab hosts, for rgmanager and Pacemaker: failover, repair of resources, and commands.
 //!
-//! Started by `cargo xtask bench`. Reads logs of the hosts (they share one clock) and what an HTTP client gets; asks no
-//! program for its own opinion of how fast it was.
+//! Started by `cargo xtask bench`. Times come from an HTTP client and from the logs of the hosts, which share one
+//! clock.
 
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
@@ -40,14 +38,14 @@ enum What {
     /// Takes one series of times, on the host where it is started.
     #[command(hide = true)]
     Time(commands::Series),
-    /// Server killed, address removed, directory unmounted: how soon it is noticed and mended.
+    /// Time to repair a killed server, a removed address and an unmounted directory.
     Detect(Detect),
 }
 
-/// How often.
+/// Options of `detect`.
 #[derive(Args)]
 struct Detect {
-    /// How often each failure is made.
+    /// Runs per kind of failure.
     #[arg(long, default_value_t = 20)]
     runs: usize,
     /// Leave Pacemaker out although it is installed.

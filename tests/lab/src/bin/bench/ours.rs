@@ -1,7 +1,6 @@
 //! Measures a failover of rgmanager on real corosync, from its log.
 //!
-//! An agent's end is its beginning plus the run time that the runner measured, not the moment when the daemon took
-//! notice, so that what the daemon needs to notice counts as its own.
+//! An agent's end is its start plus its measured run time, so that any delay in the daemon counts against the daemon.
 
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
@@ -19,7 +18,7 @@ const NEW_CLUSTER_TOKEN_MS: u64 = 3000;
 const FORMING: Duration = Duration::from_secs(60);
 const FAILOVER: Duration = Duration::from_secs(30);
 
-/// With two nodes the host that is cut, always; the other has the fence device with a delay.
+/// The host that loses power in a two-node cluster. The other one's fence device has a delay.
 const CUT_OF_TWO: usize = 1;
 
 pub(crate) fn measure(hosts: usize, token_ms: Option<u64>, runs: usize, each: bool) -> Result<Table> {
@@ -36,7 +35,7 @@ pub(crate) fn measure(hosts: usize, token_ms: Option<u64>, runs: usize, each: bo
     let mut table = Table::default();
     for number in 1..=runs {
         let owner = settled(&cluster, &poller)?;
-        // The cut falls at another point of the token's way each time.
+        // Varies the position of the token at the time of the cut.
         std::thread::sleep(Duration::from_millis(500 + 97 * u64::try_from(number)?));
         let (run, to) = cut(&cluster, &poller, owner).with_context(|| format!("run {number}"))?;
         if each {
@@ -54,7 +53,7 @@ fn say(text: &str) {
     println!("{text}");
 }
 
-/// Waits until all are members and the service answers, brings it to where it shall be cut, and says where it is.
+/// Waits until all hosts are members and the service responds on a suitable host. Returns that host.
 fn settled(cluster: &Cluster, poller: &HttpPoller) -> Result<usize> {
     let all: Vec<usize> = (1..=cluster.options.hosts).collect();
     for &host in &all {

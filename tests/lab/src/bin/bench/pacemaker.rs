@@ -149,7 +149,7 @@ pub(crate) fn online(lab: &Lab, hosts: usize, via: usize) -> Result<()> {
         .with_context(|| overview(lab, via))
 }
 
-/// So many resources that do nothing.
+/// Configures `count` dummy resources.
 pub(crate) fn configure_dummies(lab: &Lab, count: usize) -> Result<()> {
     let resources = (1..=count).fold(String::new(), |mut all, number| {
         let _ = write!(all, "<primitive id=\"s{number:03}\" class=\"ocf\" provider=\"heartbeat\" type=\"Dummy\"/>");
@@ -195,8 +195,7 @@ fn configure(lab: &Lab, hosts: usize) -> Result<()> {
     }
     write_web(&mut resources)?;
     let policy = if hosts == 2 { "ignore" } else { "stop" };
-    // Without a threshold it does not do its actions one by one when the machine is busy with other things: that would
-    // measure the machine.
+    // Without a load threshold, Pacemaker does not throttle its actions on a busy machine.
     let options = format!(
         "<crm_config><cluster_property_set id=\"cib-bootstrap-options\">\
          <nvpair id=\"p1\" name=\"stonith-enabled\" value=\"true\"/>\
@@ -237,7 +236,7 @@ fn write_web(resources: &mut String) -> Result<()> {
 
 /// Sets a section of the configuration.
 fn put(lab: &Lab, scope: &str, xml: &str) -> Result<()> {
-    // Two forms are told apart by the tool: a section that is missing yet must be allowed to be made.
+    // `--allow-create` is needed if the section does not exist yet.
     let words = ["cibadmin", "--modify", "--allow-create", "--scope", scope, "--xml-text", xml];
     let done = lab.exec(Place::Host(1), &words)?;
     anyhow::ensure!(done.ok(), "cibadmin --scope {scope}: {}{}", done.stdout, done.stderr);
@@ -252,7 +251,7 @@ fn attributes(id: &str, values: &[(&str, String)]) -> String {
     format!("<instance_attributes id=\"{id}-a\">{pairs}</instance_attributes>")
 }
 
-/// Waits until all are there and everything runs; says who serves.
+/// Waits until all hosts are online and all resources run. Returns the owner.
 fn settled(lab: &Lab, hosts: usize, via: usize, poller: &HttpPoller) -> Result<usize> {
     online(lab, hosts, via)?;
     let calm = || is_calm(lab, via);
