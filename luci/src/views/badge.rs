@@ -47,7 +47,7 @@ impl Kind {
     fn icon(self) -> &'static str {
         match self {
             Self::Ok => r#"<path d="M3 8.5 6.5 12 13 4.5"/>"#,
-            Self::Off => r#"<rect x="4" y="4" width="8" height="8" rx="1"/>"#,
+            Self::Off => r#"<circle cx="8" cy="8" r="4"/>"#,
             Self::Busy => r#"<path d="M13 8a5 5 0 1 1-1.6-3.7M13 2v3h-3"/>"#,
             Self::Unknown => r#"<path d="M5.5 6a2.5 2.5 0 1 1 3.6 2.2C8.3 8.6 8 9 8 10M8 12.6v.4"/>"#,
             Self::Warn => r#"<path d="M8 2.5 14.5 13.5h-13zM8 6.5v3.5M8 11.7v.3"/>"#,

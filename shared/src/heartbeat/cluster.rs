@@ -179,9 +179,7 @@ fn fate_of_part(entry: &Entry) -> (Outcome, String) {
         "cluster" => (Outcome::Used, "name of the cluster"),
         "logfacility" if FACILITIES.contains(&entry.word()) => (Outcome::Used, "corosync logs to this facility"),
         "logfacility" => (Outcome::Dropped, "corosync does not have this facility"),
-        "bcast" | "udp" | "ucast" | "ucast6" | "mcast" | "mcast6" => {
-            (Outcome::Translated, "nodes connect to the addresses of their names")
-        }
+        "bcast" | "udp" | "ucast" | "ucast6" | "mcast" | "mcast6" => (Outcome::Translated, "nodes connect by hostname"),
         "serial" => (Outcome::Dropped, "corosync has no serial links"),
         "tipc" | "rds" => (Outcome::Dropped, "corosync does not support this kind of link"),
         "warntime" => (Outcome::Dropped, "corosync logs late messages automatically"),

@@ -63,8 +63,7 @@ fn ask_about_fencing(entries: &[Entry], report: &mut Report) {
     const DEFAULT: &str = "no fence method; the services of a failed node stay down until you run fence_ack_manual";
     let stonith = entries.iter().rev().find(|entry| matches!(entry.name, "stonith" | "stonith_host"));
     let Some(entry) = stonith else {
-        let text =
-            "How is a failed node powered off? Heartbeat started its services elsewhere without this.".to_owned();
+        let text = "How is a failed node powered off? Heartbeat failed over without fencing.".to_owned();
         return report.ask(File::HaCf.whole(), "fencing", text, DEFAULT);
     };
     let plugin = entry.words().get(usize::from(entry.name == "stonith_host")).map_or("", String::as_str);

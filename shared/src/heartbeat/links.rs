@@ -57,12 +57,7 @@ pub(super) fn read(entries: &[Entry]) -> Vec<Link> {
 pub(super) fn report_links(links: &[Link], nodes: usize, report: &mut Report) {
     let Some(first) = links.first() else {
         let text = "ha.cf has no link between the nodes; Heartbeat does not start".to_owned();
-        return report.warning(
-            File::HaCf.whole(),
-            "link-missing",
-            text,
-            "nodes connect to the addresses of their names",
-        );
+        return report.warning(File::HaCf.whole(), "link-missing", text, "nodes connect by hostname");
     };
     let are_all_reached = links.iter().any(|link| link.is_shared);
     for link in links.iter().filter(|link| !are_all_reached && link.unicasts > 0 && link.unicasts + 1 == nodes) {

@@ -203,7 +203,7 @@ pub(crate) async fn delete_form(
             "Stops the service and removes it from the configuration with its own resources. Shared resources are \
                 kept."
                 .into(),
-            "To undo this, restore the current configuration version under Configure.".into(),
+            "To undo this, restore the previous configuration version under Configure.".into(),
         ],
         action: format!("{back}/delete"),
         button: format!("Delete {name}"),
