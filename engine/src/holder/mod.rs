@@ -125,8 +125,9 @@ impl Holder {
     /// No agent starts, stops or changes resources on this node, and none is about to.
     pub(crate) fn is_steady(&self) -> bool {
         self.held.values().all(|held| match &held.work {
-            Work::Starting { .. } | Work::Stopping { .. } | Work::Moving { .. } => false,
-            Work::Preparing { walk, .. } | Work::Ready(Ready { walk, .. }) => {
+            Work::Starting { .. } | Work::Stopping { .. } => false,
+            // After a failed migration, `Moving` lasts until an operator disables the service.
+            Work::Moving { walk, .. } | Work::Preparing { walk, .. } | Work::Ready(Ready { walk, .. }) => {
                 walk.current.is_none() && walk.todo.is_empty()
             }
             Work::Running(running) => running.change.is_none() && running.queue.is_empty(),

@@ -34,10 +34,19 @@ fn a_migration_that_waits_for_a_start_is_not_forgotten() {
     assert!(verdict.violation.is_none(), "{}", describe(&verdict));
 }
 
+fn assert_passes_with_targets(seed: u64) {
+    let verdict = run_seed(seed, Options { targets: true, ..Options::default() });
+    assert!(verdict.violation.is_none(), "{}; with --targets", describe(&verdict));
+}
+
 #[test]
 fn service_does_not_stop_for_a_node_where_an_exclusive_service_is_about_to_start() {
-    let verdict = run_seed(4464, Options { targets: true, ..Options::default() });
-    assert!(verdict.violation.is_none(), "{}; with --targets", describe(&verdict));
+    assert_passes_with_targets(4464);
+}
+
+#[test]
+fn daemon_restarts_after_a_failed_migration() {
+    assert_passes_with_targets(8403);
 }
 
 #[test]
