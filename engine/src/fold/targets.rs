@@ -32,7 +32,12 @@ impl Replicated {
             };
             folded.fact(at, Subject::Node(name.clone()), severity, FactKind::ResourceFailed, text, None);
         }
-        if changed.iter().any(|target| target.reached) && self.members.get(&from).is_some_and(|member| member.clean) {
+        if changed.iter().any(|target| target.reached)
+            && let Some(member) = self.members.get_mut(&from).filter(|member| member.clean)
+        {
+            // This also covers starts that were decided but not delivered yet.
+            self.joins += 1;
+            member.joined = self.joins;
             self.note_newcomer(conf, from);
         }
     }

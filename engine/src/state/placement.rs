@@ -177,9 +177,10 @@ fn candidates(conf: &Conf, service: &Service, record: &Record, online: &[NodeId]
     if let Some(sights) = load.sights {
         let targets = conf.targets_of(service);
         found.iter_mut().for_each(|(reaches, .., node)| *reaches = Reverse(sights.reaches(*node, &targets)));
-        // A node that has not reported yet ranks the same as the worst one that has.
-        let least = found.iter().filter_map(|(reaches, ..)| reaches.0).min();
-        found.iter_mut().for_each(|(reaches, ..)| *reaches = Reverse(reaches.0.or(least)));
+        // A node that has not reported yet ranks the same as the best one that has. If it turns out worse,
+        // the service follows its targets; nothing would bring it back to a node that was skipped.
+        let most = found.iter().filter_map(|(reaches, ..)| reaches.0).max();
+        found.iter_mut().for_each(|(reaches, ..)| *reaches = Reverse(reaches.0.or(most)));
     }
     found
 }

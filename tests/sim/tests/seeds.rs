@@ -50,6 +50,11 @@ fn daemon_restarts_after_a_failed_migration() {
 }
 
 #[test]
+fn preferred_node_is_not_skipped_before_it_has_reported_its_targets() {
+    assert_passes_with_targets(8422);
+}
+
+#[test]
 fn a_seed_runs_the_same_every_time() {
     for seed in 0..20 {
         let (first, second) = (run_seed(seed, Options::default()), run_seed(seed, Options::default()));
