@@ -62,7 +62,7 @@ impl Agenda {
             *self = Self::default();
             return state.services.keys().cloned().collect();
         }
-        if !self.changed.is_empty() {
+        if !self.changed.is_empty() || self.next_due().is_some_and(|at| at <= now) {
             self.changed.append(&mut self.waiting);
         }
         let changed = &self.changed;

@@ -55,6 +55,11 @@ fn preferred_node_is_not_skipped_before_it_has_reported_its_targets() {
 }
 
 #[test]
+fn timed_move_updates_the_services_that_wait_for_the_same_node() {
+    assert_passes_with_targets(10804);
+}
+
+#[test]
 fn a_seed_runs_the_same_every_time() {
     for seed in 0..20 {
         let (first, second) = (run_seed(seed, Options::default()), run_seed(seed, Options::default()));

@@ -96,7 +96,7 @@ fn main() -> anyhow::Result<ExitCode> {
         found.violations.len()
     )?;
     if let Some(first) = found.violations.first() {
-        writeln!(out, "look at it: sim --seed {} --trace", first.seed)?;
+        writeln!(out, "to reproduce, add: --seed {} --trace", first.seed)?;
     }
     Ok(if found.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
