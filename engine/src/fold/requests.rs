@@ -91,8 +91,9 @@ impl Replicated {
     fn admit(&self, conf: &Conf, from: NodeId, command: &Command) -> Handling {
         let Some(service) = command.service() else { return self.admit_cluster_command(conf, command) };
         // A service that failed to stop before it was removed from cluster.conf can still be disabled; otherwise it
-        // would never be removed.
-        let gone = conf.service(service).is_none() && !matches!(command, Command::Disable { .. });
+        // would never be removed. A frozen one must be unfrozen first, which older releases refuse.
+        let unfreezes = matches!(command, Command::Unfreeze { .. }) && self.protocol() >= 7;
+        let gone = conf.service(service).is_none() && !matches!(command, Command::Disable { .. }) && !unfreezes;
         let Some(record) = self.services.get(service).filter(|_| !gone) else {
             return refuse(ResultCode::NoService, sentence!("{service} is not in cluster.conf", service));
         };

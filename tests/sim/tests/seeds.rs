@@ -60,6 +60,11 @@ fn timed_move_updates_the_services_that_wait_for_the_same_node() {
 }
 
 #[test]
+fn frozen_service_that_was_removed_and_failed_to_stop_can_be_disabled() {
+    assert_passes_with_targets(17040);
+}
+
+#[test]
 fn a_seed_runs_the_same_every_time() {
     for seed in 0..20 {
         let (first, second) = (run_seed(seed, Options::default()), run_seed(seed, Options::default()));
