@@ -92,13 +92,14 @@ fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize) -> Result<(Failover
     let membership = must(&corosync, "A new membership", &name)?;
     let fence_begins = must(&logs, &format!("fencing node {name}"), "the survivors")?;
     let fence_took = took_ms(&logs, &format!("fence {name} success"))?;
-    let fenced = fence_begins + fence_took / 1000.0;
+    let fence_known = must(&logs, &format!("{name} was fenced"), "the survivors")?;
+    // journald stamps a line when it reads it, which can be some milliseconds late.
+    let fenced = (fence_begins + fence_took / 1000.0).min(fence_known);
     let address = AgentRun::find(&here, "ip:")?;
     let web = AgentRun::find(&here, "apache:")?;
     let at = |text: &str| must(&logs, text, "the survivors");
     let known = at(&format!("{name} stopped responding"))?;
     let decided = at(&format!("Fencing {name} from"))?;
-    let fence_known = at(&format!("{name} was fenced"))?;
     let start_decided = at("Starting service service:web on")?;
     let details = vec![
         ("new membership -> known to rgmanager", known - membership),
