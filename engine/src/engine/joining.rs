@@ -280,7 +280,7 @@ impl Engine {
         self.joining.buffer.clear();
         self.joining.own_hello_seen = false;
         self.joining.ready_sent = None;
-        if let Departure::Leaving { announced } = &mut self.departure {
+        if let Departure::Leaving { announced } | Departure::Restarting { announced } = &mut self.departure {
             *announced = false;
         }
         self.holder.stop_all(&mut out.actions);
