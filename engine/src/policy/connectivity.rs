@@ -28,7 +28,10 @@ impl ServiceView<'_> {
             return None;
         }
         let mut soonest: Option<Time> = None;
-        for (node, _) in rank(self.conf, service, self.record, self.takers, load) {
+        let mut ranked = rank(self.conf, service, self.record, self.takers, load);
+        // A move that is being prepared keeps its destination.
+        ranked.sort_by_key(|(node, _)| self.record.preparation.is_none_or(|it| it.on != *node));
+        for (node, _) in ranked {
             let more = |here: u32, there: u32| there > here;
             let Some(since) = sights.since(&targets, (holder, node), more) else { continue };
             let due = since.plus_ms(rules.hold_ms).max(self.may_move_at(node, now));
