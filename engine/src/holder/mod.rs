@@ -231,8 +231,9 @@ impl Holder {
         if let Some(left) = state.and_then(|(state, _)| state.leftovers.get(name)).filter(|_| duty != Duty::Foreign) {
             held.report_cleared(left, said);
         }
-        // The next change of a running service starts when the previous one is complete.
-        if held.work.walk().map_or(was_walking, Walk::is_waiting) {
+        // The next change of a running service starts when the previous one is complete. A change that has just begun
+        // may have altered the stopped parts, which must be reported.
+        if held.work.walk().map_or(was_walking, |walk| !was_walking || walk.is_waiting()) {
             self.noted.insert(name.clone());
         }
         // Resources that wait for their next attempt are kept.
