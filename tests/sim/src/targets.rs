@@ -39,7 +39,7 @@ impl View {
 
     /// How many of these targets the node had reported as reachable at the given time.
     fn count(&self, targets: &[&str], at: u64) -> Option<usize> {
-        let said = self.said.iter().rev().find(|(from, _)| *from <= at)?;
+        let said = self.said.iter().rev().find(|(from, _)| *from <= at).filter(|(_, said)| !said.is_empty())?;
         Some(said.1.iter().filter(|(name, reached)| **reached && targets.contains(&name.as_str())).count())
     }
 }
@@ -93,7 +93,8 @@ impl Sim {
     /// A daemon has started: its driver begins to probe the targets.
     pub(crate) fn begin_to_look(&mut self, id: NodeId) {
         if let Some(node) = self.nodes.get_mut(&id) {
-            node.view.said.clear();
+            // Decisions that were based on earlier reports may still be delivered.
+            node.view.said.push((self.now, BTreeMap::new()));
         }
         self.plan_look(id, FIRST_MS);
     }

@@ -65,6 +65,21 @@ fn frozen_service_that_was_removed_and_failed_to_stop_can_be_disabled() {
 }
 
 #[test]
+fn stopped_parts_are_reported_when_a_new_configuration_changes_them() {
+    assert_passes_with_targets(22952);
+}
+
+#[test]
+fn prepared_move_keeps_its_destination() {
+    assert_passes_with_targets(39636);
+}
+
+#[test]
+fn restart_is_announced_again_after_a_lost_partition() {
+    assert_passes_with_targets(38620);
+}
+
+#[test]
 fn a_seed_runs_the_same_every_time() {
     for seed in 0..20 {
         let (first, second) = (run_seed(seed, Options::default()), run_seed(seed, Options::default()));
