@@ -115,6 +115,8 @@ impl Sim {
                     || self.has_known_exclusive_service()
                     // A service that has been flapping stays in place.
                     || record.target_moves.len() > 1
+                    // Nodes stop reporting their targets when a member of an older release joins.
+                    || (state.protocol() < 4 && matches!(record.reason, Reason::Placed { targets: Some(_), .. }))
                     || !placed_by_policy(&record.reason);
                 // A move would stop the service, and it could not start again.
                 (here < best && !kept_by_rule && !waits_for_dependency(state, service))
