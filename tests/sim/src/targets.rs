@@ -146,7 +146,8 @@ impl Sim {
             });
         }
         let targets = conf.service(service).map(|service| conf.targets_of(service)).unwrap_or_default();
-        if !self.was_better(more, &targets) {
+        // The move may have been decided just before a new configuration changed the targets of the service.
+        if targets.len() == more.targets as usize && !self.was_better(more, &targets) {
             self.violate(|| format!("{service} moves to {}, which has not been better than {}", more.node, more.other));
         }
     }
