@@ -1,4 +1,8 @@
-//! How long the token of the ring has been away, as measured by corosync. For a single thread that polls it.
+//! How long the token of the ring has been away, for a single thread that polls it.
+//!
+//! Watches the count of received tokens, because corosync updates `time_since_token_last_received` only every 1.5 s.
+
+use std::time::Instant;
 
 use super::ffi::{CallError, Cmap, Map, Value};
 
@@ -6,6 +10,9 @@ use super::ffi::{CallError, Cmap, Map, Value};
 pub struct TokenWatch {
     statistics: Cmap,
     conf: Cmap,
+    tokens: u64,
+    /// When `tokens` was first seen.
+    since: Instant,
 }
 
 /// One sample.
@@ -13,21 +20,27 @@ pub struct TokenWatch {
 pub struct TokenSeen {
     /// Time since the token was last here, excluding the time that members hold it.
     pub late_ms: u64,
-    /// How many times corosync has gathered members for a new ring.
-    pub gatherings: u64,
+    /// How many times corosync has formed a new ring.
+    pub rings: u64,
 }
 
 impl TokenWatch {
     pub fn open() -> Result<Self, CallError> {
-        Ok(Self { statistics: Cmap::open(Map::Stats)?, conf: Cmap::open(Map::Conf)? })
+        Ok(Self { statistics: Cmap::open(Map::Stats)?, conf: Cmap::open(Map::Conf)?, tokens: 0, since: Instant::now() })
     }
 
-    pub fn look(&self) -> Result<TokenSeen, CallError> {
-        let away_ms = number(&self.statistics, "stats.srp.time_since_token_last_received")?;
-        let gatherings = number(&self.statistics, "stats.srp.gather_entered")?;
+    pub fn look(&mut self) -> Result<TokenSeen, CallError> {
+        // Taken before the query, so that a delay of this thread is not mistaken for a late token.
+        let mut away_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let tokens = number(&self.statistics, "stats.srp.orf_token_rx")?;
+        if tokens != self.tokens {
+            (self.tokens, self.since, away_ms) = (tokens, Instant::now(), 0);
+        }
+        // A new ring is committed before its first token is sent.
+        let rings = number(&self.statistics, "stats.srp.commit_entered")?;
         // How long an idle member holds the token. It changes with the token timeout while corosync runs.
         let hold_ms = number(&self.conf, "runtime.config.totem.hold")?;
-        Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), gatherings })
+        Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), rings })
     }
 
     /// The average latency of the slowest connected link.

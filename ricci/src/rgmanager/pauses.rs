@@ -38,16 +38,16 @@ fn run(path: PathBuf, on_late: &dyn Fn()) {
     let mut recorder = Recorder { pauses: read(&path).unwrap_or_default(), path, ..Recorder::default() };
     recorder.pauses.virtual_machine = is_virtual_machine();
     loop {
-        if let Ok(watch) = TokenWatch::open() {
+        if let Ok(mut watch) = TokenWatch::open() {
             recorder.before = None;
-            while sample(&watch, &mut recorder, on_late).is_ok() {}
+            while sample(&mut watch, &mut recorder, on_late).is_ok() {}
         }
         std::thread::sleep(RETRY);
     }
 }
 
 /// Takes one sample of each delay and waits until the next is due.
-fn sample(watch: &TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn()) -> Result<(), CallError> {
+fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn()) -> Result<(), CallError> {
     let asked = Instant::now();
     let seen = watch.look()?;
     recorder.delays.corosync.add(millis(asked.elapsed()));
@@ -97,7 +97,7 @@ impl Recorder {
             }
             before => {
                 // A wait that ended in a new ring is not a pause: a node failed or joined.
-                if let Some(before) = before.filter(|before| before.gatherings == seen.gatherings) {
+                if let Some(before) = before.filter(|before| before.rings == seen.rings) {
                     self.delays.token.add(before.late_ms);
                     self.has_news |= self.pauses.add(day, u32::try_from(before.late_ms).unwrap_or(u32::MAX));
                 }
@@ -130,7 +130,7 @@ mod tests {
     fn a_late_token_is_a_pause_and_a_lost_one_is_not() {
         let folder = tempfile::tempdir().unwrap();
         let mut recorder = Recorder { path: folder.path().join("pauses.json"), ..Recorder::default() };
-        let seen = |late_ms, gatherings| TokenSeen { late_ms, gatherings };
+        let seen = |late_ms, rings| TokenSeen { late_ms, rings };
         for look in [seen(0, 1), seen(40, 1), seen(140, 1), seen(0, 1), seen(240, 1), seen(490, 2), seen(0, 2)] {
             recorder.take(look, 3);
         }

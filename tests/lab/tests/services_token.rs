@@ -99,9 +99,11 @@ fn two_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() 
 }
 
 #[test]
-fn fence_device_is_queried_before_the_node_is_declared_lost() {
+fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
     let cluster = Cluster::boot(ClusterOptions { token_ms: 5000, ..ClusterOptions::web(3) }).unwrap();
     cluster.formed().unwrap();
+    // An idle token rests for 0.94 s, so this delays it by 0.3 to 1.5 s.
+    cluster.lab.sh_ok(Place::Host(3), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync; sleep 1").unwrap();
     cluster.lab.power_off(1).unwrap();
     let log = lab::wait_for("fencing", SOON, || Some(cluster.log(2)).filter(|log| log.contains("fence node1 success")));
     let log = log.unwrap();
@@ -109,4 +111,12 @@ fn fence_device_is_queried_before_the_node_is_declared_lost() {
     let queries: Vec<_> = before.lines().filter(|line| line.contains("all links to node1 are down")).collect();
     assert!(matches!(queries[..], [line] if line.ends_with(": off")), "{log}");
     assert!(!cluster.log(3).contains("all links to node1"));
+
+    // The record is written once a minute.
+    let longest_pause = || {
+        let json = cluster.lab.sh(Place::Host(2), "clustat --detection -o json").ok()?.stdout;
+        serde_json::from_str::<serde_json::Value>(&json).ok()?["longest_pause_ms"].as_u64()
+    };
+    let pause_ms = lab::wait_for("the record of pauses", SOON, longest_pause).unwrap();
+    assert!((200..2500).contains(&pause_ms), "{pause_ms}");
 }
