@@ -66,7 +66,7 @@ impl ClusterLine {
             expected: status.and_then(|s| s.quorum.votes_expected).map_or_else(unknown, |v| v.to_string()),
             nodes: counts.map_or_else(
                 || format!("unknown ({nodes_known} nodes)"),
-                |[joined, all, ..]| format!("{joined}/{all}"),
+                |[joined, all, ..]| format!("{joined} of {all} joined"),
             ),
             services: counts.map_or_else(unknown, |[.., started, all]| format!("{started} of {all} running")),
             conf_version: status.and_then(|s| s.conf.as_ref()).map_or_else(unknown, |conf| conf.version.to_string()),

@@ -757,7 +757,7 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
     let text = browser.get("/clusters/alpha/nodes/node3").await.text();
     assert!(text.contains("bmc3 (fence_ipmilan): exit 1, 2100 ms. Unable to connect/login"), "{text}");
     let page = browser.get("/clusters").await;
-    assert!(page.text().contains("Needs attention") && page.text().contains("2/3"), "{}", page.text());
+    assert!(page.text().contains("Needs attention") && page.text().contains("2 of 3 joined"), "{}", page.text());
     // Manual confirmation requires typing the name.
     let acknowledge = "/clusters/alpha/nodes/node3/acknowledge-fence";
     let answer = browser.submit(acknowledge, acknowledge, &[("confirmed", "yes"), ("type-name", "node1")]).await;

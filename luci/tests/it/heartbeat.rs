@@ -63,7 +63,7 @@ async fn files_without_nodes_offer_no_cluster() {
     let luci = TestApp::new().await;
     let mut browser = luci.login("anna", Role::Administrator).await;
     let checked = browser.submit(PAGE, PAGE, &[("ha-cf", "deadtime 30\n"), ("do", "create")]).await;
-    assert!(checked.body.contains("names no nodes"), "{}", checked.text());
+    assert!(checked.body.contains("lists no nodes"), "{}", checked.text());
     assert!(!checked.body.contains("submit-create"), "{}", checked.text());
 }
 
