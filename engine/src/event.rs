@@ -47,6 +47,8 @@ pub enum Event {
     RunFinished { id: RunId, code: Option<i32>, output: String },
     /// A fence method that the engine started has finished.
     FenceFinished { id: FenceId, succeeded: bool, devices: Vec<FenceDeviceRun> },
+    /// The fence devices of a silent member report that it is off. It is fenced all the same, but cannot fence back.
+    FoundOff { node: NodeId },
     /// An operator runs `fence_node` on this node. Followed by `FencedByHand`.
     FencingByHand { victim: NodeId },
     /// The fence methods that were tried, in order. The last one determines the result.

@@ -32,6 +32,7 @@ impl Engine {
         let local = Local {
             now,
             losses: &self.losses,
+            found_off: &self.found_off,
             flights: &self.flights,
             ring: &self.ring.members,
             service_link_works: self.serves_clients(),

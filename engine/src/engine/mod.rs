@@ -87,6 +87,8 @@ pub struct Engine {
     view_at: Time,
     pub(crate) holder: Holder,
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
+    /// When a node was last found off, unless it has joined since.
+    found_off: BTreeMap<NodeId, Time>,
     /// As of the last event; `None`: not joined, or every service must be examined.
     conditions: Option<Conditions>,
     agenda: Agenda,
@@ -147,6 +149,7 @@ impl Engine {
             view_at: Time(0),
             holder: Holder::default(),
             losses: BTreeMap::new(),
+            found_off: BTreeMap::new(),
             conditions: None,
             agenda: Agenda::everything(),
             flights: Flights::default(),
@@ -264,6 +267,9 @@ impl Engine {
             Event::FenceFinished { id, succeeded, devices } => {
                 self.handle_fence_finished(now, id, succeeded, devices, out)
             }
+            Event::FoundOff { node } => {
+                self.found_off.insert(node, now);
+            }
             Event::FencingByHand { victim } => self.handle_fencing_by_hand(victim, out),
             Event::FencedByHand { victim, tried } => self.handle_fenced_by_hand(now, victim, tried),
             Event::RequestReceived { request } => self.handle_request(now, request, out),
@@ -334,6 +340,7 @@ impl Engine {
             self.joining.state_holders.remove(&member.node);
             self.outlook.members.forget(member.node);
         }
+        self.found_off.retain(|node, _| joined.iter().all(|member| member.node != *node));
         // When a lost node returns, it stays lost until it has reported what it runs, and its grace period continues.
         let gone: Vec<NodeId> = left
             .iter()

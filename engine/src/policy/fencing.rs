@@ -26,6 +26,9 @@ pub const HEAD_START_MS: u64 = 2_000;
 /// own fence devices. By then the other half, which can serve its clients, has finished.
 pub const NO_LINK_WAIT_MS: u64 = 15_000;
 
+/// How long a report that a node is off counts: a node needs longer to boot and to become able to fence.
+const FOUND_OFF_MS: u64 = 30_000;
+
 pub(crate) fn plan_fencing(state: &Replicated, conf: &Conf, local: &Local<'_>, plan: &mut Plan) {
     for (&id, lost) in &state.lost {
         let flights = [Flight::Node(id), Flight::Fence(id, lost.attempt + 1)];
@@ -137,7 +140,7 @@ fn next_attempt(state: &Replicated, victim: NodeId, lost: &Lost, methods: usize)
 
 /// Two equal halves must not fence each other at once: the half with fewer services waits, or with equal numbers the
 /// one without the lowest node ID. An administrator's own `delay` on a fence device disables this. A half that
-/// clients cannot reach waits longer.
+/// clients cannot reach waits longer. No half waits for one that is off.
 fn head_start_ms(state: &Replicated, conf: &Conf, local: &Local<'_>) -> u64 {
     let gone: Vec<NodeId> = state.lost.iter().filter(|(_, lost)| !lost.startup).map(|(&id, _)| id).collect();
     let here: Vec<NodeId> = state.members.keys().copied().collect();
@@ -146,7 +149,8 @@ fn head_start_ms(state: &Replicated, conf: &Conf, local: &Local<'_>) -> u64 {
     let services = |nodes: &[NodeId]| {
         state.services.values().filter(|record| record.holder.is_some_and(|holder| nodes.contains(&holder))).count()
     };
-    if votes(&gone) != votes(&here) {
+    let is_off = |id: &NodeId| local.found_off.get(id).is_some_and(|at| local.now < at.plus_ms(FOUND_OFF_MS));
+    if votes(&gone) != votes(&here) || gone.iter().all(is_off) {
         return 0;
     }
     let blind_ms = if local.service_link_works {

@@ -89,6 +89,8 @@ pub(crate) struct LossSeen {
 pub(crate) struct Local<'a> {
     pub(crate) now: Time,
     pub(crate) losses: &'a BTreeMap<NodeId, LossSeen>,
+    /// When the fence devices of a node reported that it is off.
+    pub(crate) found_off: &'a BTreeMap<NodeId, Time>,
     pub(crate) flights: &'a Flights,
     /// The nodes in the corosync ring.
     pub(crate) ring: &'a [NodeId],

@@ -164,6 +164,7 @@ impl<'a> Imagined<'a> {
                 &Local {
                     now: self.now,
                     losses: &self.losses,
+                    found_off: &BTreeMap::new(),
                     flights: &Flights::default(),
                     ring: &self.ring,
                     service_link_works: self.engine.serves_clients(),

@@ -320,6 +320,16 @@ impl Sim {
         self.later(duration, Task::FenceEnd { by, pid, id, succeeded: !fails, devices });
     }
 
+    pub(crate) fn query_power(&mut self, node: NodeId) {
+        let is_broken = self.broken_fences.contains(&None) || self.broken_fences.contains(&Some(node));
+        let is_off = self.nodes.get(&node).is_some_and(|node| !node.power);
+        let asker = self.nodes.iter().find(|(id, other)| **id != node && other.daemon.is_some() && !other.frozen);
+        if let Some((&by, _)) = asker.filter(|_| is_off && !is_broken) {
+            self.tell(|| format!("world: the fence device of n{node} reports to n{by} that it is off"));
+            self.happen(by, Event::FoundOff { node });
+        }
+    }
+
     /// Whether this device fails for the node, because of a wrong password or because the scenario broke it.
     fn is_broken(&self, by: NodeId, device: &FenceInstance) -> bool {
         let said = |node: Option<NodeId>| self.broken_devices.contains(&(node, device.device.clone()));

@@ -236,6 +236,7 @@ impl<'a> Talk<'a> {
             group(vec![other]),
             group(vec![own, other]),
             Event::ServiceLinkChanged { works: false },
+            Event::FoundOff { node: NodeId(2) },
             Event::LeaveRequested,
             Event::RestartRequested,
             Event::CorosyncLost,

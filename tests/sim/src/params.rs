@@ -45,6 +45,8 @@ pub struct Params {
     pub notices: bool,
     /// The kernel's reports of lost addresses and mounts are conclusive.
     pub notices_certain: bool,
+    /// Fence devices report the power status.
+    pub power_status: bool,
 }
 
 impl Params {
@@ -78,6 +80,7 @@ impl Params {
             fence_leaves_off_permille: 0,
             notices: true,
             notices_certain: false,
+            power_status: false,
         }
     }
 
@@ -124,6 +127,7 @@ impl Params {
             notices: rng.chance(500),
             // Uses a copy of the generator, so that existing seeds are unaffected.
             notices_certain: rng.clone().chance(500),
+            power_status: rng.clone().below(2) == 0,
         }
     }
 

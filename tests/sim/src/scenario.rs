@@ -17,7 +17,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use engine::{ConfText, Operation, law};
+use engine::{ConfText, Event, Operation, law};
 use shared::ids::{NodeId, NodeName, ResourceName, ServiceName};
 use shared::status::Command;
 use shared::why::Assumption;
@@ -225,6 +225,11 @@ impl Stage<'_> {
                 sim.tell(|| format!("world: {} cut from the network", nodes.join(" and ")));
                 let nodes = nodes.iter().map(|node| parse_node(node)).collect::<Result<Vec<_>>>()?;
                 sim.split(nodes.into_iter().map(|node| (node, side)).collect());
+            }
+            ["devices", "report", "power"] => sim.params.power_status = true,
+            ["device", "reports", node, "off", "to", by] => {
+                sim.tell(|| format!("world: the fence device of {node} wrongly reports to {by} that it is off"));
+                sim.happen(parse_node(by)?, Event::FoundOff { node: parse_node(node)? });
             }
             ["unplug", node] => sim.unplug(parse_node(node)?),
             ["target", target, word @ ("lost" | "reached"), ref nodes @ ..] => {

@@ -61,6 +61,8 @@ pub enum Task {
         /// The devices that were tried, and whether each succeeded.
         devices: Vec<(String, bool)>,
     },
+    /// The only other node queries the fence devices of a node that is not responding.
+    QueryPower(NodeId),
     /// `fence_node` on a node exits.
     ByHandEnd {
         by: NodeId,
@@ -413,6 +415,7 @@ impl Sim {
             Task::RunEffect(node, key) => self.run_effect(node, key),
             Task::RunEnd(node, key) => self.run_end(node, key),
             Task::FenceEffect { victim, boots, waited_on } => self.fence_effect(victim, boots, waited_on),
+            Task::QueryPower(node) => self.query_power(node),
             Task::ByHandEnd { by, pid, victim, tried } => self.by_hand_end(by, pid, victim, tried),
             Task::FenceEnd { by, pid, id, succeeded, devices } => self.fence_end(by, pid, id, succeeded, devices),
             Task::Boot(node) => self.boot(node),
@@ -806,6 +809,9 @@ impl Sim {
         node.daemon = None;
         self.cpg.stop(id);
         self.tell(|| format!("world: n{id} loses power"));
+        if self.params.two_node && self.params.power_status {
+            self.later(self.params.token_loss_ms.0 / 2, Task::QueryPower(id));
+        }
         self.apply_sides();
         self.network_changed();
     }
@@ -896,7 +902,7 @@ impl Task {
             | Self::StartCorosync(node)
             | Self::StopCorosync(node)
             | Self::StartDaemon(node) => Some(*node),
-            Self::FenceEffect { .. } | Self::Boot(_) => None,
+            Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) => None,
         }
     }
 }
