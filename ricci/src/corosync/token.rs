@@ -1,18 +1,29 @@
 //! How long the token of the ring has been away, for a single thread that polls it.
 //!
 //! Watches the count of received tokens, because corosync updates `time_since_token_last_received` only every 1.5 s.
+//!
+//! Sends no request while the membership changes: corosync would poll it without sleeping, at real-time priority,
+//! until the change is complete (docs/reference/corosync-events.md).
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::ffi::{CallError, Cmap, Map, Value};
+use super::ffi::{CallError, Cmap, Map, Synchronization, Value, VoteQuorum};
+
+/// Sampling resumes after this time even if no end of the change was reported.
+const CHANGE_MAX: Duration = Duration::from_secs(120);
 
 /// An open connection; it must be used by the thread that opened it.
 pub struct TokenWatch {
     statistics: Cmap,
     conf: Cmap,
+    votes: VoteQuorum,
     tokens: u64,
     /// When `tokens` was first seen.
     since: Instant,
+    /// How often corosync had begun and finished forming a ring at the last sample.
+    formations: Option<(u64, u64)>,
+    /// When the current change of the membership was noticed.
+    changing_since: Option<Instant>,
 }
 
 /// One sample.
@@ -20,13 +31,25 @@ pub struct TokenWatch {
 pub struct TokenSeen {
     /// Time since the token was last here, excluding the time that members hold it.
     pub late_ms: u64,
-    /// How many times corosync has formed a new ring.
+    /// How many times corosync has begun to form a new ring.
     pub rings: u64,
 }
 
 impl TokenWatch {
     pub fn open() -> Result<Self, CallError> {
-        Ok(Self { statistics: Cmap::open(Map::Stats)?, conf: Cmap::open(Map::Conf)?, tokens: 0, since: Instant::now() })
+        let (statistics, conf, votes) = (Cmap::open(Map::Stats)?, Cmap::open(Map::Conf)?, VoteQuorum::open()?);
+        votes.track()?;
+        Ok(Self { statistics, conf, votes, tokens: 0, since: Instant::now(), formations: None, changing_since: None })
+    }
+
+    /// While this is true, the caller must not take samples.
+    pub fn is_membership_changing(&mut self) -> Result<bool, CallError> {
+        match self.votes.synchronization()? {
+            Some(Synchronization::Began) => self.changing_since = Some(Instant::now()),
+            Some(Synchronization::Ended) => self.changing_since = None,
+            None => {}
+        }
+        Ok(self.changing_since.is_some_and(|since| since.elapsed() < CHANGE_MAX))
     }
 
     pub fn look(&mut self) -> Result<TokenSeen, CallError> {
@@ -36,11 +59,14 @@ impl TokenWatch {
         if tokens != self.tokens {
             (self.tokens, self.since, away_ms) = (tokens, Instant::now(), 0);
         }
-        // A new ring is committed before its first token is sent.
-        let rings = number(&self.statistics, "stats.srp.commit_entered")?;
+        let begun = number(&self.statistics, "stats.srp.gather_entered")?;
+        let finished = number(&self.statistics, "stats.srp.operational_entered")?;
+        if self.formations.replace((begun, finished)).is_some_and(|before| before.0 != begun && before.1 == finished) {
+            self.changing_since = Some(Instant::now());
+        }
         // How long an idle member holds the token. It changes with the token timeout while corosync runs.
         let hold_ms = number(&self.conf, "runtime.config.totem.hold")?;
-        Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), rings })
+        Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), rings: begun })
     }
 
     /// The average latency of the slowest connected link.

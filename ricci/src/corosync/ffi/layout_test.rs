@@ -6,7 +6,8 @@ use std::mem::{offset_of, size_of};
 use std::process::Command;
 
 use super::raw::{
-    self, CfgLinkStatusV1, CfgNodeStatusV1, CpgAddress, CpgModelV1, CpgName, CpgRingId, QuorumCallbacks, VotequorumInfo,
+    self, CfgLinkStatusV1, CfgNodeStatusV1, CpgAddress, CpgModelV1, CpgName, CpgRingId, QuorumCallbacks,
+    VotequorumCallbacks, VotequorumInfo, VotequorumRingId,
 };
 
 /// One C expression and the value our side has for it.
@@ -43,6 +44,10 @@ fn structs() -> Vec<Expectation> {
         offset!("cpg_model_v1_data_t", "cpg_totem_confchg_fn", CpgModelV1, totem_confchg),
         offset!("cpg_model_v1_data_t", "flags", CpgModelV1, flags),
         size!("quorum_callbacks_t", QuorumCallbacks),
+        size!("votequorum_callbacks_t", VotequorumCallbacks),
+        offset!("votequorum_callbacks_t", "votequorum_quorum_notify_fn", VotequorumCallbacks, quorum),
+        offset!("votequorum_callbacks_t", "votequorum_nodelist_notify_fn", VotequorumCallbacks, node_list),
+        size!("votequorum_ring_id_t", VotequorumRingId),
         size!("struct votequorum_info", VotequorumInfo),
         offset!("struct votequorum_info", "node_state", VotequorumInfo, node_state),
         offset!("struct votequorum_info", "node_votes", VotequorumInfo, node_votes),
@@ -89,6 +94,7 @@ fn constants() -> Vec<Expectation> {
         CS_DISPATCH_ONE_NONBLOCKING,
         CS_TRACK_CURRENT,
         CS_TRACK_CHANGES,
+        CS_TRACK_CHANGES_ONLY,
         CPG_MODEL_V1,
         CPG_MODEL_V1_DELIVER_INITIAL_TOTEM_CONF,
         CPG_TYPE_AGREED,

@@ -22,7 +22,7 @@ pub use cmap::Value;
 pub(super) use cmap::{Cmap, Map};
 pub(super) use cpg::Cpg;
 pub(super) use quorum::Quorum;
-pub(super) use votequorum::VoteQuorum;
+pub(super) use votequorum::{Synchronization, VoteQuorum};
 
 use super::event::Event;
 

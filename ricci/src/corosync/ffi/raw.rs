@@ -25,6 +25,7 @@ pub(super) const CS_DISPATCH_ALL: c_int = 2;
 pub(super) const CS_DISPATCH_ONE_NONBLOCKING: c_int = 4;
 pub(super) const CS_TRACK_CURRENT: c_uint = 1;
 pub(super) const CS_TRACK_CHANGES: c_uint = 2;
+pub(super) const CS_TRACK_CHANGES_ONLY: c_uint = 4;
 
 pub(super) const CPG_MODEL_V1: c_int = 1;
 pub(super) const CPG_MODEL_V1_DELIVER_INITIAL_TOTEM_CONF: c_uint = 1;
@@ -141,8 +142,24 @@ pub(super) struct VotequorumInfo {
     pub(super) qdevice_name: [c_char; VOTEQUORUM_QDEVICE_MAX_NAME_LEN],
 }
 
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub(super) struct VotequorumRingId {
+    pub(super) nodeid: u32,
+    pub(super) seq: u64,
+}
+
+#[repr(C)]
+pub(super) struct VotequorumCallbacks {
+    pub(super) quorum: unsafe extern "C" fn(u64, u64, u32, u32, *mut c_void),
+    pub(super) expected_votes: Option<unsafe extern "C" fn(u64, u64, u32)>,
+    pub(super) node_list: unsafe extern "C" fn(u64, u64, VotequorumRingId, u32, *mut u32),
+}
+
 unsafe extern "C" {
-    pub(super) fn votequorum_initialize(handle: *mut u64, callbacks: *mut c_void) -> c_int;
+    pub(super) fn votequorum_initialize(handle: *mut u64, callbacks: *mut VotequorumCallbacks) -> c_int;
+    pub(super) fn votequorum_trackstart(handle: u64, context: u64, flags: c_uint) -> c_int;
+    pub(super) fn votequorum_dispatch(handle: u64, kind: c_int) -> c_int;
     pub(super) fn votequorum_finalize(handle: u64) -> c_int;
     pub(super) fn votequorum_getinfo(handle: u64, nodeid: c_uint, info: *mut VotequorumInfo) -> c_int;
 }

@@ -1,5 +1,9 @@
-//! Votes: how many each node has, how many are expected, how many make a quorum. Queried, never tracked.
+//! Votes: how many each node has, how many are expected, how many make a quorum.
+//!
+//! This is the only service that corosync serves while it synchronizes a new membership, so it also reports that phase.
 
+use std::cell::Cell;
+use std::ffi::c_void;
 use std::marker::PhantomData;
 
 use shared::ids::NodeId;
@@ -7,6 +11,18 @@ use shared::ids::NodeId;
 use super::{CallError, Connections, check, raw};
 
 static CONNECTIONS: Connections = Connections::new();
+
+thread_local! {
+    /// Set by the callbacks, which run only within `VoteQuorum::synchronization` on the same thread.
+    static LATEST: Cell<Option<Synchronization>> = const { Cell::new(None) };
+}
+
+/// The phase in which corosync's services agree on their state after a new ring has formed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::corosync) enum Synchronization {
+    Began,
+    Ended,
+}
 
 /// One connection to corosync's votequorum service.
 pub(in crate::corosync) struct VoteQuorum {
@@ -28,10 +44,29 @@ pub(in crate::corosync) struct VotesOfNode {
 impl VoteQuorum {
     pub(in crate::corosync) fn open() -> Result<Self, CallError> {
         let mut handle = 0;
-        // SAFETY: the target is valid; null callbacks are allowed and mean none.
-        let code = CONNECTIONS.change(|| unsafe { raw::votequorum_initialize(&raw mut handle, std::ptr::null_mut()) });
+        let mut callbacks =
+            raw::VotequorumCallbacks { quorum: on_quorum, expected_votes: None, node_list: on_node_list };
+        // SAFETY: both pointers are valid for the call and the callbacks are copied by the library.
+        let code = CONNECTIONS.change(|| unsafe { raw::votequorum_initialize(&raw mut handle, &raw mut callbacks) });
         check("votequorum_initialize", code)?;
         Ok(Self { handle, not_send: PhantomData })
+    }
+
+    /// Subscribes to the changes that [`VoteQuorum::synchronization`] reads.
+    pub(in crate::corosync) fn track(&self) -> Result<(), CallError> {
+        // SAFETY: the handle is open.
+        check("votequorum_trackstart", unsafe {
+            raw::votequorum_trackstart(self.handle, 0, raw::CS_TRACK_CHANGES_ONLY)
+        })
+    }
+
+    /// The last change since the previous call. Sends no request and does not wait.
+    pub(in crate::corosync) fn synchronization(&self) -> Result<Option<Synchronization>, CallError> {
+        // SAFETY: the handle is open; the callbacks touch only `LATEST`.
+        match check("votequorum_dispatch", unsafe { raw::votequorum_dispatch(self.handle, raw::CS_DISPATCH_ALL) }) {
+            Err(error) if !error.is_try_again() => Err(error),
+            _ => Ok(LATEST.take()),
+        }
     }
 
     /// Queries one node; node 0 means our own.
@@ -67,4 +102,13 @@ impl Drop for VoteQuorum {
         // SAFETY: finalised exactly once.
         CONNECTIONS.change(|| unsafe { raw::votequorum_finalize(self.handle) });
     }
+}
+
+/// corosync sends the node list before it waits for a quorum device, and the quorum afterwards.
+extern "C" fn on_node_list(_handle: u64, _context: u64, _ring: raw::VotequorumRingId, _len: u32, _nodes: *mut u32) {
+    LATEST.set(Some(Synchronization::Began));
+}
+
+extern "C" fn on_quorum(_handle: u64, _context: u64, _quorate: u32, _len: u32, _nodes: *mut c_void) {
+    LATEST.set(Some(Synchronization::Ended));
 }
