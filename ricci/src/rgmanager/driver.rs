@@ -47,7 +47,7 @@ use super::targets::{Seen, Targets};
 use super::times::{self, Times};
 use super::vacancy;
 use super::waiting::{Accepted, Waiting};
-use super::warm_up::WarmUp;
+use super::warm_up::{Silence, WarmUp};
 use super::watchdog::{Watchdog, WatchdogError};
 use crate::corosync::{self, Corosync, Handle, MulticastError, SpawnError, query};
 
@@ -126,7 +126,11 @@ enum Beside {
     Stuck(Vec<ServiceName>),
     Judged(Judged),
     /// The token is overdue: a member may have failed.
-    TokenLate,
+    TokenLate {
+        late_ms: u64,
+    },
+    /// The fence devices of a silent member report that it is off.
+    FoundOff(NodeId),
     /// `fence_node` has ended.
     FencedByHand {
         victim: NodeId,
@@ -296,7 +300,9 @@ impl Driver {
         self.group = Group::of(corosync::Member { node, pid: std::process::id() });
         self.use_conf(&conf);
         let late = self.beside.clone();
-        pauses::record(self.options.paths.pauses.clone(), move || drop(late.try_send(Beside::TokenLate)));
+        pauses::record(self.options.paths.pauses.clone(), move |late_ms| {
+            drop(late.try_send(Beside::TokenLate { late_ms }))
+        });
         // If a watchdog is configured, no service may run without it.
         self.arm_watchdog()?;
         // A file written manually or by ricci is not archived yet, and the next version would overwrite it.
@@ -390,7 +396,8 @@ impl Driver {
                 }
             }
             Woken::Beside(Beside::FencedByHand { victim, tried }) => self.happen(Event::FencedByHand { victim, tried }),
-            Woken::Beside(Beside::TokenLate) => self.prepare_fencing(),
+            Woken::Beside(Beside::TokenLate { late_ms }) => self.prepare_fencing(late_ms),
+            Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             Woken::Beside(Beside::Stuck(services)) => self.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Judged(judged)) => self.take_judged(judged),
             Woken::Beside(Beside::Counted { ring_seq, counted, assumption, reply }) => {
@@ -601,7 +608,10 @@ impl Driver {
                 self.happen(Event::MembershipChanged { members, left, joined });
             }
             corosync::Event::RingChanged { ring, members } => {
-                self.warm_up.cancel();
+                // A node that is left alone may wait before it fences, and the power status can end that wait.
+                if members.len() > 1 {
+                    self.warm_up.cancel();
+                }
                 self.ask_service_link();
                 self.happen(Event::RingChanged { ring_seq: ring.seq, members });
             }
@@ -794,11 +804,15 @@ impl Driver {
 
     // fencing
 
-    fn prepare_fencing(&mut self) {
+    fn prepare_fencing(&mut self, late_ms: u64) {
         // A fencing in progress may be using the same device.
         let state = self.engine.replicated().filter(|state| state.lost.is_empty() && state.by_hand.is_empty());
-        if let Some((conf, state)) = self.conf.clone().zip(state) {
-            self.warm_up.start(conf, state.state_holders().collect(), self.options.fence_agents.clone());
+        if let (Some(conf), Some(state), Some(corosync)) = (self.conf.clone(), state, &self.corosync) {
+            let silence =
+                Silence { conf, me: corosync.local().node, members: state.state_holders().collect(), late_ms };
+            let done = self.beside.clone();
+            let on_off = move |node| drop(done.try_send(Beside::FoundOff(node)));
+            self.warm_up.start(silence, self.options.fence_agents.clone(), on_off);
         }
     }
 

@@ -21,8 +21,8 @@ const RETRY: Duration = Duration::from_secs(5);
 const WRITE_MINUTES: u32 = 10;
 const FILE_MODE: u32 = 0o644;
 
-/// Records to `path` until the process ends. Calls `on_late` at every sample while the token is overdue.
-pub(super) fn record(path: PathBuf, on_late: impl Fn() + Send + 'static) {
+/// Records to `path` until the process ends. Calls `on_late` with the delay at every sample while the token is overdue.
+pub(super) fn record(path: PathBuf, on_late: impl Fn(u64) + Send + 'static) {
     let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path, &on_late));
     if let Err(error) = thread {
         tracing::warn!("cannot measure pauses: {error}");
@@ -34,7 +34,7 @@ pub fn read(path: &std::path::Path) -> Option<Pauses> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-fn run(path: PathBuf, on_late: &dyn Fn()) {
+fn run(path: PathBuf, on_late: &dyn Fn(u64)) {
     let mut recorder = Recorder { pauses: read(&path).unwrap_or_default(), path, ..Recorder::default() };
     recorder.pauses.virtual_machine = is_virtual_machine();
     loop {
@@ -47,12 +47,17 @@ fn run(path: PathBuf, on_late: &dyn Fn()) {
 }
 
 /// Takes one sample of each delay and waits until the next is due.
-fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn()) -> Result<(), CallError> {
+fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn(u64)) -> Result<(), CallError> {
+    if watch.is_membership_changing()? {
+        recorder.before = None;
+        std::thread::sleep(LOOK_EVERY);
+        return Ok(());
+    }
     let asked = Instant::now();
     let seen = watch.look()?;
     recorder.delays.corosync.add(millis(asked.elapsed()));
     if seen.late_ms >= OVERDUE_MS {
-        on_late();
+        on_late(seen.late_ms);
     }
     if recorder.looks == 0
         && let Ok(latency_ms) = watch.link_latency_ms()

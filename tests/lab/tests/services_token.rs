@@ -108,9 +108,9 @@ fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
     let log = lab::wait_for("fencing", SOON, || Some(cluster.log(2)).filter(|log| log.contains("fence node1 success")));
     let log = log.unwrap();
     let (before, _) = log.split_once("node1 stopped responding").unwrap();
-    let queries: Vec<_> = before.lines().filter(|line| line.contains("all links to node1 are down")).collect();
+    let queries: Vec<_> = before.lines().filter(|line| line.contains("node1 is not responding")).collect();
     assert!(matches!(queries[..], [line] if line.ends_with(": off")), "{log}");
-    assert!(!cluster.log(3).contains("all links to node1"));
+    assert!(!cluster.log(3).contains("node1 is not responding"));
 
     // The record is written once a minute.
     let longest_pause = || {
@@ -119,4 +119,54 @@ fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
     };
     let pause_ms = lab::wait_for("the record of pauses", SOON, longest_pause).unwrap();
     assert!((200..2500).contains(&pause_ms), "{pause_ms}");
+}
+
+/// Registers a quorum device that never answers for a new ring. corosync then waits for it at the next change of the
+/// membership, as it does when the host of corosync-qnetd is unreachable.
+const SILENT_DEVICE: &str = r#"
+import ctypes as c, subprocess, re
+class Ring(c.Structure): _fields_ = [("node", c.c_uint32), ("seq", c.c_uint64)]
+votes, handle = c.CDLL("libvotequorum.so.8"), c.c_uint64()
+node, seq = re.search(r"Ring ID: +(\w+)\.(\w+)", subprocess.getoutput("corosync-quorumtool -s")).groups()
+assert votes.votequorum_initialize(c.byref(handle), None) == 1
+assert votes.votequorum_qdevice_register(handle, b"silent") == 1
+assert votes.votequorum_qdevice_poll(handle, b"silent", 0, Ring(int(node, 16), int(seq, 16))) == 1
+"#;
+
+/// The processor time of corosync's main thread, in hundredths of a second.
+fn corosync_ticks(cluster: &Cluster, host: usize) -> u64 {
+    let script = "pid=$(pidof corosync); cut -d' ' -f14,15 /proc/$pid/task/$pid/stat";
+    cluster.lab.sh_ok(Place::Host(host), script).unwrap().split_whitespace().map(|n| n.parse::<u64>().unwrap()).sum()
+}
+
+#[test]
+fn corosync_does_not_spin_while_it_synchronizes_a_new_membership() {
+    let cluster = Cluster::boot(ClusterOptions { rm: String::new(), ..ClusterOptions::web(3) }).unwrap();
+    cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
+    let device = cluster.lab.exec_within(SOON, Place::Host(1), &["python3", "-c", SILENT_DEVICE]).unwrap();
+    assert!(device.ok(), "{device:?}");
+    cluster.lab.power_off(3).unwrap();
+    let waits = || cluster.lab.get(1, "/var/log/cluster/corosync.log").ok().filter(|log| log.contains("quorum device"));
+    lab::wait_for("corosync to wait for the device", SOON, waits).unwrap();
+    let before = corosync_ticks(&cluster, 2);
+    std::thread::sleep(Duration::from_secs(3));
+    let ticks = corosync_ticks(&cluster, 2) - before;
+    assert!(ticks < 100, "corosync used {ticks} of 300 ticks");
+}
+
+#[test]
+fn survivor_of_two_nodes_does_not_wait_for_a_node_that_is_off() {
+    let cluster = Cluster::boot(ClusterOptions::web(2)).unwrap();
+    let owner = cluster.formed().unwrap();
+    let survivor = 3 - owner;
+    cluster.lab.power_off(owner).unwrap();
+    cluster.wait_owner(survivor, "web", survivor, SOON).unwrap();
+    let journal = cluster.lab.sh_ok(Place::Host(survivor), "journalctl -u rgmanager -o short-unix").unwrap();
+    let at = |text: &str| -> f64 {
+        let line = journal.lines().find(|line| line.contains(text)).unwrap_or_else(|| panic!("{text}: {journal}"));
+        line.split(' ').next().unwrap().parse().unwrap()
+    };
+    // Without the power status, the node without services waits 2 s.
+    let known = at("stopped responding").max(at(&format!("bmc-node{owner}: off")));
+    assert!(at("fencing node") - known < 1.5, "{journal}");
 }

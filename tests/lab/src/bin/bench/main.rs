@@ -68,7 +68,7 @@ struct Failover {
     /// Token timeout in milliseconds.
     #[arg(long, default_value_t = TOKEN_MS)]
     token: u64,
-    /// Both suites use their default timeouts, and no fence device has a delay.
+    /// Both suites use their default timeouts.
     #[arg(long, conflicts_with = "token")]
     defaults: bool,
     /// Show every run.
@@ -121,19 +121,13 @@ fn failover(wanted: &Failover) -> Result<()> {
         if with_pacemaker {
             tables.push(("Pacemaker", pacemaker::measure(hosts, wanted.token_ms(), wanted.runs, wanted.each)?));
         }
-        report(hosts, wanted.defaults, &tables);
+        report(hosts, &tables);
     }
     Ok(())
 }
 
-fn report(hosts: usize, defaults: bool, tables: &[(&str, Table)]) {
+fn report(hosts: usize, tables: &[(&str, Table)]) {
     println!("\n{hosts} hosts");
-    if hosts == 2 && !defaults {
-        println!(
-            "(two_node; ours: the fence device of the survivor has delay=\"2\", as an administrator of two nodes would \
-             set it, so that the survivor fences at once and need not wait for its head start)"
-        );
-    }
     phases::print(tables);
     println!("{}", load());
 }

@@ -18,16 +18,13 @@ const NEW_CLUSTER_TOKEN_MS: u64 = 3000;
 const FORMING: Duration = Duration::from_secs(60);
 const FAILOVER: Duration = Duration::from_secs(30);
 
-/// The host that loses power in a two-node cluster. The other one's fence device has a delay.
+/// The host that loses power in a two-node cluster. Always the coordinator.
 const CUT_OF_TWO: usize = 1;
 
 pub(crate) fn measure(hosts: usize, token_ms: Option<u64>, runs: usize, each: bool) -> Result<Table> {
     let mut options = ClusterOptions::web(hosts);
     options.token_ms = token_ms.unwrap_or(NEW_CLUSTER_TOKEN_MS);
     options.fence_extra = vec![" action=\"off\"".to_owned(); hosts];
-    if hosts == 2 && token_ms.is_some() {
-        options.fence_extra[1] += " delay=\"2\"";
-    }
     options.log_level = "info,ricci::rgmanager=debug".to_owned();
     let cluster = Cluster::boot(options)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
