@@ -9,6 +9,7 @@ mod check;
 mod citations;
 mod coverage;
 mod deb;
+mod fuzz;
 mod image;
 mod kernel;
 mod lanes;
@@ -72,6 +73,8 @@ enum Task {
     Coverage,
     /// Run mutation tests on the engine; fails if a mutant survives that xtask/surviving-mutants.txt does not explain.
     Mutants(mutants::Selection),
+    /// Fuzz every parser with libFuzzer: `--minutes N` for each; names select some.
+    Fuzz(fuzz::Selection),
     /// Build the Debian image for lab hosts, with our packages installed; commands that use hosts do this first (root).
     Image,
     /// Run the tests on namespace-based hosts (root).
@@ -121,6 +124,7 @@ fn main() -> Result<()> {
         Task::Sim { arguments } => sim(&arguments),
         Task::Coverage => coverage::everything(),
         Task::Mutants(selection) => mutants::everything(&selection),
+        Task::Fuzz(selection) => fuzz::everything(&selection),
         Task::Image => image::build(debian, Profile::Dev),
         Task::Lab { kernel: true, arguments } => kernel_tests(debian, &arguments),
         Task::Lab { arguments, .. } => cargo_test(debian, "lab", &arguments),

@@ -21,6 +21,9 @@ pub(crate) const KERNEL: &[&[&str]] = &[&["qemu-system-x86", "busybox-static", "
 /// All packages, including the browser.
 pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS];
 
+/// libFuzzer is written in C++.
+pub(crate) const FUZZ: &[&[&str]] = &[TOOLCHAIN, &["g++"]];
+
 /// Needed to build RPM packages.
 pub(crate) const RPM: &[&[&str]] = &[TOOLCHAIN, &["rpm", "xz-utils", "git"]];
 

@@ -1,7 +1,7 @@
 //! Every parser of external input, and the properties for any input: no panic, and written values read back unchanged.
 //!
 //! `tests/damaged.rs` feeds a fixed number of damaged texts to each parser, the program `parsers` runs for minutes, and
-//! the targets in `fuzz/` run indefinitely. Messages between members are tested in `sim::nonsense`.
+//! `cargo xtask fuzz` runs the targets in `fuzz/`. Messages between members are tested in `sim::nonsense`.
 
 mod conf;
 mod heartbeat;
@@ -59,7 +59,7 @@ pub const PARSERS: [Parser; 11] = [
 ];
 
 /// Tokens that are significant to at least one parser.
-const WORDS: [&str; 28] = [
+pub const WORDS: [&str; 28] = [
     "\"",
     "'",
     "<",

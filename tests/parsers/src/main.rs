@@ -1,12 +1,14 @@
 //! `parsers`: hands damaged texts to every parser for a while, and measures how the time grows with the size of a text.
 
+use std::fs;
 use std::io::Write as _;
 use std::panic::catch_unwind;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
 use clap::Parser as _;
-use parsers::{PARSERS, Parser, damage};
+use parsers::{PARSERS, Parser, WORDS, damage};
 use sim::rng::Rng;
 
 /// Parts of the smaller text.
@@ -26,12 +28,18 @@ struct Arguments {
     /// The same seed makes the same texts.
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Only writes the valid texts of each parser and the significant words to this folder, for a fuzzer.
+    #[arg(long, value_name = "FOLDER")]
+    write_samples: Option<PathBuf>,
     /// Only these parsers.
     names: Vec<String>,
 }
 
 fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
+    if let Some(folder) = &arguments.write_samples {
+        return write_samples(folder);
+    }
     let wanted =
         |parser: &&Parser| arguments.names.is_empty() || arguments.names.iter().any(|name| name == parser.name);
     let parsers: Vec<&Parser> = PARSERS.iter().filter(wanted).collect();
@@ -51,6 +59,19 @@ fn main() -> anyhow::Result<()> {
         bail!("{failed} parsers failed");
     }
     Ok(())
+}
+
+/// A folder for each parser, and `words` as a dictionary of libFuzzer.
+fn write_samples(folder: &Path) -> anyhow::Result<()> {
+    for parser in PARSERS {
+        let corpus = folder.join(parser.name);
+        fs::create_dir_all(&corpus)?;
+        for (number, sample) in parser.samples().iter().enumerate() {
+            fs::write(corpus.join(format!("sample-{number}")), sample)?;
+        }
+    }
+    let escaped = |word: &str| word.bytes().map(|byte| format!("\\x{byte:02x}")).collect::<Vec<_>>().concat();
+    Ok(fs::write(folder.join("words"), WORDS.map(|word| format!("\"{}\"\n", escaped(word))).concat())?)
 }
 
 /// How many texts were tried, and the first that violated a property.

@@ -1,9 +1,13 @@
 //! The placeholders for passwords in luci's text editor.
 
+use std::sync::LazyLock;
+
 use luci::secrets::{mark, put_back};
 
 /// The prefix of placeholders; a text that already contains it can be refused.
 const MARK: &str = "[secret ";
+
+static OTHER: LazyLock<String> = LazyLock::new(|| crate::conf::samples().into_iter().next().unwrap_or_default());
 
 pub(crate) fn check(text: &str) {
     let marked = mark(text);
@@ -13,7 +17,7 @@ pub(crate) fn check(text: &str) {
     }
     // A text that somebody else wrote, or that is older.
     let _ = put_back(text, &marked);
-    let _ = put_back(text, crate::conf::samples().first().map_or("", String::as_str));
+    let _ = put_back(text, &OTHER);
 }
 
 pub(crate) fn large(parts: usize) -> String {
