@@ -33,6 +33,8 @@ pub mod path {
     pub const HEALTH: &str = "/v1/node/health";
     /// GET → `NodeStorage`: disks, volume groups and iSCSI sessions of this node.
     pub const STORAGE: &str = "/v1/storage";
+    /// POST `Inspect` → `Inspection`: examines the disk and the mount point of a new file system.
+    pub const STORAGE_INSPECTION: &str = "/v1/storage/inspection";
     /// POST `StorageStep` → `StorageStepDone`.
     pub const STORAGE_STEP: &str = "/v1/storage/step";
     /// GET → the iSCSI targets of `portal`.

@@ -160,7 +160,7 @@ macro_rules! names_and_numbers {
     };
 }
 
-names_and_numbers!(str, String, NodeName, ServiceName, ResourceName, ConfVersion, u32, i32, usize);
+names_and_numbers!(str, String, NodeName, ServiceName, ResourceName, ConfVersion, u32, u64, i32, usize);
 
 /// A text for people. In JSON it is the field `text`, beside the field `sentence` if it is known as data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize, JsonSchema)]

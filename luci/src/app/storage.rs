@@ -3,11 +3,13 @@
 
 use futures_util::future::join_all;
 use shared::checks::Severity;
+use shared::conf::model::Conf;
 use shared::sentence;
-use shared::storage::{Finding, NodeFacts, Plan, check, check_edits, stages};
+use shared::storage::{Finding, Inspect, Inspected, NodeFacts, Plan, check, check_edits, check_inspections, stages};
 
 use super::tasks::{Input, PairSecret, Plan as TaskPlan};
 use super::{App, AppError, Who};
+use crate::clock::now_ms;
 use crate::repo::clusters::Cluster;
 use crate::repo::nodes::Node;
 use crate::repo::tasks::TaskKind;
@@ -16,10 +18,23 @@ use crate::ricci_client::RicciError;
 /// The result of submitting a plan.
 #[derive(Debug)]
 pub enum Begun {
-    /// The ID of the task.
-    Task(String),
+    /// The ID of the task, and the warnings despite which it began.
+    Task(String, Vec<Finding>),
     /// The checks that failed.
     Refused(Vec<Finding>),
+    /// The plan has only warnings, and begins if they are accepted.
+    Warned(Vec<Finding>),
+}
+
+/// What warnings of the checks do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Warnings {
+    Ask,
+    Accept,
+}
+
+fn has_errors(findings: &[Finding]) -> bool {
+    findings.iter().any(|finding| finding.severity == Severity::Error)
 }
 
 fn password_needed(user: &str) -> Finding {
@@ -56,6 +71,17 @@ impl App {
         Err(last)
     }
 
+    async fn inspect_storage(&self, nodes: &[Node], plan: &Plan, conf: &Conf) -> Vec<Inspected> {
+        let asked = nodes.iter().filter_map(|node| Some((node, Inspect::of(plan, &node.name, conf)?)));
+        join_all(asked.map(|(node, subjects)| self.inspect_node(node, subjects))).await
+    }
+
+    async fn inspect_node(&self, node: &Node, subjects: Inspect) -> Inspected {
+        let result = async { self.clients.paired(node)?.inspect_storage(&subjects).await }.await;
+        let result = result.map_err(|error: RicciError| error.to_string());
+        Inspected { node: node.name.clone(), subjects, result, received_ms: now_ms().unsigned_abs() }
+    }
+
     /// Checks a plan on all nodes and starts it.
     pub async fn begin_storage(
         &self,
@@ -63,6 +89,7 @@ impl App {
         cluster: &Cluster,
         plan: Plan,
         password: Option<String>,
+        warnings: Warnings,
     ) -> Result<Begun, AppError> {
         if let (Plan::LogIn { user: Some(user), .. }, None) = (&plan, &password) {
             return Ok(Begun::Refused(vec![password_needed(user)]));
@@ -73,15 +100,20 @@ impl App {
             .conf
             .as_ref()
             .ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
-        let findings = check(&plan, &facts, conf);
-        if findings.iter().any(|finding| finding.severity == Severity::Error) {
+        let nodes = self.repo.nodes_of(cluster.id).await?;
+        let mut findings = check(&plan, &facts, conf);
+        if !has_errors(&findings) {
+            findings.extend(check_edits(&plan, &current));
+        }
+        if !has_errors(&findings) {
+            findings.extend(check_inspections(&plan, &self.inspect_storage(&nodes, &plan, conf).await));
+        }
+        if has_errors(&findings) {
             return Ok(Begun::Refused(findings));
         }
-        let errors = check_edits(&plan, &current);
-        if !errors.is_empty() {
-            return Ok(Begun::Refused(errors));
+        if !findings.is_empty() && warnings == Warnings::Ask {
+            return Ok(Begun::Warned(findings));
         }
-        let nodes = self.repo.nodes_of(cluster.id).await?;
         let row = |name| nodes.iter().find(|node| node.name == name).map(|node| node.id);
         let stages = stages(&plan, &facts).into_iter();
         let stages =
@@ -91,6 +123,6 @@ impl App {
         self.audit(who, Some(&cluster.name), "change-storage", &cluster.name, &told, "accepted").await?;
         let input = Input::Storage { plan, stages: stages.collect() };
         let task = TaskPlan { kind: TaskKind::Storage, cluster: Some(cluster.id), input };
-        self.begin(who, task, secrets).await.map(Begun::Task)
+        self.begin(who, task, secrets).await.map(|task| Begun::Task(task, findings))
     }
 }

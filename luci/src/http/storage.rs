@@ -10,7 +10,7 @@ use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, cluster_shell, draw, draw_refused, known_conf, snapshot};
 use super::session::Posted;
-use crate::app::storage::Begun;
+use crate::app::storage::{Begun, Warnings};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
@@ -71,6 +71,7 @@ async fn page(app: &App, who: Who, cluster: &Cluster, form: Option<VolumeForm>) 
         panel: storage_panel(app, &who, cluster).await?,
         shell: cluster_shell(app, who, cluster, "storage", "head,storage").await?,
         refused: Vec::new(),
+        resend: Vec::new(),
         portal: String::new(),
         user: String::new(),
         targets: None,
@@ -106,20 +107,24 @@ pub(super) async fn change_storage(
     let plan = plan(&fields)?;
     let form = matches!(plan, Plan::CreateVolume { .. }).then(|| entered(&fields));
     let password = Some(fields.raw("password").to_owned()).filter(|password| !password.is_empty());
-    match app.begin_storage(&who, &cluster, plan.clone(), password).await? {
-        Begun::Task(task) => Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
-        Begun::Refused(findings) => {
-            let page = page(&app, who, &cluster, form).await?;
-            let (portal, target) = (fields.text("portal").to_owned(), fields.text("target").to_owned());
-            let targets = Some(vec![target]).filter(|_| !portal.is_empty());
-            let user = fields.text("user").to_owned();
-            let drbd_form = match &plan {
-                Plan::CreateDrbd(new) => Some(drbd_form(&app, &cluster, Some(new)).await?),
-                _ => None,
-            };
-            draw_refused(&StoragePage { drbd_form, refused: refused(findings), portal, targets, user, ..page })
+    let warnings = if fields.checked("accept") { Warnings::Accept } else { Warnings::Ask };
+    let (findings, resend) = match app.begin_storage(&who, &cluster, plan.clone(), password, warnings).await? {
+        Begun::Task(task, _) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
+        Begun::Refused(findings) => (findings, Vec::new()),
+        Begun::Warned(findings) => {
+            let fields = fields.pairs().iter().filter(|(name, _)| !matches!(name.as_str(), "csrf" | "password"));
+            (findings, fields.cloned().collect())
         }
-    }
+    };
+    let page = page(&app, who, &cluster, form).await?;
+    let (portal, target) = (fields.text("portal").to_owned(), fields.text("target").to_owned());
+    let targets = Some(vec![target]).filter(|_| !portal.is_empty());
+    let user = fields.text("user").to_owned();
+    let drbd_form = match &plan {
+        Plan::CreateDrbd(new) => Some(drbd_form(&app, &cluster, Some(new)).await?),
+        _ => None,
+    };
+    draw_refused(&StoragePage { drbd_form, refused: refused(findings), resend, portal, targets, user, ..page })
 }
 
 fn entered(fields: &Fields) -> VolumeForm {
@@ -132,6 +137,7 @@ fn entered(fields: &Fields) -> VolumeForm {
         file_system: text("file-system"),
         mountpoint: text("mountpoint"),
         service: text("service"),
+        mmp: fields.checked("mmp"),
         ..VolumeForm::default()
     }
 }
@@ -172,6 +178,7 @@ fn plan(fields: &Fields) -> Result<Plan, AppError> {
             mountpoint: text("mountpoint"),
             service: fields.optional("service").map(|name| ServiceName::parse(&name)),
             erase: fields.optional("erase"),
+            mmp: fields.checked("mmp"),
         },
     })
 }

@@ -21,7 +21,7 @@ use shared::heartbeat::HeartbeatFiles;
 use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::socket::STORE_LIMIT;
 use shared::status::{ClusterStatus, Outcome, Request, StreamPosition};
-use shared::storage::{NodeStorage, StepDone, StepRequest};
+use shared::storage::{Inspect, Inspection, NodeStorage, StepDone, StepRequest};
 use shared::why::{Assumption, Explanation, Prediction};
 
 pub use stream::StatusStream;
@@ -335,6 +335,10 @@ impl Ricci {
     pub async fn storage_targets(&self, portal: &str) -> Result<Vec<String>> {
         let path = format!("{}?portal={}", path::STORAGE_TARGETS, part(portal));
         self.call(Method::GET, &path, None::<&()>, SLOW).await
+    }
+
+    pub async fn inspect_storage(&self, subjects: &Inspect) -> Result<Inspection> {
+        self.patient()?.call(Method::POST, path::STORAGE_INSPECTION, Some(subjects), STORAGE_STEP).await
     }
 
     pub async fn storage_step(&self, request: &StepRequest) -> Result<StepDone> {

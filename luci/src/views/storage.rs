@@ -63,6 +63,7 @@ pub struct VolumeForm {
     pub size: String,
     pub file_system: String,
     pub mountpoint: String,
+    pub mmp: bool,
     pub service: String,
     pub services: Vec<String>,
 }
@@ -125,6 +126,8 @@ pub struct StoragePage {
     pub panel: StoragePanel,
     /// Problem and remedy of each failed check.
     pub refused: Vec<(Text, Text)>,
+    /// The fields of a form that had only warnings, to send it again.
+    pub resend: Vec<(String, String)>,
     pub portal: String,
     /// CHAP user, as entered.
     pub user: String,

@@ -42,7 +42,10 @@ use shared::status::{
     FencedHow, FencingStatus, Membership, NodeStatus, Outcome, Phase, Quorum, Reason, Refusal,
     Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus, StreamItem, StreamPosition, Subject,
 };
-use shared::storage::{Disk, Lockspace, NodeStorage, Session, Step, StepDone, StepRequest, Volume, VolumeGroup, drbd};
+use shared::storage::{
+    Disk, Inspect, Inspection, Lockspace, MountPoint, NodeStorage, Session, Step, StepDone, StepRequest, Volume,
+    VolumeGroup, drbd,
+};
 use shared::text::{ResultCode, ServiceState};
 use shared::watch::{Source, Watch};
 use shared::why::{Assumption, Explanation, NodeExplanation, PredictedChange, Prediction, Test, Verdict};
@@ -205,6 +208,7 @@ impl Fake {
             .route(path::BALANCER_TEST, post(test_load_balancer))
             .route(path::STORAGE, get(storage))
             .route(path::STORAGE_TARGETS, get(|| async { Json(vec!["iqn.2026-01.com.example:disk"]) }))
+            .route(path::STORAGE_INSPECTION, post(inspect_storage))
             .route(path::STORAGE_STEP, post(storage_step))
             .route(path::STATUS, get(status))
             .route(path::STATUS_STREAM, get(stream))
@@ -817,6 +821,13 @@ async fn storage(State(server): State<Server>) -> Response {
         }
     }
     Json(found).into_response()
+}
+
+/// Only `/var/www/html` of node2 contains files.
+async fn inspect_storage(State(server): State<Server>, Json(subjects): Json<Inspect>) -> Json<Inspection> {
+    let has_files = server.name == "node2" && subjects.mountpoint == "/var/www/html";
+    let mountpoint = if has_files { MountPoint::HasFiles } else { MountPoint::Empty };
+    Json(Inspection { mountpoint, clock_ms: luci::clock::now_ms().unsigned_abs(), ..Inspection::default() })
 }
 
 async fn storage_step(State(server): State<Server>, Json(request): Json<StepRequest>) -> Json<StepDone> {

@@ -56,6 +56,26 @@ async fn volume_is_created_on_one_node_and_added_to_its_service() {
 }
 
 #[tokio::test]
+async fn plan_with_a_warning_begins_only_when_it_is_accepted() {
+    let mut stage = cluster().await;
+    stage.add_service("web").await;
+    let mut fields = volume("0x6001405b2", "/var/www/html").to_vec();
+    let warned = stage.browser.submit(PAGE, PAGE, &fields).await;
+    assert!(warned.text().contains("hides the files in /var/www/html on node2"), "{}", warned.text());
+    assert!(stage.fake.change(|world| world.storage_steps.is_empty()));
+    for (name, value) in &fields {
+        assert!(warned.body.contains(&format!("<input type=\"hidden\" name=\"{name}\" value=\"{value}\">")), "{name}");
+    }
+
+    fields.push(("accept", "on"));
+    let in_use = [&volume("0x6001405a1", "/var/www/html")[..], &[("accept", "on")]].concat();
+    let refused = stage.browser.submit(PAGE, PAGE, &in_use).await;
+    assert!(refused.status == StatusCode::UNPROCESSABLE_ENTITY && !refused.body.contains("accept-warnings"));
+    let task = stage.done(PAGE, PAGE, &fields).await.location.unwrap();
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
+}
+
+#[tokio::test]
 async fn chap_user_without_password_is_refused_at_once() {
     let mut stage = cluster().await;
     let fields =

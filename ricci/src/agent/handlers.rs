@@ -25,7 +25,7 @@ use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::openmetrics::CONTENT_TYPE;
 use shared::socket::{Ask, PutConf as PutResult, Reply};
 use shared::status::{Answer, ClusterStatus, Outcome, Request, StreamItem, StreamPosition};
-use shared::storage::{NodeStorage, StepDone, StepRequest};
+use shared::storage::{Inspect, Inspection, NodeStorage, StepDone, StepRequest};
 use shared::why::{Assumption, Explanation, Prediction};
 
 use super::app::App;
@@ -471,6 +471,10 @@ pub(super) struct PortalQuery {
 pub(super) async fn storage_targets(query: Result<Query<PortalQuery>, QueryRejection>) -> Answered<Vec<String>> {
     let Query(query) = query.map_err(|error| ApiError::bad_request(error.body_text()))?;
     storage::targets(&query.portal).await.map(Json)
+}
+
+pub(super) async fn inspect_storage(State(app): Shared, JsonBody(subjects): JsonBody<Inspect>) -> Answered<Inspection> {
+    storage::inspect(&app, subjects).await.map(Json)
 }
 
 pub(super) async fn storage_step(

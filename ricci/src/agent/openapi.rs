@@ -231,6 +231,13 @@ fn schemas_of_storage() -> Value {
             "missing_modules": list(text()), "hostname": text(), "addresses": list(text()),
             "clustered_groups": list(text()), "locks": locks, "drbd": list(drbd), "drbd_problem": perhaps(),
         })),
+        "Inspect": object(json!({ "disk": text(), "mountpoint": text(), "units": list(text()) })),
+        "Inspection": object(json!({
+            "mountpoint": { "enum": ["empty", "has-files", "mounted", "not-a-directory"] }, "mount_unit": perhaps(),
+            "sector_bytes": number(), "fstab_source": perhaps(), "marked_mounted": perhaps(), "filtered": flag(),
+            "iscsi_timeout_s": { "type": ["integer", "null"] }, "system_id": perhaps(), "units_at_boot": list(text()),
+            "fencing_untested": flag(), "clock_ms": number(),
+        })),
         "IscsiTargets": list(text()),
         "StorageStep": { "type": "object", "required": ["step"], "properties": {
             "step": { "type": "object", "required": ["step"], "properties": {

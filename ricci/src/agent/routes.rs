@@ -189,6 +189,10 @@ pub(super) fn table() -> Vec<Route> {
         route(Get, path::STORAGE_TARGETS, "The iSCSI targets of `portal`.", handlers::storage_targets)
             .within(40)
             .gives(200, "IscsiTargets"),
+        route(Post, path::STORAGE_INSPECTION, "Inspect the place of a new file system.", handlers::inspect_storage)
+            .within(120)
+            .takes("Inspect")
+            .gives(200, "Inspection"),
         route(Post, path::STORAGE_STEP, "Change the storage of this node.", handlers::storage_step)
             .within(120)
             .takes("StorageStep")

@@ -224,6 +224,7 @@ async fn the_openapi_document_has_every_path() {
         path::HEARTBEAT,
         path::STORAGE,
         path::STORAGE_TARGETS,
+        path::STORAGE_INSPECTION,
         path::STORAGE_STEP,
         path::OPENAPI,
     ];

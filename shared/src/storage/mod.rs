@@ -2,13 +2,14 @@
 //! that carry it out (`steps`).
 //!
 //! Pure. ricci reads the facts of its node and runs single steps. luci and `ccs` collect the facts of all nodes, run
-//! the `checks`, run the steps, and compare the nodes afterwards. Disks are identified by world-wide name or serial
+//! the `checks`, have them inspect the place of a new file system, run the steps, and compare the nodes afterwards. Disks are identified by world-wide name or serial
 //! number, because device names differ between nodes.
 
 mod checks;
 pub mod drbd;
 mod edits;
 mod facts;
+mod inspection;
 mod steps;
 
 use std::collections::BTreeMap;
@@ -18,9 +19,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{NodeName, ServiceName};
 
-pub use checks::{Finding, check, check_edits, compare};
+pub use checks::{Finding, check, check_edits, check_inspections, compare};
 pub use edits::{edits, nodes_without_mount};
 pub use facts::{Disk, LockManagers, Lockspace, NodeFacts, NodeStorage, Session, Volume, VolumeGroup};
+pub use inspection::{Inspect, Inspected, Inspection, MountPoint};
 pub use steps::{Step, StepDone, StepRequest, stages};
 
 /// File systems for one node at a time, and GFS2 for all.
@@ -77,6 +79,9 @@ pub enum Plan {
         /// The ID of the disk again, to erase what is on it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         erase: Option<String>,
+        /// Multiple mount protection of ext4. It delays the mount after a crash.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        mmp: bool,
     },
     /// Enlarge a volume and its file system while the service runs.
     GrowVolume { group: String, volume: String, add_mb: u64 },

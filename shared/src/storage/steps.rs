@@ -23,7 +23,11 @@ pub enum Step {
         new_initiator: bool,
     },
     /// Rescan all disks, and enable the system ID with which LVM records the owner of a volume group.
-    Rescan,
+    Rescan {
+        /// The ID of a disk that another node has erased. The kernel must drop its partitions.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        erased: Option<String>,
+    },
     CreateVolume {
         disk: String,
         group: String,
@@ -34,6 +38,8 @@ pub enum Step {
         #[serde(default)]
         journals: usize,
         erase: bool,
+        #[serde(default)]
+        mmp: bool,
     },
     GrowVolume {
         group: String,
@@ -87,7 +93,7 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
     let known: Vec<_> = nodes.iter().filter_map(NodeFacts::known).collect();
     let rescan = |except: Option<&NodeName>| -> Stage {
         let others = known.iter().filter(|(name, _)| Some(*name) != except);
-        others.map(|(name, _)| ((*name).clone(), Step::Rescan)).collect()
+        others.map(|(name, _)| ((*name).clone(), Step::Rescan { erased: None })).collect()
     };
     let first = known.first().map(|(name, _)| *name);
     // One spare journal for a later node.
@@ -101,7 +107,7 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
             };
             vec![known.iter().enumerate().map(step).collect()]
         }
-        Plan::CreateVolume { disk, group, volume, size_mb, file_system, erase, .. } => {
+        Plan::CreateVolume { disk, group, volume, size_mb, file_system, erase, mmp, .. } => {
             let create = Step::CreateVolume {
                 disk: disk.clone(),
                 group: group.clone(),
@@ -110,8 +116,11 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
                 file_system: *file_system,
                 journals,
                 erase: erase.as_ref() == Some(disk),
+                mmp: *mmp,
             };
-            vec![rescan(None), on(first, create), rescan(None)]
+            let afterwards = Step::Rescan { erased: erase.clone().filter(|erased| erased == disk) };
+            let afterwards = known.iter().map(|(name, _)| ((*name).clone(), afterwards.clone()));
+            vec![rescan(None), on(first, create), afterwards.collect()]
         }
         Plan::GrowVolume { group, volume, add_mb } => {
             let owner = known.iter().find_map(|(name, storage)| Some((*name, storage.active(group, volume)?)));

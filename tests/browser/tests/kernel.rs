@@ -36,6 +36,10 @@ async fn open(stage: &Stage, element: &str) -> Result<()> {
 /// Submits a form and waits for its task.
 async fn submit(stage: &Stage, button: &str) -> Result<()> {
     stage.browser.go(&test(button)).await?;
+    if stage.browser.has(&test("accept-warnings")).await {
+        stage.browser.pictures("storage-warnings").await?;
+        stage.browser.go(&test("accept-warnings")).await?;
+    }
     stage.browser.wait_within(&["task-done", "task-failed", "refused"].map(test).join(", "), SLOW).await?;
     ensure!(stage.browser.has(&test("task-done")).await, "{button} failed");
     Ok(())

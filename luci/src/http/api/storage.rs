@@ -6,11 +6,11 @@ use axum::http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
-use shared::storage::{NodeStorage, Plan};
+use shared::storage::{Finding, NodeStorage, Plan};
 
 use super::openapi::Schemas;
 use super::{ADMINISTRATOR, Answer, Body, VIEWER, says, takes};
-use crate::app::storage::Begun;
+use crate::app::storage::{Begun, Warnings};
 use crate::app::{App, AppError, FieldError, Who};
 use crate::http::door::{Asked, Route, get, post};
 
@@ -62,6 +62,8 @@ struct ChangeBody {
 #[derive(Serialize, JsonSchema)]
 struct TaskBody {
     task: String,
+    /// Findings of the checks that do not prevent the change.
+    warnings: Vec<Finding>,
 }
 
 #[derive(Deserialize)]
@@ -96,9 +98,9 @@ async fn change(
     Body(body): Body<ChangeBody>,
 ) -> Answer<(StatusCode, Json<TaskBody>)> {
     let cluster = app.cluster(&name).await?;
-    match app.begin_storage(&who, &cluster, body.plan, body.password).await? {
-        Begun::Task(task) => Ok((StatusCode::ACCEPTED, Json(TaskBody { task }))),
-        Begun::Refused(findings) => {
+    match app.begin_storage(&who, &cluster, body.plan, body.password, Warnings::Accept).await? {
+        Begun::Task(task, warnings) => Ok((StatusCode::ACCEPTED, Json(TaskBody { task, warnings }))),
+        Begun::Refused(findings) | Begun::Warned(findings) => {
             let told = findings.iter().map(|finding| {
                 let node = finding.node.as_ref().map_or("plan", |node| node.as_str());
                 FieldError::new(node, format!("{}. {}", finding.text, finding.remedy))

@@ -29,13 +29,22 @@ pub(super) async fn clear(found: &Found, may_erase: bool) -> Result<(), ApiError
     if !may_erase {
         return Err(ApiError::refused(format!("the disk {} contains data; confirm with its ID to erase it", disk.id)));
     }
-    for part in found.parts.iter().chain([&found.device]) {
+    for part in found.devices() {
         run("wipefs", &["--all", "--force", &part.display().to_string()]).await?;
     }
+    forget_content(found).await
+}
+
+/// Makes the kernel and udev read a disk again. They do not notice what another node writes to it.
+pub(super) async fn forget_content(found: &Found) -> Result<(), ApiError> {
+    let device = found.device.display().to_string();
     // The kernel refuses this for a multipath device, whose partitions belong to kpartx.
-    if !found.parts.is_empty() && disk.paths > 0 {
-        run("blockdev", &["--rereadpt", &found.device.display().to_string()]).await?;
+    if !found.parts.is_empty() && found.disk.paths > 0 {
+        // udev opens the partitions after every write, which makes the disk busy. It respects this lock.
+        run("udevadm", &["settle"]).await?;
+        run("flock", &[&device, "blockdev", "--rereadpt", &device]).await?;
     }
+    run("udevadm", &["trigger", "--action=change", &device]).await?;
     run("udevadm", &["settle"]).await.map(drop)
 }
 
@@ -46,6 +55,11 @@ pub(super) async fn make_local_file_system(device: &str, kind: FileSystem) -> Re
         FileSystem::Xfs => run("mkfs.xfs", &["-q", "-K", device]).await.map(drop),
         FileSystem::Gfs2 => Err(ApiError::refused("GFS2 requires a shared volume group")),
     }
+}
+
+/// Creates ext4 that refuses a second mount. The shortest interval keeps the delay after a crash at about 22 s.
+pub(super) async fn make_protected_ext4(device: &str) -> Result<(), ApiError> {
+    run("mkfs.ext4", &["-q", "-O", "mmp", "-E", "nodiscard,mmp_update_interval=1", device]).await.map(drop)
 }
 
 /// Whether a volume contains nothing. If it cannot be read, that is an error: an existing file system must not be

@@ -32,6 +32,13 @@ pub(super) struct Found {
     pub(super) parts: Vec<PathBuf>,
 }
 
+impl Found {
+    /// The partitions, then the whole disk.
+    pub(super) fn devices(&self) -> impl Iterator<Item = &PathBuf> {
+        self.parts.iter().chain([&self.device])
+    }
+}
+
 /// Everything that a node reports.
 pub(super) async fn read() -> Result<NodeStorage, ApiError> {
     let files = off_loop(|| {

@@ -68,12 +68,20 @@ pub(super) async fn create_group(id: &str, group: &str, kind: FileSystem, erase:
     Ok(found.device)
 }
 
+/// The file system of a new volume.
+pub(super) struct Format {
+    pub(super) kind: FileSystem,
+    /// For GFS2.
+    pub(super) journals: usize,
+    /// Multiple mount protection, for ext4.
+    pub(super) mmp: bool,
+}
+
 pub(super) async fn create_volume(
     group: &str,
     volume: &str,
     size_mb: Option<u64>,
-    kind: FileSystem,
-    journals: usize,
+    Format { kind, journals, mmp }: Format,
 ) -> Result<(), ApiError> {
     let device = format!("/dev/{group}/{volume}");
     let lvm = async |words: &[&str]| run("lvm", &[words, locks::options(kind)].concat()).await;
@@ -89,6 +97,7 @@ pub(super) async fn create_volume(
     }
     if disk::is_empty(&device).await? {
         match kind {
+            FileSystem::Ext4 if mmp => disk::make_protected_ext4(&device).await?,
             FileSystem::Ext4 | FileSystem::Xfs => disk::make_local_file_system(&device, kind).await?,
             FileSystem::Gfs2 => locks::make_gfs2(&device, group, volume, journals).await?,
         }

@@ -5,6 +5,7 @@
 mod disk;
 mod drbd;
 mod facts;
+mod inspection;
 mod iscsi;
 mod locks;
 mod lvm;
@@ -14,10 +15,12 @@ use std::time::Duration;
 
 use shared::storage::{FileSystem, NodeStorage, Step, StepDone, StepRequest};
 
+use self::lvm::Format;
 use super::app::App;
 use super::problem::ApiError;
 use super::process::{Ended, Run};
 
+pub(super) use inspection::inspect;
 pub(super) use iscsi::targets;
 
 /// Identifies the node to iSCSI targets.
@@ -39,13 +42,18 @@ pub(super) async fn perform(app: &App, who: &str, request: StepRequest) -> Resul
             let chap = user.map(|user| (user, request.password.unwrap_or_default()));
             iscsi::log_in(&portal, &target, chap, new_initiator).await?
         }
-        Step::Rescan => lvm::rescan().await?,
-        Step::CreateVolume { disk, group, volume, size_mb, file_system, journals, erase } => {
+        Step::Rescan { erased } => {
+            if let Some(id) = erased {
+                disk::forget_content(&disk::find(&id).await?).await?;
+            }
+            lvm::rescan().await?
+        }
+        Step::CreateVolume { disk, group, volume, size_mb, file_system, journals, erase, mmp } => {
             if file_system == FileSystem::Gfs2 {
                 locks::start().await?;
             }
             let device = lvm::create_group(&disk, &group, file_system, erase).await?;
-            lvm::create_volume(&group, &volume, size_mb, file_system, journals).await?;
+            lvm::create_volume(&group, &volume, size_mb, Format { kind: file_system, journals, mmp }).await?;
             tracing::info!(who, group, volume, device = %device.display(), "volume created");
             format!("{} file system created on {group}/{volume}", file_system.name())
         }

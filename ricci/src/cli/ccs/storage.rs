@@ -8,9 +8,11 @@ use shared::api::path;
 use shared::checks::Severity;
 use shared::conf::edit::{Edit, apply, apply_all};
 use shared::conf::load;
+use shared::conf::model::Conf;
 use shared::ids::{ConfVersion, NodeName};
 use shared::storage::{
-    Finding, NodeFacts, NodeStorage, Plan, StepDone, StepRequest, check, check_edits, compare, edits, size_text, stages,
+    Finding, Inspect, Inspected, NodeFacts, NodeStorage, Plan, StepDone, StepRequest, check, check_edits,
+    check_inspections, compare, edits, size_text, stages,
 };
 
 use super::fault::Fault;
@@ -20,6 +22,7 @@ use super::remote::{Remote, SLOW, ask_password};
 use super::storage_plan::plan;
 use super::target::Target;
 use super::{credentials, hosts, open_host, terms};
+use crate::cli::clock;
 use crate::cli::console::complain;
 
 /// ricci itself gives up after 120 s.
@@ -50,6 +53,7 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let before = facts(&nodes);
     refuse(check(&plan, &before, &conf))?;
     refuse(check_edits(&plan, &load(&source.text)))?;
+    refuse(check_inspections(&plan, &inspect(&nodes, &plan, &conf)))?;
     let password = match &plan {
         Plan::LogIn { target, user: Some(_), .. } => Some(ask_password(target)?),
         _ => None,
@@ -87,6 +91,18 @@ fn facts(nodes: &[Node]) -> Vec<NodeFacts> {
         NodeFacts { name: name.clone(), storage: storage.map_err(|fault| fault.text) }
     };
     nodes.iter().map(ask).collect()
+}
+
+fn inspect(nodes: &[Node], plan: &Plan, conf: &Conf) -> Vec<Inspected> {
+    let ask = |(name, remote): &Node| {
+        let subjects = Inspect::of(plan, name, conf)?;
+        let asked = remote.as_ref().map_err(Clone::clone);
+        let result =
+            asked.and_then(|remote| remote.fetch(Method::POST, path::STORAGE_INSPECTION, Some(&subjects), STEP));
+        let result = result.map_err(|fault| fault.text);
+        Some(Inspected { node: name.clone(), subjects, result, received_ms: clock::now().0 })
+    };
+    nodes.iter().filter_map(ask).collect()
 }
 
 /// Prints warnings and aborts the command on errors.

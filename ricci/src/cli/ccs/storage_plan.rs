@@ -22,6 +22,14 @@ impl Settings {
         self.take(name).ok_or_else(|| Fault::usage(format!("{name}= is missing")))
     }
 
+    fn flag(&mut self, name: &str) -> Result<bool, Fault> {
+        match self.take(name).unwrap_or_default().to_lowercase().as_str() {
+            "1" | "yes" | "on" | "true" => Ok(true),
+            "" | "0" | "no" | "off" | "false" => Ok(false),
+            _ => Err(Fault::usage(format!("{name}= is 1 or 0"))),
+        }
+    }
+
     fn file_system(&mut self) -> Result<FileSystem, Fault> {
         let Some(name) = self.take("fstype") else { return Ok(FileSystem::Ext4) };
         FileSystem::parse(&name.to_lowercase()).ok_or_else(|| Fault::usage("fstype= is ext4, xfs or gfs2"))
@@ -84,6 +92,7 @@ fn new_volume(disk: String, given: &mut Settings) -> Result<Plan, Fault> {
         mountpoint: given.require("mountpoint")?,
         service: service(given.take("service"), file_system)?,
         erase: given.take("erase"),
+        mmp: given.flag("mmp")?,
     })
 }
 

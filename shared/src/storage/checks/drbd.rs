@@ -1,7 +1,7 @@
 //! Checks for creating a DRBD resource and for resolving a split brain.
 
 use super::file_system::{
-    check_content, check_disk, check_fencing, check_fstab, check_service, check_software, check_unused,
+    check_content, check_disk, check_fencing, check_fstab, check_nesting, check_service, check_software, check_unused,
 };
 use super::{Finding, check_hostnames, error, missing, missing_module};
 use crate::conf::model::Conf;
@@ -28,6 +28,7 @@ pub(super) fn check_new(new: &NewDrbd, known: &Known<'_>, conf: &Conf) -> Vec<Fi
     }
     findings.extend(check_service(&new.service, conf).or_else(|| check_domain(new, conf)));
     findings.extend(check_fencing(conf));
+    findings.extend(check_nesting(conf, &new.mountpoint, Some(&new.service)));
     findings.extend(check_unused(conf, "mountpoint", &new.mountpoint));
     findings
 }

@@ -1,5 +1,7 @@
 //! Checks for every new file system, whether on a shared disk or on DRBD.
 
+use std::path::Path;
+
 use super::{Finding, error, missing, missing_module};
 use crate::conf::model::{Conf, Resource};
 use crate::ids::{NodeName, ServiceName};
@@ -80,9 +82,26 @@ pub(super) fn check_fencing(conf: &Conf) -> Vec<Finding> {
 }
 
 /// No resource of a service may have this value in this attribute.
-pub(super) fn check_unused(conf: &Conf, attribute: &str, what: &String) -> Option<Finding> {
-    let has = |resource: &Resource| resource.attributes.get(attribute) == Some(what);
+pub(super) fn check_unused(conf: &Conf, attribute: &str, what: &str) -> Option<Finding> {
+    let is_same = |value: &String| value.trim_end_matches('/') == what.trim_end_matches('/');
+    let has = |resource: &Resource| resource.attributes.get(attribute).is_some_and(is_same);
     let used_by = &conf.services.iter().find(|service| start_order(service).into_iter().any(has))?.name;
     let text = sentence!("{what} is already used by {used_by}", what, used_by);
     Some(error(None, text, sentence!("Choose another name or mount point.")))
+}
+
+/// A file system cannot be unmounted while another one is mounted below it. The new one starts first in its service,
+/// so only that service may have file systems below it.
+pub(super) fn check_nesting(conf: &Conf, mountpoint: &str, own: Option<&ServiceName>) -> Option<Finding> {
+    let new = Path::new(mountpoint);
+    let (service, other) = conf.services.iter().find_map(|service| {
+        let mut paths = start_order(service).into_iter().filter_map(|resource| resource.attributes.get("mountpoint"));
+        let collides = |path: &Path| new.starts_with(path) || (path.starts_with(new) && own != Some(&service.name));
+        Some((&service.name, paths.find(|path| Path::new(path) != new && collides(Path::new(path)))?))
+    })?;
+    Some(error(
+        None,
+        sentence!("{mountpoint} overlaps {other}, which {service} mounts", mountpoint, other, service),
+        sentence!("Choose a mount point that is neither above nor below it."),
+    ))
 }

@@ -3,6 +3,7 @@
 
 mod drbd;
 mod file_system;
+mod inspections;
 mod volumes;
 
 use schemars::JsonSchema;
@@ -17,7 +18,9 @@ use crate::ids::NodeName;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 
-/// Something that is wrong. An error keeps the plan from being carried out.
+pub use inspections::check_inspections;
+
+/// Something that is wrong. An error keeps the plan from being carried out; the console asks about a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StorageFinding")]
 pub struct Finding {
@@ -30,6 +33,10 @@ pub struct Finding {
 
 fn error(node: Option<&NodeName>, text: Sentence, remedy: Sentence) -> Finding {
     Finding { node: node.cloned(), severity: Severity::Error, text: text.into(), remedy: remedy.into() }
+}
+
+fn warning(node: Option<&NodeName>, text: Sentence, remedy: Sentence) -> Finding {
+    Finding { severity: Severity::Warning, ..error(node, text, remedy) }
 }
 
 /// The pre-flight checks of a plan.

@@ -33,7 +33,7 @@ fn of(nodes: &mut [NodeFacts], place: usize) -> &mut NodeStorage {
     nodes[place].storage.as_mut().unwrap()
 }
 
-fn create() -> Plan {
+pub(super) fn create() -> Plan {
     Plan::CreateVolume {
         disk: "0x6001".into(),
         group: "web".into(),
@@ -43,6 +43,7 @@ fn create() -> Plan {
         mountpoint: "/srv/web".into(),
         service: Some(ServiceName::parse("web")),
         erase: None,
+        mmp: false,
     }
 }
 
@@ -109,7 +110,7 @@ fn data_is_erased_only_if_the_disk_is_named_and_unused() {
     let erase = |name: &str| match create() {
         Plan::CreateVolume { disk, group, volume, size_mb, file_system, mountpoint, service, .. } => {
             let erase = Some(name.to_owned());
-            Plan::CreateVolume { disk, group, volume, size_mb, file_system, mountpoint, service, erase }
+            Plan::CreateVolume { disk, group, volume, size_mb, file_system, mountpoint, service, erase, mmp: false }
         }
         other => other,
     };
@@ -192,7 +193,7 @@ fn gfs2(service: Option<&str>) -> Plan {
     match create() {
         Plan::CreateVolume { disk, group, volume, size_mb, mountpoint, erase, .. } => {
             let (file_system, service) = (FileSystem::Gfs2, service.map(ServiceName::parse));
-            Plan::CreateVolume { disk, group, volume, size_mb, file_system, mountpoint, service, erase }
+            Plan::CreateVolume { disk, group, volume, size_mb, file_system, mountpoint, service, erase, mmp: false }
         }
         other => other,
     }
@@ -404,4 +405,36 @@ fn invalid_settings_of_drbd_are_refused() {
     ] {
         assert_eq!(texts(&Plan::CreateDrbd(new), &nodes_with_local_disks()), [expected]);
     }
+}
+
+#[test]
+fn mount_point_may_overlap_only_a_later_mount_of_its_own_service() {
+    let overlaps = |service: &str, path: &str| {
+        let mount = format!(r#"<fs name="x" device="/dev/x" mountpoint="{path}"/>"#);
+        let text = match service {
+            "web" => CONF.replace("<ip ", &format!("{mount}<ip ")),
+            _ => CONF.replace("</rm>", &format!(r#"<service name="{service}">{mount}</service></rm>"#)),
+        };
+        let findings = check(&create(), &nodes(), &conf::load(&text).conf.unwrap());
+        findings.iter().map(|finding| finding.text.to_string()).collect::<Vec<_>>().join("\n")
+    };
+    assert_eq!(overlaps("db", "/srv"), "/srv/web overlaps /srv, which service:db mounts");
+    assert_eq!(overlaps("db", "/srv/web/db"), "/srv/web overlaps /srv/web/db, which service:db mounts");
+    assert_eq!(overlaps("db", "/srv/web/"), "/srv/web is already used by service:db");
+    assert_eq!(overlaps("web", "/srv"), "/srv/web overlaps /srv, which service:web mounts");
+    assert_eq!(overlaps("web", "/srv/web/logs"), "");
+    assert_eq!(overlaps("db", "/srv/website"), "");
+}
+
+#[test]
+fn only_ext4_has_multiple_mount_protection() {
+    let protected = |mut plan: Plan| {
+        if let Plan::CreateVolume { mmp, .. } = &mut plan {
+            *mmp = true;
+        }
+        plan
+    };
+    assert_eq!(texts(&protected(create()), &nodes()).len(), 0);
+    assert!(matches!(stages(&protected(create()), &nodes())[1][0].1, Step::CreateVolume { mmp: true, .. }));
+    assert_eq!(texts(&protected(gfs2(None)), &nodes()), ["gfs2 has no multiple mount protection"]);
 }

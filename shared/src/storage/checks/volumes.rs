@@ -1,7 +1,7 @@
 //! Checks for volume groups and volumes on shared disks.
 
 use super::file_system::{
-    check_content, check_disk, check_fencing, check_fstab, check_service, check_software, check_unused,
+    check_content, check_disk, check_fencing, check_fstab, check_nesting, check_service, check_software, check_unused,
 };
 use super::{Finding, check_hostnames, error, missing};
 use crate::conf::model::Conf;
@@ -14,7 +14,7 @@ use crate::storage::{FileSystem, NodeStorage, Plan, size_text};
 const CLUSTER_NAME_BYTES_MAX: usize = 32;
 
 pub(super) fn check_new(plan: &Plan, known: &Known<'_>, conf: &Conf) -> Vec<Finding> {
-    let Plan::CreateVolume { disk: id, group, size_mb, file_system, mountpoint, service, erase, .. } = plan else {
+    let Plan::CreateVolume { disk: id, group, size_mb, file_system, mountpoint, service, erase, mmp, .. } = plan else {
         return Vec::new();
     };
     let mut findings = check_hostnames(known);
@@ -44,7 +44,15 @@ pub(super) fn check_new(plan: &Plan, known: &Known<'_>, conf: &Conf) -> Vec<Find
             sentence!("Choose the service that uses the volume, or GFS2 as the file system."),
         ));
     }
+    if *mmp && *file_system != FileSystem::Ext4 {
+        findings.push(error(
+            None,
+            sentence!("{file_system} has no multiple mount protection", file_system = file_system.name()),
+            sentence!("Choose ext4, or turn the protection off."),
+        ));
+    }
     findings.extend(check_fencing(conf));
+    findings.extend(check_nesting(conf, mountpoint, service.as_ref()));
     findings.extend(check_unused(conf, "mountpoint", mountpoint));
     findings.extend(check_unused(conf, "vg_name", group));
     findings

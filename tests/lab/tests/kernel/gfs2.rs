@@ -1,7 +1,7 @@
 //! A GFS2 file system that every node mounts.
 
 use lab::cluster::Cluster;
-use lab::{Place, wait_for};
+use lab::{BMC_PASSWORD, BMC_USER, LabOptions, Place, bmc_address, wait_for};
 
 use crate::{NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh, wait_sh};
 
@@ -46,4 +46,32 @@ fn gfs2_is_written_by_all_nodes_and_goes_on_once_a_failed_one_is_fenced() {
     cluster.wait_members(1, &[1], SOON).unwrap();
     lab.sh_ok(Place::Host(1), "echo four >/srv/files/d").unwrap();
     assert_eq!(power_cuts(&cluster), 1);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn added_node_gets_a_journal_and_mounts_gfs2() {
+    let cluster = boot(pair(""), |_| LabOptions::hosts(3).disk("shared", 500));
+    // node3 has only the packages.
+    sh(&cluster, 3, "systemctl disable --now rgmanager corosync; rm /etc/cluster/cluster.conf /etc/corosync/authkey");
+    sh(&cluster, 3, "echo ricci:westos | chpasswd");
+    ccs(&cluster, 1, "--addvolume shared group=files fstype=gfs2 mountpoint=/srv/files");
+    mounted(&cluster, 1);
+    mounted(&cluster, 2);
+    sh(&cluster, 1, "echo node1 >/srv/files/list");
+
+    let device = format!("ip={} username={BMC_USER} password={BMC_PASSWORD} lanplus=1 cipher=3", bmc_address(3));
+    ccs(&cluster, 1, &format!("--addfencedev bmc-node3 agent=fence_ipmilan {device}"));
+    ccs(&cluster, 1, "--addnode node3");
+    ccs(&cluster, 1, "--addmethod power node3");
+    ccs(&cluster, 1, "--addfenceinst bmc-node3 node3 power");
+    ccs(&cluster, 1, "--sync --activate");
+    ccs(&cluster, 3, "--start");
+    cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
+    let done = ccs(&cluster, 1, "--sharevolume files/data");
+    assert!(done.contains("files/data has 4 journals"), "{done}");
+    mounted(&cluster, 3);
+    sh(&cluster, 3, "echo node3 >>/srv/files/list");
+    assert_eq!(sh(&cluster, 2, "cat /srv/files/list"), "node1\nnode3\n");
+    assert_eq!(power_cuts(&cluster), 0);
 }

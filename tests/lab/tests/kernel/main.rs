@@ -9,13 +9,14 @@ mod drbd;
 mod gfs2;
 mod nfs;
 mod panic;
+mod preflight;
 mod volume;
 mod watchdog;
 
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{LabOptions, Place, host_name, iscsi, wait_for};
+use lab::{Finished, LabOptions, Place, host_name, iscsi, wait_for};
 
 const NODE1: Place = Place::Host(1);
 const NODE2: Place = Place::Host(2);
@@ -33,12 +34,17 @@ while True:
 "#;
 
 /// `ccs` on the administrator's machine, which is not emulated.
-fn ccs(cluster: &Cluster, node: usize, words: &str) -> String {
+fn try_ccs(cluster: &Cluster, node: usize, words: &str) -> Finished {
     let test = std::env::current_exe().unwrap();
     let program = test.ancestors().nth(2).unwrap().join("ccs");
     let (program, home) = (program.display(), cluster.lab.folder().display());
     let script = format!("echo {} | HOME={home} {program} -h {} -p westos {words}", iscsi::PASSWORD, host_name(node));
-    let done = cluster.lab.exec_within(SOON, Place::Client, &["sh", "-c", &script]).unwrap();
+    cluster.lab.exec_within(SOON, Place::Client, &["sh", "-c", &script]).unwrap()
+}
+
+/// The output of a `ccs` command that must succeed.
+fn ccs(cluster: &Cluster, node: usize, words: &str) -> String {
+    let done = try_ccs(cluster, node, words);
     assert!(done.ok(), "ccs {words}: {}{}", done.stdout, done.stderr);
     println!("{words}: {:?}", done.took);
     done.stdout
