@@ -44,10 +44,10 @@ done
 cp -a extra/etc extra/usr tree
 cp -a extra/lib extra/sbin tree/usr
 cp "package/lib/modules/$version/modules.order" "package/lib/modules/$version"/modules.builtin* "tree/$modules"
-mkdir -p initrd/bin initrd/modules initrd/dev initrd/proc initrd/root below
+mkdir -p initrd/bin initrd/modules initrd/dev initrd/proc initrd/root initrd/usr below
 ln -s "../tree/usr/lib" below/lib
 depmod -b below "$version"
-for module in virtio_pci virtio_blk virtio_net 9pnet_virtio 9p; do
+for module in virtio_pci virtio_blk virtio_net 9pnet_virtio 9p crc32c_generic ext4 overlay; do
     modprobe -d below -S "$version" --show-depends "$module"
 done | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r module; do
     cp "$module" initrd/modules
@@ -68,6 +68,15 @@ for unit in $(cat "$files/masked"); do ln -s /dev/null "$units/$unit"; done
 for name in cryptsetup debug getty gpt-auto hibernate-resume integritysetup rc-local run system-update veritysetup; do
     ln -s /dev/null "tree/etc/systemd/system-generators/systemd-$name-generator"
 done
+"#;
+
+/// Argument: the folder of a layer. Guests read /usr from these disks, because every access over 9p is a round trip
+/// to QEMU.
+const MAKE_DISK: &str = r#"
+cd "$1"
+rm -f usr.new
+mkfs.ext4 -q -b 4096 -i 8192 -O ^has_journal -d tree/usr usr.new "$(($(du -sm tree/usr | cut -f1) * 5 / 4 + 64))M" >/dev/null
+mv usr.new usr.img
 "#;
 
 /// Makes the kernel as far as it has changed, and lets new labs use it.
@@ -91,6 +100,11 @@ pub(crate) fn build() -> Result<()> {
         let words = ["-euc", MAKE, "sh", &new.to_string_lossy(), &files.to_string_lossy(), &package];
         run::program("sh", &words)?;
         image::finish(&new, &layer)?;
+    }
+    let system = fs::read_to_string(folder.join("image")).context("there is no image; run: cargo xtask image")?;
+    let layers = system.lines().filter_map(|tree| Path::new(tree).parent()).chain([layer.as_path()]);
+    for layer in layers.filter(|layer| !layer.join("usr.img").exists()) {
+        run::program("sh", &["-euc", MAKE_DISK, "sh", &layer.to_string_lossy()])?;
     }
     fs::write(folder.join("kernel.new"), format!("{}\n", layer.display()))?;
     fs::rename(folder.join("kernel.new"), folder.join("kernel"))?;

@@ -1,8 +1,9 @@
 //! A host that runs its own kernel: QEMU replaces the process that would execute systemd.
 //!
 //! The host's maker process calls [`boot`] and waits for QEMU to exit. As on other hosts, the disk is an overlay on the
-//! machine; the guest mounts it over 9p. Cables, power and BMC also work the same way. Commands arrive over TCP at an
-//! address that is reachable only from the host's own network namespace, so they still work when its cables are cut.
+//! machine; the guest mounts it over 9p, and /usr from disk images. Cables, power and BMC work as on other hosts.
+//! Commands arrive over TCP at an address that is reachable only from the host's own network namespace, so they still
+//! work when its cables are cut.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv6Addr, Shutdown, SocketAddrV6, TcpStream};
@@ -11,7 +12,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::mount::MountPropagationFlags;
 
 use super::enter::TIMED_OUT;
@@ -68,6 +69,12 @@ pub(super) fn boot(folder: &Path, host: usize, options: &LabOptions, kernel: &Pa
         .arg("-fsdev")
         .arg(format!("local,id=root,path={},security_model=passthrough,multidevs=remap", root.display()));
     command.args(["-device", "virtio-9p-pci,fsdev=root,mount_tag=root"]);
+    for (number, tree) in options.image.iter().enumerate() {
+        let file = tree.with_file_name("usr.img");
+        ensure!(file.exists(), "{} does not exist; run: cargo xtask lab --kernel", file.display());
+        command.arg("-drive").arg(format!("id=usr{number},if=none,format=raw,readonly=on,file={}", file.display()));
+        command.arg("-device").arg(format!("virtio-blk-pci,drive=usr{number}"));
+    }
     for disk in options.disks.iter().filter(|disk| disk.host.is_none_or(|only| only == host)) {
         let name = &disk.serial;
         let file = folder.join("disks").join(name);
