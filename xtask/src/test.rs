@@ -1,6 +1,7 @@
 //! Everything that must hold, and a closing line of counts.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -16,6 +17,10 @@ use crate::{axe, check, kernel, packages, run};
 
 /// Seeds of the simulator in this run; `cargo xtask sim --seeds N` does more.
 const SEEDS: &str = "5000";
+
+/// Its tests only compute, so they are optimised, with this profile.
+const SIMULATOR: &str = "sim";
+const SIMULATOR_PROFILE: &str = "checked";
 
 /// Packages whose tests run on several hosts. Those of the one run beside those of the other.
 const HOSTS: [&str; 2] = ["lab", "browser"];
@@ -77,10 +82,9 @@ pub(crate) fn everything(debian: Suite, all: bool) -> Result<()> {
     Ok(())
 }
 
-/// Optimised, which pays off from a thousand seeds on.
+/// cargo has built the program for the simulator's tests.
 fn simulation() -> Result<()> {
-    run::cargo(&["build", "--release", "--package", "sim", "--bin", "sim", "--locked"])?;
-    run::released("sim", &["--seeds", SEEDS])
+    run::program(&run::target().join(SIMULATOR_PROFILE).join(SIMULATOR).to_string_lossy(), &["--seeds", SEEDS])
 }
 
 /// Builds the tests while the hosts' system is installed.
@@ -94,11 +98,18 @@ fn build_tests_beside(debian: Suite, archives: &[PathBuf], all: bool) -> Result<
 }
 
 fn build_tests(all: bool) -> Result<Vec<Program>> {
-    let mut words = vec!["test", "--workspace", "--no-run", "--locked", "--message-format", "json-render-diagnostics"];
     // Neither examples nor programs without tests of their own.
-    words.push("--lib");
-    words.extend(PROGRAMS_WITH_TESTS.iter().flat_map(|program| ["--bin", program]));
-    let tests = test_targets()?;
+    let mut workspace = vec!["--workspace", "--lib"];
+    workspace.extend(PROGRAMS_WITH_TESTS.iter().flat_map(|program| ["--bin", program]));
+    let mut programs = build_programs(&workspace, &test_targets(|package| package != SIMULATOR)?, all)?;
+    let simulator = ["--package", SIMULATOR, "--profile", SIMULATOR_PROFILE];
+    programs.extend(build_programs(&simulator, &test_targets(|package| package == SIMULATOR)?, all)?);
+    Ok(programs)
+}
+
+fn build_programs(selection: &[&str], tests: &BTreeSet<String>, all: bool) -> Result<Vec<Program>> {
+    let mut words = vec!["test", "--no-run", "--locked", "--message-format", "json-render-diagnostics"];
+    words.extend(selection);
     words.extend(tests.iter().flat_map(|test| ["--test", test]));
     let told = run::output(&run::cargo_path(), &words)?;
     let artifacts = told.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
@@ -115,11 +126,12 @@ fn build_tests(all: bool) -> Result<Vec<Program>> {
     Ok(programs)
 }
 
-/// The files of tests in `tests/` of all packages.
-fn test_targets() -> Result<BTreeSet<String>> {
+/// The files of tests in `tests/` of the wanted packages.
+fn test_targets(is_wanted: impl Fn(&str) -> bool) -> Result<BTreeSet<String>> {
     let words = ["metadata", "--format-version", "1", "--no-deps", "--locked"];
     let metadata: Value = serde_json::from_str(&run::output(&run::cargo_path(), &words)?)?;
     let packages = metadata["packages"].as_array().into_iter().flatten();
+    let packages = packages.filter(|package| package["name"].as_str().is_some_and(&is_wanted));
     let targets = packages.flat_map(|package| package["targets"].as_array().into_iter().flatten());
     let tests = targets.filter(|target| target["kind"][0] == "test");
     Ok(tests.filter_map(|target| target["name"].as_str().map(str::to_owned)).collect())
@@ -167,7 +179,7 @@ struct Waited {
 impl Waited {
     fn now() -> Self {
         let total = |what: &str| {
-            let text = std::fs::read_to_string(format!("/proc/pressure/{what}")).unwrap_or_default();
+            let text = fs::read_to_string(format!("/proc/pressure/{what}")).unwrap_or_default();
             let some = text.lines().find(|line| line.starts_with("some"));
             some.and_then(|line| line.split_once("total=")?.1.trim().parse().ok()).unwrap_or(0)
         };
@@ -187,8 +199,16 @@ impl Waited {
 
 fn timed<T>(name: &str, step: impl FnOnce() -> Result<T>) -> Result<T> {
     println!("== {name}");
-    let began = Instant::now();
+    let (began, busy) = (Instant::now(), busy_s());
     let result = step();
-    println!("== {name}: {:.0} s", began.elapsed().as_secs_f64());
+    println!("== {name}: {:.0} s, processors busy for {} s", began.elapsed().as_secs_f64(), busy_s() - busy);
     result
+}
+
+/// Processor time of the whole machine since the boot: that of hosts is not accounted to this process.
+fn busy_s() -> u64 {
+    let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
+    let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
+    // user, nice, system, irq and softirq, in hundredths of a second
+    [0, 1, 2, 5, 6].iter().filter_map(|&column| ticks.get(column)).sum::<u64>() / 100
 }
