@@ -31,7 +31,8 @@ use crate::tls::{self, Identity};
 
 /// Timeout for opening a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A node without power does not close its connections. Pings distinguish it from an idle node.
+/// A node without power does not close its connections. Pings distinguish it from a slow node. They are sent only
+/// while a request or a stream is open: pings to every node would cost more than everything else at a large site.
 const PING_EVERY: Duration = Duration::from_secs(1);
 /// After this timeout, luci closes the connection and tries the next member.
 const PING_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -239,7 +240,6 @@ fn build(node: &NodeName, config: &rustls::ClientConfig, ping_timeout: Duration)
         .tcp_keepalive(Duration::from_secs(20))
         .http2_keep_alive_interval(PING_EVERY)
         .http2_keep_alive_timeout(ping_timeout)
-        .http2_keep_alive_while_idle(true)
         .pool_idle_timeout(Duration::from_secs(60))
         .build()
         .map_err(|error| silent(node, &error))

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use shared::api::NodeReport;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::{NodeSeen, Watcher};
 use crate::clock;
@@ -15,15 +16,20 @@ use crate::ricci_client::RicciError;
 
 /// Polling interval.
 const EVERY: Duration = Duration::from_secs(5);
-/// Reports change slowly; the stored one may be this old.
-const STORE_EVERY_MS: i64 = 60_000;
+/// The delay between the polls of consecutive clusters. It has no common divisor with the interval.
+const STAGGER_MS: u64 = 1_913;
+/// An unchanged report is stored again this often, so that its age is about right after a restart of luci.
+const STORE_EVERY_MS: i64 = 600_000;
 
 type Answer = (Node, Result<NodeReport, RicciError>);
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
     let mut asking: HashSet<NodeRow> = HashSet::new();
     let mut calls: JoinSet<Answer> = JoinSet::new();
-    let mut next = tokio::time::interval(EVERY);
+    ask_all(&watcher, &mut asking, &mut calls).await;
+    // All watchers start together. Their polls would delay pages if they stayed in step.
+    let offset_ms = watcher.cluster.0.unsigned_abs().wrapping_mul(STAGGER_MS) % (EVERY.as_secs() * 1000);
+    let mut next = tokio::time::interval_at(Instant::now() + EVERY - Duration::from_millis(offset_ms), EVERY);
     next.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tokio::select! {
