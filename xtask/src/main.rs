@@ -205,9 +205,9 @@ fn bench(debian: Suite, what: &str, arguments: &[String]) -> Result<()> {
 /// luci alone under the load of a large site; its nodes are simulated, so no root is needed.
 fn bench_console(arguments: &[String]) -> Result<()> {
     packages::install(packages::BUILD)?;
-    run::cargo(&["build", "--release", "--package", "luci", "--bin", "luci", "--example", "console_load"])?;
+    run::cargo(&["build", "--profile", "dist", "--package", "luci", "--bin", "luci", "--example", "console_load"])?;
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    run::released("examples/console_load", &words)
+    run::program(&run::target().join("dist/examples/console_load").to_string_lossy(), &words)
 }
 
 /// The engines of simulated clusters; no root is needed.

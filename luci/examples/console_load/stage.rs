@@ -1,4 +1,4 @@
-//! The test setup: the release build of luci in its own process, a state folder with all clusters and a session per
+//! The test setup: the packaged build of luci in its own process, a state folder with all clusters and a session per
 //! browser, and the simulated clusters. One cluster runs in a separate process that can be stopped.
 
 use std::io::{BufRead as _, BufReader};
@@ -125,7 +125,7 @@ async fn open_sessions(app: &App, count: usize) -> Result<Vec<String>> {
 }
 
 fn program() -> Result<PathBuf> {
-    // target/release/examples/console_load → target/release/luci
+    // target/dist/examples/console_load → target/dist/luci
     let own = std::env::current_exe()?;
     let luci = own.parent().and_then(Path::parent).context("a folder")?.join("luci");
     if !luci.exists() {
