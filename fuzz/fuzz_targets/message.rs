@@ -8,6 +8,7 @@ use sim::nonsense::{Listener, deliver, listeners};
 
 static LISTENERS: LazyLock<Vec<Listener>> = LazyLock::new(listeners);
 
-fuzz_target!(|bytes: &[u8]| {
+// Creating the members takes seconds, which must not count as the time of the first input.
+fuzz_target!(init: LazyLock::force(&LISTENERS), |bytes: &[u8]| {
     deliver(&LISTENERS, bytes);
 });
