@@ -59,7 +59,7 @@ fn unsafe_setups_are_refused_and_ext4_refuses_a_second_mount() {
 
     // An administrator takes the volume group by force while node1 has mounted it.
     sh(&cluster, 1, "clusvcadm -e db -m node1; findmnt /srv/db");
-    let by_force = r#"--config 'local/extra_system_ids=["node1"]'"#;
+    let by_force = r#"--config 'global/system_id_source="lvmlocal" local/system_id="node1"'"#;
     let refused = sh(&cluster, 2, &format!("vgchange {by_force} -ay db; mount /dev/db/data /mnt || dmesg"));
     assert!(refused.contains("Device is already active on another node"), "{refused}");
 }
