@@ -3,11 +3,13 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command, ExitStatus};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{packages, run};
 
@@ -15,11 +17,11 @@ use crate::{packages, run};
 const FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares";
-const LIMITS: [&str; 3] = ["-max_len=8192", "-timeout=60", "-rss_limit_mb=2048"];
+const OPTIONS: [&str; 4] = ["-max_len=8192", "-timeout=60", "-rss_limit_mb=2048", "-print_final_stats=1"];
 
 #[derive(Args)]
 pub(crate) struct Selection {
-    /// How long each target runs.
+    /// Processor time for each target.
     #[arg(long, default_value_t = 10)]
     minutes: u64,
     /// How many targets run at the same time; default: one per processor.
@@ -82,14 +84,39 @@ fn build(folder: &Path) -> Result<String> {
 fn fuzz(folder: &Path, program: &Path, name: &str, minutes: u64) -> Result<bool> {
     let (log, corpus) = (folder.join(format!("{name}.log")), folder.join("corpus"));
     let mut command = Command::new(program);
-    command.arg(corpus.join(name)).args(LIMITS).arg(format!("-max_total_time={}", minutes.max(1) * 60));
-    command.arg(format!("-dict={}", corpus.join("words").display()));
+    command.arg(corpus.join(name)).args(OPTIONS).arg(format!("-dict={}", corpus.join("words").display()));
     command.arg(format!("-artifact_prefix={}-", folder.join(name).display()));
-    let status = command.stderr(File::create(&log)?).status().with_context(|| format!("cannot start {name}"))?;
-    let text = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
-    match text.lines().find(|line| line.contains("DONE")).filter(|_| status.success()) {
-        Some(summary) => println!("{name}: {summary}"),
-        None => println!("{name}: FAILED, see {}", log.display()),
+    let child = command.stderr(File::create(&log)?).spawn().with_context(|| format!("cannot start {name}"))?;
+    let (status, used_s) = stop_after(child, minutes.max(1) * 60)?;
+    let ledger = folder.join(format!("{name}.seconds"));
+    if !status.success() {
+        fs::write(ledger, "0")?;
+        println!("{name}: FAILED, see {}", log.display());
+        return Ok(false);
     }
-    Ok(status.success())
+    let total_s = used_s + fs::read_to_string(&ledger).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+    fs::write(ledger, total_s.to_string())?;
+    let text = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
+    let after = |label: &str| text.rsplit_once(label).and_then(|(_, rest)| rest.split_whitespace().next());
+    let [inputs, edges] = ["number_of_executed_units:", " cov:"].map(|label| after(label).unwrap_or("?"));
+    println!("{name}: {inputs} inputs, {edges} edges, {} processor minutes without a finding so far", total_s / 60);
+    Ok(true)
+}
+
+/// Lets libFuzzer use this much processor time; its own limit counts wall time. Returns the seconds that it used.
+fn stop_after(mut child: Child, limit_s: u64) -> Result<(ExitStatus, u64)> {
+    let mut used_s = 0;
+    while used_s < limit_s {
+        if let Some(status) = child.try_wait()? {
+            return Ok((status, used_s));
+        }
+        let statistics = fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
+        // After the name: user and system time are the 12th and 13th field, in hundredths of a second.
+        let fields = statistics.rsplit(')').next().unwrap_or_default().split_whitespace();
+        used_s = fields.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum::<u64>() / 100;
+        std::thread::sleep(Duration::from_secs(1));
+    }
+    // libFuzzer finishes the current input and exits with 0.
+    kill_process(Pid::from_child(&child), Signal::USR1)?;
+    Ok((child.wait()?, used_s))
 }
