@@ -116,9 +116,18 @@ impl<'a> Grants<'a> {
 
     /// Whether this node owns the service, prepares for it, or starts always-ready resources.
     pub(crate) fn concerns_me(&self, service: &ServiceName) -> bool {
+        self.record(service).is_some_and(|record| self.is_mine(service, record))
+    }
+
+    /// All services that concern this node.
+    pub(crate) fn mine(&self) -> impl Iterator<Item = &'a ServiceName> {
+        let records = self.state.into_iter().flat_map(|(state, _)| &state.services);
+        records.filter(|(service, record)| self.is_mine(service, record)).map(|(service, _)| service)
+    }
+
+    fn is_mine(&self, service: &ServiceName, record: &Record) -> bool {
         let is_spare = |(state, conf): (&Replicated, &Conf)| state.spare(conf, service, self.me) == Some(Spare::Start);
-        self.record(service).is_some_and(|record| record.holder == Some(self.me) || record.is_prepared_on(self.me))
-            || self.state.is_some_and(is_spare)
+        record.holder == Some(self.me) || record.is_prepared_on(self.me) || self.state.is_some_and(is_spare)
     }
 }
 

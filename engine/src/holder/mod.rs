@@ -199,11 +199,7 @@ impl Holder {
                     names.extend(conf.always_ready_services().iter().cloned());
                 }
             }
-            None => {
-                let granted = grants.state.into_iter().flat_map(|(state, _)| state.services.keys());
-                let granted = granted.filter(|name| grants.concerns_me(name));
-                names.extend(self.held.keys().chain(self.kept.keys()).chain(granted).cloned());
-            }
+            None => names.extend(self.held.keys().chain(self.kept.keys()).chain(grants.mine()).cloned()),
         }
         names
     }
