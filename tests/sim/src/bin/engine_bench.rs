@@ -31,12 +31,12 @@ const DOUBLING_MAX: f64 = 2.2;
 #[derive(Debug, Parser)]
 #[command(name = "engine_bench")]
 struct Arguments {
-    /// NODESxSERVICES; several are measured one after another.
+    /// NODESxSERVICES; several are measured in turn.
     #[arg(default_values = ["3x50", "16x500", "32x1000", "32x2000"], value_parser = parse_size)]
     sizes: Vec<Size>,
-    /// How many times a node is lost.
+    /// How many times each cluster forms, loses a node and recovers.
     #[arg(long, default_value_t = 20)]
-    losses: usize,
+    runs: u32,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -55,35 +55,39 @@ fn parse_size(text: &str) -> Result<Size> {
 /// Results for one cluster size.
 struct Figures {
     size: Size,
-    events: usize,
-    event: [Duration; 3],
-    loss: [Duration; 3],
-    /// Total time of all engines through recovery from the first node loss.
-    all: Duration,
-    /// Process memory divided by the number of nodes.
+    events: Vec<Duration>,
+    losses: Vec<Duration>,
+    /// Time of all engines in each run.
+    totals: Vec<Duration>,
+    /// Process memory in the first run, divided by the number of nodes.
     memory_mib: f64,
 }
 
 fn main() -> Result<ExitCode> {
-    let arguments = Arguments::parse();
+    let Arguments { sizes, runs } = Arguments::parse();
+    let empty = |size| Figures { size, events: Vec::new(), losses: Vec::new(), totals: Vec::new(), memory_mib: 0.0 };
+    let mut measured: Vec<Figures> = sizes.into_iter().map(empty).collect();
+    // The sizes take turns, so that other load on the machine affects them alike.
+    for run in 0..runs {
+        measured.iter_mut().try_for_each(|figures| measure(figures, run))?;
+    }
     let mut out = std::io::stdout().lock();
     writeln!(out, "| nodes × services | event | loss → last decision | all engines | memory per node |")?;
     writeln!(out, "|---|---|---|---|---|")?;
-    let mut measured = Vec::new();
-    for &size in &arguments.sizes {
-        let figures = measure(size, arguments.losses)?;
-        writeln!(out, "{}", figures.row())?;
-        measured.push(figures);
-    }
+    measured.iter().try_for_each(|figures| writeln!(out, "{}", figures.row()))?;
     let mut missed: Vec<String> = measured.iter().flat_map(Figures::missed).collect();
-    missed.extend(measured.windows(2).filter_map(|pair| missed_doubling(&pair[0], &pair[1])));
+    for factor in measured.windows(2).filter_map(|pair| doubling(&pair[0], &pair[1])) {
+        writeln!(out, "twice the services cost {factor:.2} times as much")?;
+        missed.extend((factor > DOUBLING_MAX).then(|| format!("the limit is {DOUBLING_MAX} times")));
+    }
     for what in &missed {
         writeln!(out, "{what}")?;
     }
     Ok(if missed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn measure(size: Size, losses: usize) -> Result<Figures> {
+fn measure(figures: &mut Figures, run: u32) -> Result<()> {
+    let size = figures.size;
     let conf = sim::conf::of_size(size.nodes, size.services);
     let params = Params { wire: false, ..Params::calm(false) };
     let mut sim = Sim::new(params, Rng::calm(), law::check, size.nodes, &conf);
@@ -94,29 +98,18 @@ fn measure(size: Size, losses: usize) -> Result<Figures> {
         sim.later(0, Task::Boot(NodeId(node)));
     }
     run_until(&mut sim, size, true)?;
-    let mut events = Vec::new();
-    let mut all = read_meter(&mut sim, &mut events)?.total();
-    let mut lost = Vec::new();
-    for loss in 0..losses {
-        // Never the lowest node: it is the coordinator and must see the whole recovery.
-        let victim = 2 + u32::try_from(loss)? % (size.nodes - 1);
-        sim.power_off(NodeId(victim));
-        run_until(&mut sim, size, false)?;
-        run_until(&mut sim, size, true)?;
-        let meter = read_meter(&mut sim, &mut events)?;
-        lost.push(meter.last_decision.context("nothing was decided after a loss")?);
-        if loss == 0 {
-            all += meter.total();
-        }
+    let forming = read_meter(&mut sim, &mut figures.events)?;
+    // Never the lowest node: it is the coordinator and must see the whole recovery.
+    sim.power_off(NodeId(2 + run % (size.nodes - 1)));
+    run_until(&mut sim, size, false)?;
+    run_until(&mut sim, size, true)?;
+    let recovery = read_meter(&mut sim, &mut figures.events)?;
+    figures.losses.push(recovery.last_decision.context("nothing was decided after a loss")?);
+    figures.totals.push(forming.total() + recovery.total());
+    if run == 0 {
+        figures.memory_mib = resident_mib()? / f64::from(size.nodes);
     }
-    Ok(Figures {
-        size,
-        events: events.len(),
-        event: spread(events),
-        loss: spread(lost),
-        all,
-        memory_mib: resident_mib()? / f64::from(size.nodes),
-    })
+    Ok(())
 }
 
 fn read_meter(sim: &mut Sim, events: &mut Vec<Duration>) -> Result<Meter> {
@@ -153,22 +146,23 @@ fn is_whole(sim: &Sim, size: Size) -> bool {
 
 impl Figures {
     fn row(&self) -> String {
-        let [event, loss] = [self.event.map(micros), self.loss.map(millis)].map(|times| times.join(" / "));
+        let cell = |times, unit: fn(Duration) -> String| spread(times).map(unit).join(" / ");
         format!(
-            "| {} × {} | {event} µs ({}) | {loss} ms | {:.1} s | {:.0} MiB |",
+            "| {} × {} | {} µs | {} ms | {} s | {:.0} MiB |",
             self.size.nodes,
             self.size.services,
-            self.events,
-            self.all.as_secs_f64(),
+            cell(&self.events, micros),
+            cell(&self.losses, millis),
+            cell(&self.totals, |time| format!("{:.1}", time.as_secs_f64())),
             self.memory_mib
         )
     }
 
     fn missed(&self) -> Vec<String> {
         let limits = [
-            ("the median of an event", self.event[1], EVENT_MAX),
-            ("a loss until the last decision", self.loss[1], LOSS_MAX),
-            ("all engines together", self.all, ALL_MAX),
+            ("the median of an event", spread(&self.events)[1], EVENT_MAX),
+            ("a loss until the last decision", spread(&self.losses)[1], LOSS_MAX),
+            ("all engines together", spread(&self.totals)[1], ALL_MAX),
         ];
         let above = limits.into_iter().filter(|(_, taken, limit)| taken > limit);
         above
@@ -179,17 +173,15 @@ impl Figures {
     }
 }
 
-/// Twice the services on the same nodes may cost little more than twice as much.
-fn missed_doubling(half: &Figures, whole: &Figures) -> Option<String> {
-    if half.size.nodes != whole.size.nodes || half.size.services * 2 != whole.size.services {
-        return None;
-    }
-    let factor = whole.all.as_secs_f64() / half.all.as_secs_f64();
-    (factor > DOUBLING_MAX).then(|| format!("twice the services cost {factor:.1} times as much, limit {DOUBLING_MAX}"))
+/// How many times as much twice the services cost on the same nodes.
+fn doubling(half: &Figures, whole: &Figures) -> Option<f64> {
+    let is_double = half.size.nodes == whole.size.nodes && half.size.services * 2 == whole.size.services;
+    is_double.then(|| spread(&whole.totals)[1].as_secs_f64() / spread(&half.totals)[1].as_secs_f64())
 }
 
 /// Minimum, median and maximum.
-fn spread(mut times: Vec<Duration>) -> [Duration; 3] {
+fn spread(times: &[Duration]) -> [Duration; 3] {
+    let mut times = times.to_vec();
     times.sort_unstable();
     let at = |index: usize| times.get(index).copied().unwrap_or_default();
     [at(0), at(times.len() / 2), at(times.len().saturating_sub(1))]
