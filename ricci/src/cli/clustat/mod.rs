@@ -137,7 +137,8 @@ fn show(options: &Options, before: &str) -> Option<u8> {
         only_member: options.member.clone().map(NodeName),
         only_service: options.service.as_deref().map(ServiceName::parse),
         long: options.long,
-        device_silent: members::is_device_silent(RESERVE),
+        // Only the text shows it, and a connection to corosync costs more than the rest of the command.
+        device_silent: matches!(options.format, Format::Text) && members::is_device_silent(RESERVE),
         locks: crate::lock_managers::read(),
         generation: members::ring_number(facts.status.local),
         color: wants_color(),
