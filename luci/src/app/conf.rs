@@ -110,14 +110,21 @@ pub struct Changed {
     pub still_wrong: usize,
 }
 
+/// Derives something from the current configuration. Boxed, so that the long functions that take it are compiled once.
+pub(crate) type Derive<'a, T> = Box<dyn FnOnce(&Current) -> Result<T, AppError> + Send + 'a>;
+
 impl Change<'_> {
     /// Creates the new text, validates and stores it, and sends it to the cluster. `edit` returns the new text with a
     /// higher version.
     pub async fn carry_out(
         self,
         app: &App,
-        edit: impl FnOnce(&Current) -> Result<String, AppError>,
+        edit: impl FnOnce(&Current) -> Result<String, AppError> + Send,
     ) -> Result<Changed, AppError> {
+        self.carry_out_boxed(app, Box::new(edit)).await
+    }
+
+    async fn carry_out_boxed(self, app: &App, edit: Derive<'_, String>) -> Result<Changed, AppError> {
         let lock = app.conf_lock.of(self.cluster.id);
         let _one_at_a_time = lock.lock().await;
         let current = app.current_conf(self.cluster).await?;
@@ -487,7 +494,7 @@ impl App {
         cluster: &Cluster,
         base: ConfVersion,
         message: &str,
-        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError>,
+        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError> + Send,
     ) -> Result<Changed, AppError> {
         check_message(message)?;
         let change = Change { cluster, user: &who.name, who: Some(who), message: message.to_owned(), base: Some(base) };

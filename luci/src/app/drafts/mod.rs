@@ -13,7 +13,7 @@ use shared::conf::edit::{self, Edit};
 use shared::conf::{self, Finding, Loaded};
 use shared::ids::{ConfVersion, ServiceName};
 
-use super::conf::{Change, Changed, Current, check_message, moved, raise_version, refused, shorten_message};
+use super::conf::{Change, Changed, Current, Derive, check_message, moved, raise_version, refused, shorten_message};
 use super::secrets::in_edits;
 use super::{App, AppError, Who, errors_of};
 use crate::repo::clusters::Cluster;
@@ -234,7 +234,18 @@ impl App {
         cluster: &Cluster,
         base: Base,
         message: &str,
-        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError>,
+        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError> + Send,
+    ) -> Result<Changed, AppError> {
+        self.change_conf_boxed(who, cluster, base, message, Box::new(make)).await
+    }
+
+    async fn change_conf_boxed(
+        &self,
+        who: &Who,
+        cluster: &Cluster,
+        base: Base,
+        message: &str,
+        make: Derive<'_, Vec<Edit>>,
     ) -> Result<Changed, AppError> {
         if base.to_draft || self.repo.draft(cluster.id, who.id).await?.is_some() {
             return self.change_in_draft(who, cluster, base.version, message, make).await;
@@ -250,7 +261,7 @@ impl App {
         cluster: &Cluster,
         mut base: Base,
         message: &str,
-        make: impl Fn(&Current) -> Result<Vec<Edit>, AppError>,
+        make: impl Fn(&Current) -> Result<Vec<Edit>, AppError> + Send + Sync,
     ) -> Result<Changed, AppError> {
         if !base.to_draft && self.repo.draft(cluster.id, who.id).await?.is_none() {
             let current = self.current_conf(cluster).await?;
@@ -269,7 +280,7 @@ impl App {
         cluster: &Cluster,
         base: ConfVersion,
         message: &str,
-        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError>,
+        make: impl FnOnce(&Current) -> Result<Vec<Edit>, AppError> + Send,
     ) -> Result<Changed, AppError> {
         self.begin_with(who, cluster, base, message, |current| Ok(StepContent::Edits(make(current)?))).await
     }

@@ -250,7 +250,7 @@ async fn change_used(
     used: bool,
     fields: &Fields,
     message: &str,
-    make: impl Fn(&Current) -> Result<Vec<Edit>, AppError>,
+    make: impl Fn(&Current) -> Result<Vec<Edit>, AppError> + Send + Sync,
 ) -> Result<Changed, AppError> {
     match used {
         true => app.change_placement(who, cluster, fields.base_of_tree()?, message, make).await,
