@@ -78,12 +78,12 @@ pub(crate) fn everything() -> Result<()> {
     };
     let cov = |words: &[&str]| {
         let toolchain = if nightly { "nightly" } else { "stable" };
-        let mut all = vec!["run", toolchain, "cargo", "llvm-cov"];
+        let mut all = vec!["CARGO_PROFILE_DEV_OPT_LEVEL=1", "rustup", "run", toolchain, "cargo", "llvm-cov"];
         all.extend(words);
         if nightly && !words.contains(&"clean") {
-            all.insert(5, "--branch");
+            all.insert(7, "--branch");
         }
-        run::program("rustup", &all)
+        run::program("env", &all)
     };
     cov(&["clean", "--profraw-only"])?;
     let packages = ["--package", "engine", "--package", "sim"];

@@ -34,6 +34,12 @@ impl Counts {
         }
     }
 
+    pub(crate) fn add(&mut self, other: Self) {
+        self.passed += other.passed;
+        self.failed += other.failed;
+        self.messages.extend(other.messages);
+    }
+
     /// A program that was killed counts as a failure, too.
     pub(crate) fn note_bad_end(&mut self, succeeded: bool) {
         if !succeeded && self.failed == 0 {

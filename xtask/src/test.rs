@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Instant;
 
 use anyhow::{Result, bail};
@@ -39,35 +40,26 @@ const AGAIN_MAX: usize = 6;
 
 pub(crate) fn everything(debian: Suite, all: bool) -> Result<()> {
     let began = Instant::now();
-    packages::need_root(
-        "the lab makes network namespaces and mounts; `cargo xtask check` and `cargo test -p shared -p engine -p sim` need none",
-    )?;
+    packages::need_root("the lab makes network namespaces and mounts; `cargo xtask check` and `cargo core` need none")?;
     packages::install(packages::EVERYTHING)?;
     axe::fetch()?;
-    let archives = timed("build and packages", || deb::build(Profile::Dev))?;
-    let programs = timed("build of the tests, the hosts' system", || build_tests_beside(debian, &archives, all))?;
     let mut counts = Counts::default();
-    let scratch = Scratch::new()?;
-    let (emulated, programs): (Vec<_>, Vec<_>) = programs.into_iter().partition(Program::emulates);
-    let of = |package: &str| programs.iter().filter(|program| program.package() == package).collect::<Vec<_>>();
-    let is_apart =
-        |program: &&Program| [WAITING, BUSY].iter().chain(&HOSTS).any(|package| program.package() == *package);
-    let computing = programs.iter().filter(|program| !is_apart(program)).collect();
-    let mut ended = timed("tests", || lanes::run_all(&[computing, of(WAITING)], scratch.as_ref()))?;
-    ended.extend(timed("tests of the console", || lanes::run_all(&[of(BUSY)], scratch.as_ref()))?);
-    // Hosts of the lab read their programs while the machine is still writing those of the build.
-    rustix::fs::sync();
-    let lanes = HOSTS.map(of);
-    let before = Waited::now();
-    ended.extend(timed("tests on hosts", || lanes::run_all(&lanes, scratch.as_ref()))?);
-    println!("processes waited meanwhile: {}", Waited::now().since(&before));
-    ended.extend(timed("tests on emulated hosts", || lanes::run_all(&[emulated.iter().collect()], scratch.as_ref()))?);
-    let second = count(ended, scratch.as_ref(), &mut counts)?;
-    drop(scratch);
-    counts.step("simulation", timed("simulation", simulation));
-    for (name, step) in check::steps() {
-        counts.step(name, timed(name, step));
-    }
+    let second = std::thread::scope(|scope| -> Result<_> {
+        let simulator = in_idle_time(scope, || simulate(all));
+        let archives = timed("build and packages", || deb::build(Profile::Dev))?;
+        let programs = timed("build of the tests, the hosts' system", || build_tests_beside(debian, &archives, all))?;
+        // Only now, because they lock the build directory.
+        let checks = in_idle_time(scope, run_checks);
+        let scratch = Scratch::new()?;
+        let (emulated, programs): (Vec<_>, Vec<_>) = programs.into_iter().partition(Program::emulates);
+        let mut ended = run_tests(&programs, scratch.as_ref())?;
+        timed("rest of the simulation and the checks", || {
+            [simulator, checks].into_iter().try_for_each(|thread| join(thread).map(|part| counts.add(part)))
+        })?;
+        let lanes = [emulated.iter().collect()];
+        ended.extend(timed("tests on emulated hosts", || lanes::run_all(&lanes, scratch.as_ref()))?);
+        count(ended, scratch.as_ref(), &mut counts)
+    })?;
     println!("total time: {:.0} s", began.elapsed().as_secs_f64());
     for line in &counts.messages {
         println!("{line}");
@@ -82,29 +74,70 @@ pub(crate) fn everything(debian: Suite, all: bool) -> Result<()> {
     Ok(())
 }
 
-/// cargo has built the program for the simulator's tests.
-fn simulation() -> Result<()> {
-    run::program(&run::target().join(SIMULATOR_PROFILE).join(SIMULATOR).to_string_lossy(), &["--seeds", SEEDS])
+/// Works with the lowest priority, which its programs inherit. It uses a processor that would otherwise wait for the
+/// compiler of one large crate, or for the timeouts of a cluster.
+fn in_idle_time<'scope>(
+    scope: &'scope Scope<'scope, '_>,
+    work: impl FnOnce() -> Result<Counts> + Send + 'scope,
+) -> ScopedJoinHandle<'scope, Result<Counts>> {
+    scope.spawn(|| {
+        // On Linux, this affects only the calling thread.
+        rustix::process::setpriority_process(None, 19)?;
+        work()
+    })
+}
+
+fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+fn run_tests<'a>(programs: &'a [Program], scratch: Option<&Scratch>) -> Result<Vec<(&'a Program, Counts)>> {
+    let of = |package: &str| programs.iter().filter(|program| program.package() == package).collect::<Vec<_>>();
+    let is_apart =
+        |program: &&Program| [WAITING, BUSY].iter().chain(&HOSTS).any(|package| program.package() == *package);
+    let computing = programs.iter().filter(|program| !is_apart(program)).collect();
+    let mut ended = timed("tests", || lanes::run_all(&[computing, of(WAITING)], scratch))?;
+    ended.extend(timed("tests of the console", || lanes::run_all(&[of(BUSY)], scratch))?);
+    // Hosts of the lab read their programs while the machine is still writing those of the build.
+    rustix::fs::sync();
+    let before = Waited::now();
+    ended.extend(timed("tests on hosts", || lanes::run_all(&HOSTS.map(of), scratch))?);
+    println!("processes waited meanwhile: {}", Waited::now().since(&before));
+    Ok(ended)
+}
+
+/// Builds the simulator, and runs its tests and the seeds. They are deterministic, so there is no second attempt.
+fn simulate(all: bool) -> Result<Counts> {
+    let selection = ["--package", SIMULATOR, "--lib", "--profile", SIMULATOR_PROFILE];
+    let programs = build_programs(&selection, &test_targets(|package| package == SIMULATOR)?, all)?;
+    let mut counts = Counts::default();
+    lanes::run_all(&[programs.iter().collect()], None)?.into_iter().for_each(|(_, part)| counts.add(part));
+    let simulator = run::target().join(SIMULATOR_PROFILE).join(SIMULATOR);
+    counts.step("simulation", run::program(&simulator.to_string_lossy(), &["--seeds", SEEDS]));
+    Ok(counts)
+}
+
+fn run_checks() -> Result<Counts> {
+    let mut counts = Counts::default();
+    for (name, step) in check::steps() {
+        println!("== {name}");
+        counts.step(name, step());
+    }
+    Ok(counts)
 }
 
 /// Builds the tests while the hosts' system is installed.
 fn build_tests_beside(debian: Suite, archives: &[PathBuf], all: bool) -> Result<Vec<Program>> {
+    // Neither examples nor programs without tests of their own.
+    let mut selection = vec!["--workspace", "--exclude", SIMULATOR, "--lib"];
+    selection.extend(PROGRAMS_WITH_TESTS.iter().flat_map(|program| ["--bin", program]));
+    let tests = test_targets(|package| package != SIMULATOR)?;
     std::thread::scope(|scope| {
         let image = scope.spawn(|| image::install(debian, archives, &[]).and_then(|()| kernel::build()));
-        let programs = build_tests(all);
-        image.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        let programs = build_programs(&selection, &tests, all);
+        join(image)?;
         programs
     })
-}
-
-fn build_tests(all: bool) -> Result<Vec<Program>> {
-    // Neither examples nor programs without tests of their own.
-    let mut workspace = vec!["--workspace", "--lib"];
-    workspace.extend(PROGRAMS_WITH_TESTS.iter().flat_map(|program| ["--bin", program]));
-    let mut programs = build_programs(&workspace, &test_targets(|package| package != SIMULATOR)?, all)?;
-    let simulator = ["--package", SIMULATOR, "--profile", SIMULATOR_PROFILE];
-    programs.extend(build_programs(&simulator, &test_targets(|package| package == SIMULATOR)?, all)?);
-    Ok(programs)
 }
 
 fn build_programs(selection: &[&str], tests: &BTreeSet<String>, all: bool) -> Result<Vec<Program>> {
