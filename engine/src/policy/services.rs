@@ -17,7 +17,7 @@ use crate::policy::plan::{Flight, Local, Plan};
 use crate::policy::standby;
 use crate::state::dependency;
 use crate::state::migration::can_migrate;
-use crate::state::placement::{Load, is_crowded_out, is_ready, rank, situation, takers};
+use crate::state::placement::{Load, is_crowded_out, is_no_worse, is_ready, rank, situation, takers};
 use crate::state::record::{Record, restarts_used};
 use crate::state::replicated::{Replicated, node_name};
 use crate::state::rivals;
@@ -392,7 +392,8 @@ impl ServiceView<'_> {
         // The requested node was not selected.
         let is_chosen = !matches!(placement, Placement::Requested | Placement::SameNode);
         let targets = self.chosen_for_targets(service, node, load).filter(|_| is_chosen);
-        let ready = placement == Placement::FewestServices && is_ready(self.conf, service, self.record, node);
+        let has_begun = self.record.is_prepared_on(node) || is_ready(self.conf, service, self.record, node);
+        let ready = placement == Placement::FewestServices && has_begun;
         let (name, because) = (node_name(self.conf, node), Box::new(because));
         let reason = Reason::Placed { node: name, because, placement, ready, targets };
         let decision = Decision::Start { service: self.name.clone(), epoch: self.record.epoch, on: node };
@@ -440,8 +441,13 @@ impl ServiceView<'_> {
             [] => ranked.first().copied(),
             [(node, _)] => Some((*node, Placement::OnlyNode)),
             [first, ..] => {
-                let prepared = elsewhere.iter().find(|(node, _)| self.record.is_prepared_on(*node));
-                Some((prepared.map_or(first.0, |(node, _)| *node), first.1))
+                // A planned move keeps its destination. After a failure, the failover domain comes first.
+                let is_planned = !matches!(self.record.reason, Reason::OwnerFenced { .. });
+                let is_kept = |node| is_planned || is_no_worse(self.conf, service, node, first.0, self.takers);
+                match elsewhere.iter().find(|(node, _)| self.record.is_prepared_on(*node) && is_kept(*node)) {
+                    Some((node, _)) if *node != first.0 => Some((*node, Placement::FewestServices)),
+                    _ => Some(*first),
+                }
             }
         }
     }

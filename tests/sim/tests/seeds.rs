@@ -80,6 +80,11 @@ fn restart_is_announced_again_after_a_lost_partition() {
 }
 
 #[test]
+fn prepared_node_does_not_override_the_domain_after_a_failure() {
+    assert_passes_with_targets(98_971);
+}
+
+#[test]
 fn a_seed_runs_the_same_every_time() {
     for seed in 0..20 {
         let (first, second) = (run_seed(seed, Options::default()), run_seed(seed, Options::default()));
