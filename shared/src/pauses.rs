@@ -20,7 +20,9 @@ const MINUTES_ENOUGH: u32 = 24 * 60;
 const MINUTES_ENOUGH_VIRTUAL: u32 = 14 * MINUTES_ENOUGH;
 /// The advised timeout is this multiple of the longest pause, with a lower limit.
 const TIMES_THE_PAUSE: u64 = 10;
-const TOKEN_MS_MIN: u64 = 500;
+/// With the consensus timeout, both lower limits tolerate a stall of about 0.7 s.
+const TOKEN_MS_MIN: u64 = 300;
+const TOKEN_MS_MIN_TWO_NODES: u64 = 500;
 /// A timeout below this multiple of the longest pause is too short.
 const TIMES_TOO_SHORT: u64 = 3;
 
@@ -136,7 +138,8 @@ pub fn advise(token_ms: u64, nodes: &[(NodeName, Option<&Pauses>)]) -> Advice {
     let longest = longest.map(|(name, pauses)| (pauses.longest_ms(), name.clone()));
     let minutes = nodes.iter().map(|(_, pauses)| pauses.map_or(0, Pauses::minutes)).min().unwrap_or_default();
     let pause_ms = u64::from(longest.as_ref().map_or(0, |(pause, _)| *pause));
-    let safe_ms = (pause_ms * TIMES_THE_PAUSE).next_multiple_of(100).max(TOKEN_MS_MIN);
+    let least_ms = if nodes.len() > 2 { TOKEN_MS_MIN } else { TOKEN_MS_MIN_TWO_NODES };
+    let safe_ms = (pause_ms * TIMES_THE_PAUSE).next_multiple_of(100).max(least_ms);
     let verdict = if token_ms < pause_ms * TIMES_TOO_SHORT {
         Verdict::TooShort { token_ms: safe_ms }
     } else if !nodes.iter().all(|(_, pauses)| pauses.is_some_and(Pauses::is_enough)) {
@@ -244,7 +247,8 @@ mod tests {
         let (quiet, busy) = (record(14, 20), record(14, 61));
         assert_eq!(verdict(10_000, &[&quiet, &busy]), Verdict::Shorter { token_ms: 700 });
         assert_eq!(verdict(700, &[&quiet, &busy]), Verdict::Fits);
-        assert_eq!(verdict(10_000, &[&quiet]), Verdict::Shorter { token_ms: 500 });
+        assert_eq!(verdict(10_000, &[&quiet, &quiet]), Verdict::Shorter { token_ms: 500 });
+        assert_eq!(verdict(10_000, &[&quiet, &quiet, &quiet]), Verdict::Shorter { token_ms: 300 });
         let mut short = Pauses::default();
         short.add_minute(14);
         assert_eq!(verdict(10_000, &[&quiet, &short]), Verdict::Wait { virtual_machines: false });

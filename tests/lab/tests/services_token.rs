@@ -71,19 +71,31 @@ const LOAD: &str = "while :; do head -c 5M /dev/urandom | gzip >/var/tmp/load; s
 
 #[test]
 fn two_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() {
-    let mut cluster = Cluster::boot(ClusterOptions { token_ms: 3000, ..ClusterOptions::web(2) }).unwrap();
+    busy_nodes_stay_members(2, "3.3", (500, 200));
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn three_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() {
+    busy_nodes_stay_members(3, "6.3", (300, 360));
+}
+
+/// Starts with the default timeouts and changes to the shortest that luci advises.
+fn busy_nodes_stay_members(hosts: usize, default_detection_s: &str, (token_ms, consensus_ms): (u64, u64)) {
+    let mut cluster = Cluster::boot(ClusterOptions { token_ms: 3000, ..ClusterOptions::web(hosts) }).unwrap();
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     cluster.formed().unwrap();
     let before = memberships(&cluster, 1);
     let detection = |cluster: &Cluster| cluster.lab.sh(Place::Host(1), "clustat --detection").unwrap().stdout;
-    assert!(detection(&cluster).starts_with("A failed node is noticed after about 3.3 s."));
-    cluster.options.token_ms = 500;
+    assert!(detection(&cluster).starts_with(&format!("A failed node is noticed after about {default_detection_s} s.")));
+    cluster.options.token_ms = token_ms;
     cluster.put_conf(1, 2).unwrap();
-    let _load = [1, 2].map(|host| {
-        let short = "corosync-cmapctl -g runtime.config.totem.consensus | grep '= 200$'";
-        lab::wait_for("the new timeouts", SOON, || cluster.lab.sh_ok(Place::Host(host), short).ok()).unwrap();
+    let short = format!("corosync-cmapctl -g runtime.config.totem.consensus | grep '= {consensus_ms}$'");
+    let load = |host| {
+        lab::wait_for("the new timeouts", SOON, || cluster.lab.sh_ok(Place::Host(host), &short).ok()).unwrap();
         cluster.lab.spawn(Place::Host(host), &["nice", "sh", "-c", LOAD], &cluster.lab.folder().join("load")).unwrap()
-    });
+    };
+    let _load: Vec<_> = (1..=hosts).map(load).collect();
     let (begun, mut moves) = (Instant::now(), 0);
     while begun.elapsed() < together() {
         cluster.lab.sh_ok(Place::Host(1), "clusvcadm -r web").unwrap();
