@@ -130,7 +130,10 @@ impl Why {
 
 /// Whether the failover domain of a service allows a node, whichever other nodes are online.
 pub fn is_allowed(conf: &Conf, service: &Service, node: NodeId) -> bool {
-    level(conf, service, node, Situation { online: &[node], owner: None, running: false }) > Level::Illegal
+    let domain = service.domain.as_ref().and_then(|name| conf.domain(name)).filter(|domain| domain.restricted);
+    domain.is_none_or(|domain| {
+        conf.node_by_id(node).is_some_and(|node| domain.nodes.iter().any(|(name, _)| *name == node.name))
+    })
 }
 
 /// The level of one node for one service.

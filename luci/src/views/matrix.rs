@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::Arc;
 
 use askama::Template;
-use shared::conf::model::Conf;
+use shared::conf::model::{Conf, Service};
 use shared::ids::NodeName;
 use shared::placement::is_allowed;
 use shared::sentence;
@@ -16,7 +16,7 @@ use shared::text::ServiceState;
 use super::badge::{self, Badge};
 use super::named::Named;
 use super::nodes::{fencing_note, node_badge};
-use super::services::offers::{Offers, obstacle};
+use super::services::offers::{Occupancy, Offers};
 use super::services::{owner_text, why};
 use super::time;
 use crate::app::Who;
@@ -108,8 +108,9 @@ impl MatrixPanel {
             || bare_columns(snapshot),
             |status| status.nodes.iter().map(|node| column(node, snapshot)).collect(),
         );
-        let around = Around { cluster: Arc::clone(&cluster), csrf: who.csrf().into(), operator, live, conf };
         let rows = snapshot.status.as_deref().map_or_else(Vec::new, |status| {
+            let (cluster, occupancy) = (Arc::clone(&cluster), Occupancy::of(status));
+            let around = Around { cluster, csrf: who.csrf().into(), operator, live, conf, occupancy };
             status.services.iter().enumerate().map(|(place, service)| row(place, service, status, &around)).collect()
         });
         Self { cluster, columns, rows, stale: !live, operator, administrator: who.may(Role::Administrator) }
@@ -174,6 +175,7 @@ struct Around<'a> {
     operator: bool,
     live: bool,
     conf: Option<&'a Conf>,
+    occupancy: Occupancy<'a>,
 }
 
 fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &Around<'_>) -> Row {
@@ -209,19 +211,13 @@ fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &A
             .failure
             .as_ref()
             .map(|failure| sentence!("{failure} on {node}", failure = failure.sentence(), node = failure.node).into()),
-        cells: status.nodes.iter().map(|node| cell(service, node, status, around, &offers)).collect(),
+        cells: status.nodes.iter().map(|node| cell(service, node, around, &offers)).collect(),
         runs,
         offers,
     }
 }
 
-fn cell(
-    service: &ServiceStatus,
-    node: &NodeStatus,
-    status: &ClusterStatus,
-    around: &Around<'_>,
-    offers: &Offers,
-) -> Cell {
+fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers: &Offers) -> Cell {
     let &Around { live, conf, .. } = around;
     let make = |kind, why: Text, button| Cell { node: node.name.clone(), kind, why, button };
     if service.owner.as_ref() == Some(&node.name) {
@@ -232,7 +228,7 @@ fn cell(
         return make(CellKind::Unknown, "node status unknown".into(), None);
     }
     let own = conf.and_then(|conf| Some((conf, conf.service(&service.name)?)));
-    let (priority, domain) = domain_of(service, node, conf);
+    let (priority, domain) = domain_of(own, node);
     if own.is_some_and(|(conf, own)| !is_allowed(conf, own, node.id)) {
         let text = format!("the restricted failover domain {domain} does not include {}", node.name);
         return make(CellKind::Forbidden, text.into(), None);
@@ -244,7 +240,7 @@ fn cell(
             None,
         );
     }
-    if let Some(why) = obstacle(&service.name, node, status, conf) {
+    if let Some(why) = around.occupancy.obstacle(&service.name, node, conf) {
         return make(
             if node.standby { CellKind::Down("in standby") } else { CellKind::Allowed(priority) },
             why.into(),
@@ -265,9 +261,9 @@ fn cell(
 }
 
 /// The priority of the node in the service's failover domain, and the name of the domain.
-fn domain_of(service: &ServiceStatus, node: &NodeStatus, conf: Option<&Conf>) -> (Option<u32>, String) {
-    let domain = conf.and_then(|conf| conf.domain(conf.service(&service.name)?.domain.as_ref()?));
-    let Some(domain) = domain else { return (None, String::new()) };
+fn domain_of<'a>(own: Option<(&'a Conf, &Service)>, node: &NodeStatus) -> (Option<u32>, &'a str) {
+    let domain = own.and_then(|(conf, service)| conf.domain(service.domain.as_ref()?));
+    let Some(domain) = domain else { return (None, "") };
     let entry = domain.nodes.iter().find(|(name, _)| *name == node.name).filter(|_| domain.ordered);
-    (entry.map(|(_, priority)| *priority), domain.name.to_string())
+    (entry.map(|(_, priority)| *priority), domain.name.as_str())
 }

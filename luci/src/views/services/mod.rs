@@ -26,7 +26,7 @@ use crate::language::filters;
 use crate::repo::users::Role;
 use crate::watcher::Snapshot;
 use form::ServiceForm;
-use offers::{Offers, obstacle};
+use offers::{Occupancy, Offers};
 
 /// A row of the Service groups page.
 #[derive(Debug)]
@@ -167,7 +167,8 @@ impl ServicePanel {
         let live = snapshot.live();
         let status = snapshot.status.as_deref().and_then(|status| status.service(name));
         let targets = live.map_or_else(Vec::new, |live| {
-            let nodes = live.nodes.iter().filter(|node| obstacle(name, node, live, conf).is_none());
+            let occupancy = Occupancy::of(live);
+            let nodes = live.nodes.iter().filter(|node| occupancy.obstacle(name, node, conf).is_none());
             nodes.map(|node| node.name.clone()).collect()
         });
         let blocked = if !who.may(Role::Operator) {

@@ -1,7 +1,7 @@
 //! Which requests for a service the cluster would accept, and why it would reject the others. Buttons for rejected
 //! requests are disabled and show the reason. The rules are those of the engine, which makes the decision.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shared::admission::{Admission, Conflict, Standing, exclusive_conflict, rival};
 use shared::conf::model::Conf;
@@ -23,35 +23,42 @@ pub struct Offers {
     pub convalesce: Option<String>,
 }
 
-/// Why the cluster would not start a service on this node or move it there; `None` if it would.
-pub fn obstacle(
-    service: &ServiceName,
-    node: &NodeStatus,
-    status: &ClusterStatus,
-    conf: Option<&Conf>,
-) -> Option<String> {
-    let name = &node.name;
-    if node.member != Membership::Member {
-        return Some(format!("{} is not in the cluster", node.name));
+/// Which services each node runs. Computed once for a page, which may ask about every service on every node.
+#[derive(Debug)]
+pub struct Occupancy<'a>(BTreeMap<&'a NodeName, BTreeSet<&'a ServiceName>>);
+
+impl<'a> Occupancy<'a> {
+    pub fn of(status: &'a ClusterStatus) -> Self {
+        let mut nodes: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for service in &status.services {
+            if let Some(owner) = &service.owner {
+                nodes.entry(owner).or_default().insert(&service.name);
+            }
+        }
+        Self(nodes)
     }
-    if node.standby {
-        return Some(format!("{name} is in standby"));
+
+    /// Why the cluster would not start a service on this node or move it there; `None` if it would.
+    pub fn obstacle(&self, service: &ServiceName, node: &NodeStatus, conf: Option<&Conf>) -> Option<String> {
+        let name = &node.name;
+        if node.member != Membership::Member {
+            return Some(format!("{} is not in the cluster", node.name));
+        }
+        if node.standby {
+            return Some(format!("{name} is in standby"));
+        }
+        let conf = conf?;
+        let own = conf.service(service)?;
+        if let Some(domain) = own.domain.as_ref().filter(|_| !is_allowed(conf, own, node.id)) {
+            return Some(format!("the restricted failover domain {domain} does not include {}", node.name));
+        }
+        let there = self.0.get(name)?;
+        let runs = |other: &ServiceName| other != service && there.contains(other);
+        let runs_others = || there.iter().any(|other| *other != service);
+        let rival = rival(conf, service, runs).map(Conflict::Files);
+        let conflict = rival.or_else(|| exclusive_conflict(conf, own, runs, runs_others))?;
+        Some(conflict.sentence(name).text())
     }
-    let conf = conf?;
-    let own = conf.service(service)?;
-    if let Some(domain) = own.domain.as_ref().filter(|_| !is_allowed(conf, own, node.id)) {
-        return Some(format!("the restricted failover domain {domain} does not include {}", node.name));
-    }
-    let there: BTreeSet<&ServiceName> = status
-        .services
-        .iter()
-        .filter(|other| other.owner.as_ref() == Some(name) && other.name != *service)
-        .map(|other| &other.name)
-        .collect();
-    let runs = |other: &ServiceName| there.contains(other);
-    let rival = rival(conf, service, runs).map(Conflict::Files);
-    let conflict = rival.or_else(|| exclusive_conflict(conf, own, runs, || !there.is_empty()))?;
-    Some(conflict.sentence(name).text())
 }
 
 impl Offers {
