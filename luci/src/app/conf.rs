@@ -53,29 +53,6 @@ impl ConfLocks {
     }
 }
 
-/// Parsed configurations: the latest of each cluster, which every page and live update needs, and the older ones with
-/// which fence methods were tested.
-#[derive(Debug, Default)]
-pub(crate) struct ConfCache(Mutex<HashMap<ConfDigest, Arc<Conf>>>);
-
-/// Limits the memory for old versions.
-const CACHED_MAX: usize = 200;
-
-impl ConfCache {
-    fn of(&self, digest: &ConfDigest) -> Option<Arc<Conf>> {
-        let cache = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        cache.get(digest).map(Arc::clone)
-    }
-
-    fn put(&self, digest: ConfDigest, conf: &Arc<Conf>) {
-        let mut cache = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        if cache.len() >= CACHED_MAX {
-            cache.clear();
-        }
-        cache.insert(digest, Arc::clone(conf));
-    }
-}
-
 /// A configuration as shown and edited on the pages.
 #[derive(Debug, Clone)]
 pub struct Current {
@@ -210,7 +187,7 @@ impl App {
         let Some(stored) = self.repo.conf_by_digest(cluster, digest).await? else { return Ok(None) };
         let conf = conf::load(&stored.text).conf.map(Arc::new);
         if let Some(conf) = &conf {
-            self.conf_cache.put(stored.digest, conf);
+            self.conf_cache.put(stored.digest, conf, self.watchers.count());
         }
         Ok(conf)
     }

@@ -9,6 +9,7 @@ pub mod balancers;
 pub mod checks;
 pub mod clusters;
 pub mod conf;
+mod conf_cache;
 pub mod detach;
 pub mod drafts;
 pub mod factors;
@@ -79,7 +80,7 @@ pub struct App {
     /// Allows one fence device test at a time, because many devices accept only one session.
     pub(crate) fence_tests: Arc<tokio::sync::Mutex<()>>,
     pub(crate) conf_lock: Arc<conf::ConfLocks>,
-    pub(crate) conf_cache: Arc<conf::ConfCache>,
+    pub(crate) conf_cache: Arc<conf_cache::ConfCache>,
     pub(crate) known_storage: Arc<known_storage::KnownStorage>,
     /// Key for the hashes that identify repeated requests.
     pub(crate) repeat_key: [u8; 32],

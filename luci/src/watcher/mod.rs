@@ -178,6 +178,11 @@ impl Watchers {
         self.any.send_modify(|count| *count += 1);
     }
 
+    /// How many clusters are watched.
+    pub(crate) fn count(&self) -> usize {
+        self.lock().len()
+    }
+
     /// The cached state of a cluster; `None` if it is not watched.
     pub fn snapshot(&self, cluster: ClusterId) -> Option<Snapshot> {
         self.lock().get(&cluster).map(|watcher| watcher.snapshot.borrow().clone())
