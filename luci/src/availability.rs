@@ -65,9 +65,9 @@ pub fn changes(known: Known<'_>, followed: &[Followed], stored: &[Downtime]) -> 
         }
     }
     let keys: BTreeSet<_> = found.iter().map(key).collect();
-    let is_present = |name: &str| known.status.services.iter().any(|service| service.name.as_str() == name);
+    let present: BTreeSet<&str> = known.status.services.iter().map(|service| service.name.as_str()).collect();
     for old in stored.iter().filter(|old| old.kind != Kind::Unknown && !keys.contains(&key(old))) {
-        if old.from_at >= complete_since && is_present(&old.service) {
+        if old.from_at >= complete_since && present.contains(old.service.as_str()) {
             changes.gone.push(old.clone());
         } else if old.until_at.is_none()
             && let Some(until) = ended(known, &old.service)
@@ -97,7 +97,8 @@ fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
         from_at,
         until_at: Some(known.at),
     };
-    let before = |service: &str| followed.iter().find(|one| one.service == service);
+    let by_service: BTreeMap<&str, &Followed> = followed.iter().map(|one| (one.service.as_str(), one)).collect();
+    let before = |service: &str| by_service.get(service).copied();
     match before("").map(|cluster| (cluster.since_at, cluster.until_at.unwrap_or(cluster.since_at))) {
         None => changes.followed.push(row("", known.at, Some(known.at))),
         Some((since, until)) => {

@@ -2,7 +2,7 @@
 //! node and service of the configuration is always present; unknown values are reported as `NaN` or the state
 //! `unknown`. Pure functions, used by `http`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shared::checks::Check;
 use shared::conf::model::Conf;
@@ -60,14 +60,11 @@ impl Observed<'_> {
         self.live()?.nodes.iter().find(|node| node.name.as_str() == name)
     }
 
-    fn services(&self) -> BTreeSet<&str> {
-        let configured = self.conf.iter().flat_map(|conf| &conf.services).map(|service| service.name.as_str());
+    /// The configured and the reported services, each with its status if it is known.
+    fn services(&self) -> BTreeMap<&str, Option<&ServiceStatus>> {
+        let configured = self.conf.iter().flat_map(|conf| &conf.services).map(|service| (service.name.as_str(), None));
         let reported = self.live().into_iter().flat_map(|status| &status.services);
-        configured.chain(reported.map(|service| service.name.as_str())).collect()
-    }
-
-    fn service(&self, name: &str) -> Option<&ServiceStatus> {
-        self.live()?.services.iter().find(|service| service.name.as_str() == name)
+        configured.chain(reported.map(|service| (service.name.as_str(), Some(service)))).collect()
     }
 
     /// The latest outage of a service in the stored events.
@@ -102,11 +99,16 @@ impl<'a> Text<'a> {
     }
 
     /// A family with one sample for each service.
-    fn of_services(&mut self, name: &'static str, help: &str, value: impl Fn(&Observed<'a>, &str) -> f64) {
+    fn of_services(
+        &mut self,
+        name: &'static str,
+        help: &str,
+        value: impl Fn(&Observed<'a>, &str, Option<&ServiceStatus>) -> f64,
+    ) {
         self.out.family(name, help);
         for cluster in self.clusters {
-            for service in cluster.services() {
-                self.out.sample(&[("cluster", cluster.name), ("service", service)], value(cluster, service));
+            for (service, status) in cluster.services() {
+                self.out.sample(&[("cluster", cluster.name), ("service", service)], value(cluster, service, status));
             }
         }
     }
@@ -217,8 +219,8 @@ fn node_families(text: &mut Text<'_>, now: i64) {
 fn service_families(text: &mut Text<'_>, now: i64) {
     text.out.family("ha_service_state", "1 for the current state of a service.");
     for cluster in text.clusters {
-        for service in cluster.services() {
-            let state = cluster.service(service).map(|service| service.state);
+        for (service, status) in cluster.services() {
+            let state = status.map(|service| service.state);
             let states = SERVICE_STATES.map(|state| (state.name(), Some(state)));
             for (name, of) in states.into_iter().chain([(UNKNOWN, None)]) {
                 let labels = [("cluster", cluster.name), ("service", service), ("state", name)];
@@ -226,32 +228,29 @@ fn service_families(text: &mut Text<'_>, now: i64) {
             }
         }
     }
-    text.of_services("ha_service_down", "Whether a service is down although it should run.", |cluster, service| {
-        flag(cluster.service(service).map(is_down))
+    text.of_services("ha_service_down", "Whether a service is down although it should run.", |_, _, status| {
+        flag(status.map(is_down))
     });
     text.out.family("ha_service_owner_info", "The node that runs a service; empty if none does.");
     for cluster in text.clusters {
-        for service in cluster.services() {
-            let owner =
-                cluster.service(service).map(|service| service.owner.as_ref().map_or("", |owner| owner.as_str()));
+        for (service, status) in cluster.services() {
+            let owner = status.map(|service| service.owner.as_ref().map_or("", |owner| owner.as_str()));
             let labels = [("cluster", cluster.name), ("service", service), ("node", owner.unwrap_or(UNKNOWN))];
             text.out.sample(&labels, 1.0);
         }
     }
-    text.of_services(
-        "ha_service_restarts",
-        "Restarts of a service since its last planned start.",
-        |cluster, service| cluster.service(service).map_or(f64::NAN, |service| f64::from(service.restarts)),
-    );
+    text.of_services("ha_service_restarts", "Restarts of a service since its last planned start.", |_, _, status| {
+        status.map_or(f64::NAN, |service| f64::from(service.restarts))
+    });
     text.of_services(
         "ha_service_last_outage_seconds",
         "Duration of the last unplanned outage of a service; 0 if there was none.",
-        |cluster, service| cluster.outage(service).map_or(0.0, |outage| seconds(outage.duration_ms(now))),
+        |cluster, service, _| cluster.outage(service).map_or(0.0, |outage| seconds(outage.duration_ms(now))),
     );
     text.out
         .family("ha_service_last_outage_phase_seconds", "What the last unplanned outage of a service was spent on.");
     for cluster in text.clusters {
-        for service in cluster.services() {
+        for service in cluster.services().into_keys() {
             let parts = cluster.outage(service).map(|outage| outage.parts.as_slice()).unwrap_or_default();
             for (name, phase) in PHASES {
                 let is_it = |of: Phase| match phase {
@@ -267,7 +266,7 @@ fn service_families(text: &mut Text<'_>, now: i64) {
     text.of_services(
         "ha_service_last_outage_timestamp_seconds",
         "Start of the last unplanned outage of a service as Unix time; 0 if there was none.",
-        |cluster, service| cluster.outage(service).map_or(0.0, |outage| seconds(outage.from)),
+        |cluster, service, _| cluster.outage(service).map_or(0.0, |outage| seconds(outage.from)),
     );
 }
 

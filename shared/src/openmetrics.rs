@@ -59,8 +59,13 @@ impl Metrics {
     pub fn sample(&mut self, labels: Labels<'_>, value: f64) {
         self.text.push_str(self.family);
         for (place, (name, value)) in labels.iter().enumerate() {
-            let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-            let _ = write!(self.text, "{}{name}=\"{value}\"", if place == 0 { '{' } else { ',' });
+            self.text.extend([if place == 0 { "{" } else { "," }, name, "=\""]);
+            if value.contains(['\\', '"', '\n']) {
+                self.text.push_str(&value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
+            } else {
+                self.text.push_str(value);
+            }
+            self.text.push('"');
         }
         let end = if labels.is_empty() { "" } else { "}" };
         let _ = writeln!(self.text, "{end} {value}");

@@ -7,7 +7,7 @@ use shared::openmetrics::CONTENT_TYPE;
 
 use super::api::ApiError;
 use super::pages::snapshot;
-use crate::app::{App, Who};
+use crate::app::{App, AppError, Who};
 use crate::clock;
 use crate::metrics::{Observed, render};
 
@@ -23,17 +23,21 @@ pub(super) async fn metrics(State(app): State<App>, who: Who) -> Result<Response
         let checks = app.checks(&cluster).await?;
         known.push((snapshot(&app, &cluster), cluster, conf, standings, incidents, checks));
     }
-    let observed: Vec<Observed<'_>> = known
-        .iter()
-        .map(|(snapshot, cluster, conf, standings, incidents, checks)| Observed {
-            name: &cluster.name,
-            snapshot,
-            conf: conf.as_deref(),
-            standings,
-            incidents,
-            checks,
-        })
-        .collect();
-    let text = render(&observed, clock::now_ms());
+    // The text of a large site has tens of megabytes.
+    let text = tokio::task::spawn_blocking(move || {
+        let observed: Vec<Observed<'_>> = known
+            .iter()
+            .map(|(snapshot, cluster, conf, standings, incidents, checks)| Observed {
+                name: &cluster.name,
+                snapshot,
+                conf: conf.as_deref(),
+                standings,
+                incidents,
+                checks,
+            })
+            .collect();
+        render(&observed, clock::now_ms())
+    });
+    let text = text.await.map_err(|error| AppError::Internal(error.to_string()))?;
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response())
 }
