@@ -54,6 +54,10 @@ pub(super) fn parse(text: &str) -> (Document, Vec<Finding>) {
             "copy the text from the page as the browser shows it",
         );
         parser.keep_rest();
+    } else if body.starts_with('\u{feff}') {
+        // quick-xml would skip it without counting its bytes.
+        parser.malformed("the file begins with two byte order marks", "save it as UTF-8 without a byte order mark");
+        parser.keep_rest();
     } else {
         parser.check_characters();
         parser.run();
@@ -389,6 +393,13 @@ mod tests {
             })
             .collect();
         lines.join("\n")
+    }
+
+    #[test]
+    fn second_byte_order_mark_is_reported() {
+        for text in ["\u{feff}\u{feff}<cluster/>", "\u{feff}\u{feff}ü<a/>"] {
+            assert!(said(text).starts_with("1:1 / malformed-xml: the file begins with two byte order marks"), "{text}");
+        }
     }
 
     #[test]

@@ -89,7 +89,8 @@ fn escape_value(value: &str) -> String {
 
 /// Parses one document. `None` if it is incomplete or invalid.
 pub(super) fn parse(bytes: &[u8]) -> Option<Element> {
-    let text = std::str::from_utf8(bytes).ok()?;
+    // quick-xml would skip a byte order mark without counting its bytes.
+    let text = std::str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}');
     // A document ends with a bracket, so most chunks need no parsing.
     if !text.trim_end().ends_with('>') {
         return None;
@@ -154,6 +155,11 @@ mod tests {
         assert_eq!(root.attribute("version"), Some("1.0"));
         assert_eq!(root.child("a").unwrap().attribute("b"), Some("c&\nd"));
         assert_eq!(root.child("x").unwrap().inner, "<!-- k --><y/> ");
+    }
+
+    #[test]
+    fn byte_order_mark_does_not_shift_the_content() {
+        assert_eq!(parse("\u{feff}<a><b/></a>".as_bytes()).unwrap().inner, "<b/>");
     }
 
     #[test]
