@@ -137,7 +137,7 @@ fn element(tag: &BytesStart<'_>) -> Option<Element> {
         let value = attribute.normalized_value(XmlVersion::default()).ok()?.into_owned();
         element.attributes.push((attribute.key.as_ref().to_owned(), value));
     }
-    Some(element)
+    Some(element).filter(|element| !element.name.is_empty())
 }
 
 #[cfg(test)]
@@ -155,6 +155,11 @@ mod tests {
         assert_eq!(root.attribute("version"), Some("1.0"));
         assert_eq!(root.child("a").unwrap().attribute("b"), Some("c&\nd"));
         assert_eq!(root.child("x").unwrap().inner, "<!-- k --><y/> ");
+    }
+
+    #[test]
+    fn element_without_a_name_is_rejected() {
+        assert!(parse(b"<a>< /></a>").is_none());
     }
 
     #[test]
