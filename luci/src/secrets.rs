@@ -128,6 +128,9 @@ fn find(text: &str) -> Vec<Found> {
             let loose = !tags.read_to(value_at);
             let spot = Spot { tag: tags.tag.clone(), attribute: name.to_owned(), loose };
             found.push(Found { span: start..end, spot, owner: tags.owner.clone() });
+            // Brackets and quotes in a secret must not count, because its mark has none.
+            tags.read_to(start);
+            tags.at = end;
         }
         at = end;
     }
@@ -306,5 +309,11 @@ mod tests {
         let off = "<!-- <fencedevice passwd=\"[secret bmc1.passwd]\"/> -->";
         assert_eq!(put_back(off, TWO).as_deref(), Ok("<!-- <fencedevice passwd=\"one\"/> -->"));
         assert_eq!(put_back("<!-- [secret plan] -->", TWO).as_deref(), Ok("<!-- [secret plan] -->"));
+    }
+
+    #[test]
+    fn tag_inside_a_secret_does_not_affect_later_marks() {
+        let text = "<fencedevice name=\"a\" passwd=\"x <other name=\"b\" passwd=\"y\"/>";
+        assert_eq!(put_back(&mark(text), text).as_deref(), Ok(text));
     }
 }
