@@ -56,6 +56,10 @@ pub(crate) fn everything(debian: Suite, all: bool) -> Result<()> {
         timed("rest of the simulation and the checks", || {
             [simulator, checks].into_iter().try_for_each(|thread| join(thread).map(|part| counts.add(part)))
         })?;
+        // Not in idle time, because the exhaustive search has a time limit.
+        let simulated = build_simulator(all)?;
+        let parts = timed("tests of the simulator", || lanes::run_all(&[simulated.iter().collect()], None))?;
+        parts.into_iter().for_each(|(_, part)| counts.add(part));
         let lanes = [emulated.iter().collect()];
         ended.extend(timed("tests on emulated hosts", || lanes::run_all(&lanes, scratch.as_ref()))?);
         count(ended, scratch.as_ref(), &mut counts)
@@ -106,12 +110,15 @@ fn run_tests<'a>(programs: &'a [Program], scratch: Option<&Scratch>) -> Result<V
     Ok(ended)
 }
 
-/// Builds the simulator, and runs its tests and the seeds. They are deterministic, so there is no second attempt.
-fn simulate(all: bool) -> Result<Counts> {
+fn build_simulator(all: bool) -> Result<Vec<Program>> {
     let selection = ["--package", SIMULATOR, "--lib", "--profile", SIMULATOR_PROFILE];
-    let programs = build_programs(&selection, &test_targets(|package| package == SIMULATOR)?, all)?;
+    build_programs(&selection, &test_targets(|package| package == SIMULATOR)?, all)
+}
+
+/// Builds the simulator and runs the seeds.
+fn simulate(all: bool) -> Result<Counts> {
+    build_simulator(all)?;
     let mut counts = Counts::default();
-    lanes::run_all(&[programs.iter().collect()], None)?.into_iter().for_each(|(_, part)| counts.add(part));
     let simulator = run::target().join(SIMULATOR_PROFILE).join(SIMULATOR);
     counts.step("simulation", run::program(&simulator.to_string_lossy(), &["--seeds", SEEDS]));
     Ok(counts)
