@@ -247,6 +247,7 @@ mod tests {
         let (quiet, busy) = (record(14, 20), record(14, 61));
         assert_eq!(verdict(10_000, &[&quiet, &busy]), Verdict::Shorter { token_ms: 700 });
         assert_eq!(verdict(700, &[&quiet, &busy]), Verdict::Fits);
+        assert_eq!(verdict(10_000, &[&quiet]), Verdict::Shorter { token_ms: 500 });
         assert_eq!(verdict(10_000, &[&quiet, &quiet]), Verdict::Shorter { token_ms: 500 });
         assert_eq!(verdict(10_000, &[&quiet, &quiet, &quiet]), Verdict::Shorter { token_ms: 300 });
         let mut short = Pauses::default();
