@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use compact_str::CompactString;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -36,10 +37,13 @@ impl fmt::Display for NodeId {
 
 macro_rules! text_id {
     ($(#[$doc:meta])* $name:ident) => {
+        text_id!($(#[$doc])* $name(pub String));
+    };
+    ($(#[$doc:meta])* $name:ident($visibility:vis $text:ty)) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, JsonSchema)]
         #[serde(transparent)]
-        pub struct $name(pub String);
+        pub struct $name(#[schemars(with = "String")] $visibility $text);
 
         impl $name {
             /// The text as written in cluster.conf.
@@ -56,13 +60,19 @@ macro_rules! text_id {
 
         impl From<&str> for $name {
             fn from(text: &str) -> Self {
-                Self(text.to_owned())
+                Self(text.into())
             }
         }
 
         impl From<String> for $name {
             fn from(text: String) -> Self {
-                Self(text)
+                Self(text.into())
+            }
+        }
+
+        impl From<$name> for String {
+            fn from(name: $name) -> Self {
+                name.0.into()
             }
         }
     };
@@ -72,9 +82,10 @@ text_id!(
     /// `name` of a `<clusternode>`.
     NodeName
 );
+// The key of the engine's largest maps. Short names are stored inline, so that a lookup follows no pointers.
 text_id!(
     /// The full name of a service as `clustat` prints it: `service:web`, `vm:guest1`.
-    ServiceName
+    ServiceName(CompactString)
 );
 text_id!(
     /// `name` of a `<failoverdomain>`.
@@ -90,7 +101,7 @@ impl ServiceName {
     /// Prepends `service:` to a name without a colon, as all commands do (rhel6.md#clustat-options,
     /// #clusvcadm-options).
     pub fn parse(text: &str) -> Self {
-        if text.contains(':') { Self(text.to_owned()) } else { Self(format!("service:{text}")) }
+        if text.contains(':') { text.into() } else { format!("service:{text}").into() }
     }
 
     /// The part after the colon.

@@ -90,7 +90,7 @@ impl Engine {
         }
         self.quorate.reboot_requested = true;
         let services = self.holder.not_stopped();
-        let names = services.iter().map(|name| name.0.clone()).collect::<Vec<_>>().join(", ");
+        let names = services.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
         let name = self.name_of(self.me);
         let text = sentence!(
             "{node} has no quorum and cannot stop {services} in time; it reboots itself",

@@ -102,7 +102,7 @@ impl Local {
     /// Like a failed check of a resource that does not run.
     pub(crate) fn not_whole(&self, at: Time) -> Failure {
         let words = "some resources of the service are not running";
-        not_running(NodeName::default(), &ResourceName(self.service.name.0.clone()), at, words.to_owned())
+        not_running(NodeName::default(), &ResourceName(self.service.name.to_string()), at, words.to_owned())
     }
 }
 

@@ -199,7 +199,7 @@ mod tests {
     fn judge(configured: &str, started: &[&str], running: &[&str]) -> Option<(Vec<String>, Claim)> {
         let conf = conf(configured);
         let trees: Vec<Service> = started.iter().map(|inside| conf_of(inside).services.remove(0)).collect();
-        let name = ServiceName("service:web".into());
+        let name = ServiceName::from("service:web");
         let journal = if trees.is_empty() { BTreeMap::new() } else { BTreeMap::from([(name, trees)]) };
         let mut probing = Probing::new(&conf, journal);
         let mut next = 0;

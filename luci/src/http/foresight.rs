@@ -42,13 +42,13 @@ pub(super) async fn service_why(
     let snapshot = snapshot(&app, &cluster);
     let known = known_conf(&app, &cluster).await?.is_some_and(|conf| conf.service(&service).is_some());
     if !known && snapshot.status.as_deref().is_none_or(|status| status.service(&service).is_none()) {
-        return Err(AppError::NoSuch { what: "service", name: service.0 }.into());
+        return Err(AppError::NoSuch { what: "service", name: service.into() }.into());
     }
     let why = spoken(app.explain(&cluster, &service).await)?;
     draw(&WhyPage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         shell: cluster_shell(&app, who, &cluster, "services", "head").await?,
-        service: service.0,
+        service: service.into(),
         why: why.map(|told| ServiceWhy::new(&told)),
         cluster: cluster.name,
     })

@@ -536,7 +536,7 @@ impl World {
         }
         let reason = Reason::Requested { verb: command.verb().into(), origin: origin.into() };
         let first = self.member();
-        let known = self.services.entry(service.0.clone()).or_insert(FakeService {
+        let known = self.services.entry(service.to_string()).or_insert(FakeService {
             state: ServiceState::Stopped,
             owner: None,
             last: None,
@@ -1081,7 +1081,7 @@ async fn put_conf(State(server): State<Server>, Json(put): Json<PutConf>) -> Res
         let services = load(&put.text).conf.map(|conf| conf.services).unwrap_or_default();
         for service in services {
             if service.autostart && !world.services.contains_key(service.name.as_str()) {
-                let command = Command::Enable { service: ServiceName(service.name.0), on: None, by_domain: true };
+                let command = Command::Enable { service: service.name, on: None, by_domain: true };
                 world.carry_out(&command, "autostart").expect("enabled");
             }
         }

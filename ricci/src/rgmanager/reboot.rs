@@ -16,7 +16,7 @@ use shared::ids::ServiceName;
 /// namespace if called inside one. Returns only if neither was allowed; then the watchdog resets the node, because it
 /// is no longer updated.
 pub(super) fn reset(trigger: &Path, services: &[ServiceName], reason: &RebootReason) {
-    let names = services.iter().map(|name| name.0.as_str()).collect::<Vec<_>>().join(", ");
+    let names = services.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
     match reason {
         RebootReason::QuorumLost => tracing::error!("no quorum, and {names} did not stop: rebooting this node"),
         RebootReason::StopFailed { resource } => {

@@ -163,7 +163,7 @@ async fn preview_lists_restarts_and_stores_nothing() {
     assert!(told.against == ConfVersion(3) && told.delta.is_empty(), "{told:?}");
     let removed = preview(next.replace("service name=\"web\"", "service name=\"shop\"")).await;
     let told: ConfPreview = removed.json().await.unwrap();
-    let changes: Vec<_> = told.delta.services.iter().map(|service| (service.name.0.as_str(), service.change)).collect();
+    let changes: Vec<_> = told.delta.services.iter().map(|service| (service.name.as_str(), service.change)).collect();
     let expected = [("service:shop", ServiceChange::Added { starts: true }), ("service:web", ServiceChange::Removed)];
     assert_eq!(changes, expected);
     assert!(!told.delta.services[1].tree.stop.is_empty());

@@ -52,7 +52,7 @@ pub fn diff(old: &Conf, new: &Conf) -> Vec<Change> {
     changes.list("fence device", &old.fence_devices, &new.fence_devices, |device| device.name.clone(), diff_device);
     changes.list("failover domain", &old.domains, &new.domains, |domain| domain.name.0.to_lowercase(), diff_domain);
     changes.list("resource", &old.resources, &new.resources, |one| format!("{}:{}", one.kind, one.name), diff_resource);
-    changes.list("", &old.services, &new.services, |service| service.name.0.replacen(':', " ", 1), diff_service);
+    changes.list("", &old.services, &new.services, |service| service.name.as_str().replacen(':', " ", 1), diff_service);
     changes.0
 }
 

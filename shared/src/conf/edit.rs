@@ -463,7 +463,7 @@ fn find(document: &Document, path: &str, attribute: &str, value: &str) -> Option
 }
 
 fn find_service(document: &Document, name: &ServiceName) -> Option<ElementId> {
-    let (kind, bare) = name.0.split_once(':').unwrap_or(("service", &name.0));
+    let (kind, bare) = name.as_str().split_once(':').unwrap_or(("service", name.as_str()));
     find(document, &format!("/cluster/rm/{kind}"), "name", bare)
 }
 
@@ -941,9 +941,9 @@ impl Editor {
         if self.service(&name).is_ok() {
             return Err(EditError::Exists { what: "service", name: name.bare().to_owned() });
         }
-        let kind = name.0.split(':').next().unwrap_or("service").to_owned();
+        let kind = name.as_str().split(':').next().unwrap_or("service").to_owned();
         if !matches!(kind.as_str(), "service" | "vm") {
-            return Err(EditError::NameInvalid { name: name.0 });
+            return Err(EditError::NameInvalid { name: name.to_string() });
         }
         let mut attributes = vec![("name".to_owned(), name.bare().to_owned())];
         attributes.extend(ordered(&spec.attributes, "").into_iter().filter(|(key, _)| key != "name"));
@@ -962,7 +962,7 @@ impl Editor {
         let name = ServiceName::parse(name.as_str());
         let service = self.service(&name)?;
         if let Some(bare) = new_name(changes, "name", "service", name.bare())? {
-            let renamed = ServiceName(format!("{}:{bare}", self.document.name(service)));
+            let renamed = ServiceName::from(format!("{}:{bare}", self.document.name(service)));
             if self.service(&renamed).is_ok() {
                 return Err(EditError::Exists { what: "service", name: renamed.bare().to_owned() });
             }

@@ -361,7 +361,7 @@ impl Reader<'_> {
         let kind = self.document.name(element);
         let attributes = self.own_or_defined(element)?;
         let attribute = |name: &str| attributes.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
-        let name = ServiceName(format!("{kind}:{}", attribute("name")?));
+        let name = ServiceName::from(format!("{kind}:{}", attribute("name")?));
         let count = |name: &str| attribute(name).map_or(0, |text| u32::try_from(atoi(text).max(0)).unwrap_or(u32::MAX));
         let exclusive = match attribute("exclusive") {
             Some(text) if is_true(text) => u32::try_from(atoi(text).max(1)).unwrap_or(1),
@@ -402,7 +402,7 @@ impl Reader<'_> {
         attributes: &BTreeMap<String, String>,
     ) -> Resource {
         let resource = Resource {
-            name: ResourceName(service.0.clone()),
+            name: ResourceName(service.to_string()),
             kind: "vm".to_owned(),
             attributes: effective("vm", attributes, |name| name == "name"),
             isolation: Isolation::default(),

@@ -258,7 +258,7 @@ fn service(draft: Draft<'_>) -> ServiceSpec {
         .into_iter()
         .rev()
         .fold(Vec::new(), |children, resource| vec![ResourceSpec { children, ..resource }]);
-    ServiceSpec { name: ServiceName(format!("service:{}", draft.name)), attributes, resources: chain }
+    ServiceSpec { name: ServiceName::from(format!("service:{}", draft.name)), attributes, resources: chain }
 }
 
 fn report_service(draft: &Draft<'_>, cluster: Cluster<'_>, report: &mut Report) {

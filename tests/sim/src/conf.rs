@@ -106,7 +106,7 @@ impl Isolation {
 impl ServiceSpec {
     /// The name as `clustat` prints it.
     pub fn full_name(&self) -> ServiceName {
-        if self.machine { ServiceName(format!("vm:{}", self.name)) } else { ServiceName::parse(&self.name) }
+        if self.machine { ServiceName::from(format!("vm:{}", self.name)) } else { ServiceName::parse(&self.name) }
     }
 
     fn draw(name: &str, domains: usize, others: &[ServiceSpec], rng: &mut Rng) -> Self {
@@ -117,7 +117,7 @@ impl ServiceSpec {
             recovery: ["restart", "restart", "relocate", "disable", "restart-disable"][rng.index(5)],
             max_restarts: if rng.chance(300) { 2 } else { 0 },
             exclusive: if rng.chance(80) { 1 + u32::try_from(rng.below(2)).unwrap_or(0) } else { 0 },
-            depend: if rng.chance(80) { others.first().map(ServiceSpec::full_name).map(|name| name.0) } else { None },
+            depend: if rng.chance(80) { others.first().map(ServiceSpec::full_name).map(String::from) } else { None },
             depend_hard: rng.chance(700),
             resources: 1 + u32::try_from(rng.below(3)).unwrap_or(0),
             edition: 0,
@@ -195,7 +195,7 @@ impl Spec {
                 service.always_ready = is_always_ready(rng);
             }
             0 if self.services.len() > 1 => {
-                let gone = self.services.remove(rng.index(self.services.len())).full_name().0;
+                let gone = self.services.remove(rng.index(self.services.len())).full_name().to_string();
                 for service in &mut self.services {
                     service.depend = service.depend.take().filter(|needs| *needs != gone);
                 }

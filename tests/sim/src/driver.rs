@@ -200,7 +200,7 @@ impl Sim {
             ExitReason::Left => format!("n{id}: rgmanager ends, left"),
             ExitReason::Restart => format!("n{id}: rgmanager ends for its successor"),
             ExitReason::CorosyncLost { failed_to_stop } => {
-                let failed = failed_to_stop.iter().map(|name| name.0.clone()).collect::<Vec<_>>().join(", ");
+                let failed = failed_to_stop.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
                 let failed = if failed.is_empty() { failed } else { format!("; not stopped: {failed}") };
                 format!("n{id}: rgmanager ends, corosync is gone{failed}")
             }

@@ -316,7 +316,7 @@ impl Sim {
             23 => Command::Convalesce { service },
             24 => Command::Standby { node },
             25 => Command::Unstandby { node },
-            26..=28 if service.0.starts_with("vm:") => Command::Migrate { service, to: node },
+            26..=28 if service.as_str().starts_with("vm:") => Command::Migrate { service, to: node },
             _ => return self.draw_acknowledgement(on),
         };
         self.request(on, command);

@@ -99,7 +99,7 @@ impl Sim {
 /// A command as an operator would type it.
 pub(crate) fn describe(command: &Command) -> String {
     let mut words = vec![command.verb().to_owned()];
-    words.extend(command.service().map(|service| service.0.clone()));
+    words.extend(command.service().map(ToString::to_string));
     match command {
         Command::Enable { on: Some(node), .. } | Command::Relocate { to: Some(node), .. } => {
             words.push(format!("on {node}"));

@@ -127,7 +127,7 @@ impl Sim {
         let Some(Reason::BetterNode { targets: Some(more), .. }) = &fact.reason else { return };
         let Subject::Service(service) = &fact.subject else { return };
         // For other services this fact means that the next node is being prepared; they stop afterwards.
-        let migrates = fact.kind == FactKind::ServiceMigrating && service.0.starts_with("vm:");
+        let migrates = fact.kind == FactKind::ServiceMigrating && service.as_str().starts_with("vm:");
         if !migrates && fact.kind != FactKind::ServiceStopping {
             return;
         }

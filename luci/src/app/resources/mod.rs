@@ -55,7 +55,7 @@ pub fn agent_of(kind: &str, attributes: &Attributes) -> Option<String> {
 pub fn users_of(document: &Document, conf: &Conf, kind: &str, name: &str) -> Vec<String> {
     let uses = |id| document.name(id) == kind && document.attribute(id, "ref") == Some(name);
     let services = conf.services.iter().filter(|service| {
-        let (element, bare) = service.name.0.split_once(':').unwrap_or(("service", &service.name.0));
+        let (element, bare) = service.name.as_str().split_once(':').unwrap_or(("service", service.name.as_str()));
         let elements = document.select(&format!("/cluster/rm/{element}"));
         let its = elements.into_iter().filter(|id| document.attribute(*id, "name") == Some(bare));
         its.flat_map(|id| document.descendants(id)).any(uses)

@@ -208,7 +208,7 @@ pub fn edit(
     change: impl FnOnce(&mut Vec<ResourceSpec>) -> Result<(), AppError>,
 ) -> Result<Edit, AppError> {
     let spec = ServiceSpec::read(&current.loaded.document, service);
-    let mut tree = spec.ok_or_else(|| AppError::NoSuch { what: "service", name: service.0.clone() })?.resources;
+    let mut tree = spec.ok_or_else(|| AppError::NoSuch { what: "service", name: service.to_string() })?.resources;
     change(&mut tree)?;
     Ok(Edit::SetService { name: service.clone(), attributes: AttributeChanges::new(), resources: Some(tree) })
 }

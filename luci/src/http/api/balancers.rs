@@ -62,7 +62,7 @@ async fn find(app: &App, cluster: &str, service: &str) -> Result<(Cluster, Servi
     let service = ServiceName::parse(service);
     match app.known_conf(cluster.id).await?.filter(|conf| !configs(conf, &service).is_empty()) {
         Some(conf) => Ok((cluster, service, conf)),
-        None => Err(AppError::NoSuch { what: "load balancer", name: service.0 }),
+        None => Err(AppError::NoSuch { what: "load balancer", name: service.into() }),
     }
 }
 

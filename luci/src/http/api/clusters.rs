@@ -340,7 +340,7 @@ async fn service(State(app): State<App>, Path((name, service)): Path<(String, St
     let snapshot = snapshot(&app, &app.cluster(&name).await?);
     let service = ServiceName::parse(&service);
     let found = snapshot.status.as_deref().and_then(|status| status.service(&service)).cloned();
-    Ok(Json(found.ok_or(AppError::NoSuch { what: "service", name: service.0 })?))
+    Ok(Json(found.ok_or(AppError::NoSuch { what: "service", name: service.into() })?))
 }
 
 /// The target node; by default the failover domain decides.

@@ -196,7 +196,7 @@ struct ServiceTree {
 
 fn tree_of(loaded: &Loaded, service: &ServiceName) -> Result<Vec<ResourceSpec>, AppError> {
     let spec = ServiceSpec::read(&loaded.document, service);
-    spec.map(|spec| spec.resources).ok_or_else(|| AppError::NoSuch { what: "service", name: service.0.clone() })
+    spec.map(|spec| spec.resources).ok_or_else(|| AppError::NoSuch { what: "service", name: service.to_string() })
 }
 
 async fn resources(State(app): State<App>, Path((name, service)): Path<(String, String)>) -> Answer<Json<ServiceTree>> {

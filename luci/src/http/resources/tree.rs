@@ -54,7 +54,7 @@ async fn change(
 
 fn resources(known: &Known, service: &ServiceName) -> Result<Vec<ResourceSpec>, AppError> {
     let spec = ServiceSpec::read(&known.document, service);
-    spec.map(|spec| spec.resources).ok_or_else(|| AppError::NoSuch { what: "service", name: service.0.clone() })
+    spec.map(|spec| spec.resources).ok_or_else(|| AppError::NoSuch { what: "service", name: service.to_string() })
 }
 
 #[derive(Debug, Deserialize)]

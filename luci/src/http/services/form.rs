@@ -140,7 +140,7 @@ pub(crate) async fn create(
     }
     let row = app.cluster(&cluster).await?;
     let bare = fields.text("name").to_owned();
-    let name = ServiceName(format!("service:{bare}"));
+    let name = ServiceName::from(format!("service:{bare}"));
     let chosen = fields.all("shared");
     let result = async {
         check_service_name(&bare)?;

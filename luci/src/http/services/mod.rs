@@ -100,11 +100,11 @@ async fn service_page(
     let spec = ServiceSpec::read(&known.document, &name);
     let in_status = snapshot.status.as_deref().is_some_and(|status| status.service(&name).is_some());
     if spec.is_none() && !in_status {
-        return Err(AppError::NoSuch { what: "service", name: name.0 }.into());
+        return Err(AppError::NoSuch { what: "service", name: name.into() }.into());
     }
     let form =
         spec.as_ref().and_then(|spec| Some(ServiceForm::of(known.conf.service(&name)?, &spec.attributes, &known.conf)));
-    let filter = EventFilter { subject: Some(("service", name.0.clone())), ..EventFilter::default() };
+    let filter = EventFilter { subject: Some(("service", name.to_string())), ..EventFilter::default() };
     let events = app.repo.events(known.cluster.id, &filter, EVENTS).await?;
     let incidents = app.incidents_of(&known.cluster, &events).await?;
     let panels = format!("head,service,states,events&service={}", part(name.as_str()));
@@ -119,7 +119,7 @@ async fn service_page(
         base: known.base(),
         shell: cluster_shell(app, who, &known.cluster, "services", &panels).await?,
         root: service_address(&known.cluster, name.as_str()),
-        name: name.0,
+        name: name.into(),
         entered: Vec::new(),
         errors,
     })

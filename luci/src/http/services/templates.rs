@@ -99,9 +99,9 @@ async fn add(
     let service = if template.is_machine() {
         attributes.extend(resources.into_iter().flat_map(|(_, spec)| spec.attributes));
         attributes.remove("name");
-        ServiceSpec { name: ServiceName(format!("vm:{bare}")), attributes, resources: Vec::new() }
+        ServiceSpec { name: ServiceName::from(format!("vm:{bare}")), attributes, resources: Vec::new() }
     } else {
-        ServiceSpec { name: ServiceName(format!("service:{bare}")), attributes, resources: nested(resources) }
+        ServiceSpec { name: ServiceName::from(format!("service:{bare}")), attributes, resources: nested(resources) }
     };
     let (name, message) = (service.name.clone(), format!("{} added", service.name));
     let edit = Edit::AddService { service };

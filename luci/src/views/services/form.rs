@@ -70,7 +70,7 @@ impl ServiceForm {
     pub fn of(service: &Service, attributes: &Attributes, conf: &Conf) -> Self {
         let text = |name: &str| attributes.get(name).cloned().unwrap_or_default();
         let mut form = Self::empty(conf);
-        form.others.retain(|other| *other != service.name.0);
+        form.others.retain(|other| *other != service.name.as_str());
         Self {
             name: service.name.bare().to_owned(),
             autostart: service.autostart,

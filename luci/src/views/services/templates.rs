@@ -248,7 +248,7 @@ mod tests {
             } else {
                 ("service:x", Attributes::new(), nested(resources))
             };
-            let mut service = ServiceSpec { name: ServiceName(name.to_owned()), attributes, resources };
+            let mut service = ServiceSpec { name: ServiceName::from(name), attributes, resources };
             service.attributes.remove("name");
             apply(&mut document, &Edit::AddService { service }).unwrap();
             let loaded = load(&document.print());

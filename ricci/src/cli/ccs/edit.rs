@@ -428,7 +428,7 @@ fn add_service(document: &mut Document, kind: &str, name: &str, words: &[&str]) 
     if find(document, &format!("/cluster/rm/{kind}"), name).is_some() {
         return Err(Fault::new(format!("{title} '{name}' already exists in cluster.conf.")));
     }
-    let name = ServiceName(format!("{kind}:{name}"));
+    let name = ServiceName::from(format!("{kind}:{name}"));
     Ok(apply(
         document,
         &Edit::AddService { service: ServiceSpec { name, attributes: map(words)?, resources: Vec::new() } },
@@ -440,5 +440,5 @@ fn remove_service(document: &mut Document, kind: &str, name: &str) -> Result<(),
         let title = if kind == "vm" { "virtual machine" } else { "service" };
         return Err(Fault::new(format!("Unable to find {title}: {name}")));
     }
-    Ok(apply(document, &Edit::RemoveService { name: ServiceName(format!("{kind}:{name}")) })?)
+    Ok(apply(document, &Edit::RemoveService { name: ServiceName::from(format!("{kind}:{name}")) })?)
 }

@@ -72,7 +72,7 @@ fn marks(delta: &Delta, side: Side) -> Marks {
 fn down(service: &ServiceDelta) -> Vec<String> {
     let mut steps: Vec<String> = service.tree.stop.iter().map(|name| name.0.clone()).collect();
     if service.change == ServiceChange::Removed && !is_guest(&service.name) {
-        steps.push(service.name.0.clone());
+        steps.push(service.name.to_string());
     }
     steps
 }
@@ -81,14 +81,14 @@ fn up(service: &ServiceDelta) -> Vec<String> {
     let mut steps: Vec<String> = service.tree.start.iter().map(|name| name.0.clone()).collect();
     match service.change {
         ServiceChange::Added { starts: false } => return Vec::new(),
-        ServiceChange::Added { starts: true } if !is_guest(&service.name) => steps.insert(0, service.name.0.clone()),
+        ServiceChange::Added { starts: true } if !is_guest(&service.name) => steps.insert(0, service.name.to_string()),
         _ => {}
     }
     steps
 }
 
 fn is_guest(service: &ServiceName) -> bool {
-    service.0.starts_with("vm:")
+    service.as_str().starts_with("vm:")
 }
 
 fn render_quiet(out: &mut String, delta: &Delta) {

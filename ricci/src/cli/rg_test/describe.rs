@@ -58,7 +58,7 @@ fn render_global(out: &mut String, resource: &GlobalResource) {
 }
 
 fn render_service(out: &mut String, service: &Service, marks: &Marks) {
-    let (kind, name) = service.name.0.split_once(':').unwrap_or(("service", service.name.as_str()));
+    let (kind, name) = service.name.as_str().split_once(':').unwrap_or(("service", service.name.as_str()));
     line(out, 0, &opening(kind, marks.services.get(&service.name)));
     let mut field = |name: &str, value: &str| line(out, 1, &format!("{name} = \"{value}\";"));
     field("name", name);

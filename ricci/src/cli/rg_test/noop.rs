@@ -58,7 +58,7 @@ fn steps(conf: &Conf, operation: Operation, kind: &str, name: &str) -> Option<Ve
     let mut steps: Vec<String> = resources.into_iter().map(|resource| resource.name.0.clone()).collect();
     // A virtual machine is its own only resource. Other services are a separate step.
     if kind == "service" {
-        let own = service.name.0.clone();
+        let own = service.name.to_string();
         if operation == Operation::Stop { steps.push(own) } else { steps.insert(0, own) }
     }
     Some(steps)
@@ -72,7 +72,7 @@ pub(super) fn resources<'a>(
     name: &str,
 ) -> Option<(&'a Service, Vec<&'a Resource>)> {
     if matches!(kind, "service" | "vm") {
-        let service = conf.service(&ServiceName(format!("{kind}:{name}")))?;
+        let service = conf.service(&ServiceName::from(format!("{kind}:{name}")))?;
         let order = match operation {
             Operation::Start | Operation::Status => start_order(service),
             Operation::Stop => stop_order(service),

@@ -164,7 +164,7 @@ fn check_dependency_circles(ctx: &mut Context<'_>) {
     let circles = in_circles(&depends);
     for element in services(ctx) {
         let Some(name) = ctx.text(element, "name") else { continue };
-        let start = ServiceName(format!("{}:{name}", ctx.document.name(element)));
+        let start = ServiceName::from(format!("{}:{name}", ctx.document.name(element)));
         if circles.contains(&start) {
             let text = format!("{start} depends on itself and cannot start");
             let hint = "remove one depend attribute to break the loop";
@@ -231,7 +231,7 @@ fn check_services_run_something(ctx: &mut Context<'_>) {
     }
     for element in services(ctx) {
         let Some(name) = ctx.text(element, "name").or(ctx.text(element, "ref")) else { continue };
-        let name = ServiceName(format!("{}:{name}", ctx.document.name(element)));
+        let name = ServiceName::from(format!("{}:{name}", ctx.document.name(element)));
         if are_empty.get(&name).copied().unwrap_or_default() {
             let text = format!("{name} has no resources: it starts but runs nothing");
             ctx.info("service-empty", ctx.document.place(element), text, "add resources");

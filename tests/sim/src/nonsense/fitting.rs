@@ -432,5 +432,5 @@ impl Fitting<'_> {
 }
 
 fn nobodys_service() -> (ServiceName, Record) {
-    (ServiceName("service:nobody".into()), Record::default())
+    (ServiceName::from("service:nobody"), Record::default())
 }

@@ -363,7 +363,7 @@ fn is_in(situation: Situation, state: &Replicated, me: NodeId) -> bool {
         Is::GuestArrives => here(&|record| record.state == ServiceState::Migrating && record.arriving.is_none()),
         Is::OlderMember => {
             let guest = |(name, record): (&shared::ids::ServiceName, &engine::Record)| {
-                name.0.starts_with("vm:") && record.state == ServiceState::Started
+                name.as_str().starts_with("vm:") && record.state == ServiceState::Started
             };
             state.protocol() < 2 && services().any(guest)
         }

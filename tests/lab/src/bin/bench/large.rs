@@ -126,7 +126,7 @@ fn status() -> ClusterStatus {
     let resource =
         |name: String, depth| ResourceStatus { name: ResourceName(name), depth, state: ResourceState::Started, at: AT };
     let service = |number: u32| ServiceStatus {
-        name: ServiceName(format!("service:s{number:04}")),
+        name: ServiceName::from(format!("service:s{number:04}")),
         state: ServiceState::Started,
         frozen: false,
         partial: false,
