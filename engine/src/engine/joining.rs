@@ -202,7 +202,7 @@ impl Engine {
         let is_on_disk = self.disk.as_ref().is_some_and(|disk| disk.text == conf.text);
         match self.disk_conf.as_ref().filter(|known| is_on_disk && known.version == conf.version) {
             Some(known) => Some(Arc::clone(known)),
-            None => shared::conf::load(&conf.text).conf.map(Arc::new),
+            None => shared::conf::load_view(&conf.text).map(Arc::new),
         }
     }
 

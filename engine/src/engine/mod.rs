@@ -294,10 +294,10 @@ impl Engine {
     }
 
     fn handle_booted(&mut self, conf: ConfText, started: BTreeMap<ServiceName, Vec<Service>>, out: &mut Out) {
-        let loaded = shared::conf::load(&conf.text);
-        let Some(compiled) = loaded.conf else {
+        let Some(compiled) = shared::conf::load_view(&conf.text) else {
             self.stage = Stage::Ended;
-            out.actions.push(Action::Exit { reason: ExitReason::ConfUnusable { findings: loaded.findings } });
+            let findings = shared::conf::load(&conf.text).findings;
+            out.actions.push(Action::Exit { reason: ExitReason::ConfUnusable { findings } });
             return;
         };
         self.disk_digest = Some(conf.digest.clone());
@@ -369,7 +369,7 @@ impl Engine {
         state.note_steps(conf, &mut folded);
         self.dirty = true;
         let intents = (state.intents_changed != intents_before).then(|| state.intents());
-        if let Some(compiled) = folded.switched.then(|| shared::conf::load(&state.conf.text).conf).flatten() {
+        if let Some(compiled) = folded.switched.then(|| shared::conf::load_view(&state.conf.text)).flatten() {
             let before = std::mem::replace(conf, Arc::new(compiled));
             state.fold_conf_in_force(&before, conf, &mut folded);
             let reload_corosync = state.coordinator() == Some(self.me);

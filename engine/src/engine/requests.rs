@@ -94,7 +94,7 @@ impl Engine {
 
     pub(crate) fn handle_conf_offer(&mut self, at: Time, from: NodeId, conf: ConfText, origin: String, out: &mut Out) {
         let mut taken = false;
-        let compiled = shared::conf::load(&conf.text).conf.filter(|_| shared::conf::digest(&conf.text) == conf.digest);
+        let compiled = shared::conf::load_view(&conf.text).filter(|_| shared::conf::digest(&conf.text) == conf.digest);
         self.fold(out, |state, now, folded| {
             let Some(compiled) = compiled.filter(|_| state.members.contains_key(&from)) else { return };
             // A node may have joined or failed before the offer was delivered.

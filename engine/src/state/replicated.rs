@@ -195,7 +195,7 @@ impl Replicated {
 
     /// Whether a new configuration without the node is being activated.
     pub(crate) fn is_being_taken_out(&self, node: NodeId) -> bool {
-        let offered = self.offer.as_ref().and_then(|offer| shared::conf::load(&offer.conf.text).conf);
+        let offered = self.offer.as_ref().and_then(|offer| shared::conf::load_view(&offer.conf.text));
         offered.is_some_and(|conf| conf.node_by_id(node).is_none())
     }
 }

@@ -185,7 +185,7 @@ impl App {
             return Ok(Some(conf));
         }
         let Some(stored) = self.repo.conf_by_digest(cluster, digest).await? else { return Ok(None) };
-        let conf = conf::load(&stored.text).conf.map(Arc::new);
+        let conf = conf::load_view(&stored.text).map(Arc::new);
         if let Some(conf) = &conf {
             self.conf_cache.put(stored.digest, conf, self.watchers.count());
         }
@@ -415,7 +415,7 @@ pub(crate) fn cluster_and_nodes(text: &str) -> Result<(String, Vec<NodeName>), A
 
 /// Whether a cluster.conf contains this node.
 pub(crate) fn names_node(text: &str, name: &NodeName) -> bool {
-    conf::load(text).conf.is_some_and(|conf| conf.node(name).is_some())
+    conf::load_view(text).is_some_and(|conf| conf.node(name).is_some())
 }
 
 /// Adds a node to the configuration; `None` if it is already there.

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use shared::conf;
 use shared::conf::delta::Delta;
 use shared::conf::edit::{self, Edit};
+use shared::conf::{self, Document};
 use shared::ids::{NodeName, ServiceName};
 use shared::why::{Assumption, Explanation, Prediction};
 
@@ -87,7 +87,7 @@ impl App {
         let working = working
             .ok_or_else(|| AppError::Conflict("the configuration of this cluster is not available yet".into()))?;
         let newest = self.current_conf(cluster).await?.stored.version;
-        let mut document = conf::load(&working.text).document;
+        let mut document = Document::parse(&working.text).0;
         edit::apply_all(&mut document, edits).map_err(|(_, error)| refused(error))?;
         self.predict(cluster, &Assumption::Conf { text: raise_version(&document.print(), newest)? }).await
     }
@@ -95,7 +95,7 @@ impl App {
     /// The resources that would stop and start if the user's draft were applied; `None` if the draft or the latest
     /// version cannot be parsed.
     pub async fn draft_delta(&self, who: &Who, cluster: &Cluster) -> Result<Option<Delta>, AppError> {
-        let next = conf::load(&self.draft_as_next(who, cluster).await?).conf;
+        let next = conf::load_view(&self.draft_as_next(who, cluster).await?);
         let now = self.current_conf(cluster).await?.loaded.conf;
         Ok(now.zip(next).map(|(now, next)| Delta::between(&now, &next)))
     }

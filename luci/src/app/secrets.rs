@@ -8,7 +8,7 @@ use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, AgentSchema};
 use shared::api::Secret;
 use shared::conf::sealed::{self, Found};
-use shared::conf::{self, Document, ElementId};
+use shared::conf::{Document, ElementId};
 use shared::ids::NodeName;
 
 use super::conf::{Change, Changed};
@@ -85,12 +85,12 @@ impl App {
     /// Moves secrets that are in `after` but not in `before` to the nodes. Existing plain-text secrets stay until the
     /// user moves them.
     pub(crate) async fn seal(&self, cluster: &Cluster, before: &str, after: &str) -> Result<Sealed, AppError> {
-        let mut document = conf::load(after).document;
+        let mut document = Document::parse(after).0;
         if !document.is_well_formed() {
             return Ok(Sealed { text: after.to_owned(), ..Sealed::default() });
         }
         let metadata = self.metadata_of(cluster.id, &document).await?;
-        let old = conf::load(before).document;
+        let old = Document::parse(before).0;
         let known: Vec<Found> = sealed::plain(&old, |document, element, name| metadata.says(document, element, name));
         let mut plain = sealed::plain(&document, |document, element, name| metadata.says(document, element, name));
         plain.retain(|found| !known.iter().any(|old| old.attribute == found.attribute && old.value == found.value));
@@ -188,7 +188,7 @@ impl App {
     }
 
     async fn sealed_whole(&self, cluster: &Cluster, stored: &StoredConf) -> Result<Sealed, AppError> {
-        let mut document = conf::load(&stored.text).document;
+        let mut document = Document::parse(&stored.text).0;
         let metadata = self.metadata_of(cluster.id, &document).await?;
         let plain = sealed::plain(&document, |document, element, name| metadata.says(document, element, name));
         self.seal_found(cluster, &stored.text, &mut document, plain).await

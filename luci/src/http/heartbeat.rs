@@ -79,7 +79,7 @@ fn preview(fields: &Fields, files: &HeartbeatFiles) -> Read {
     let homes = homes(fields, files);
     let import = import(files, &rows, &homes);
     let conf = import.document.as_ref().map(conf::Document::print);
-    let named = || conf::load(conf.as_deref()?).conf.map(|conf| conf.name.to_string());
+    let named = || conf::load_view(conf.as_deref()?).map(|conf| conf.name.to_string());
     let name = fields.optional("name").or_else(named).unwrap_or_default();
     Read { import, conf, rest: fields.checked("rest"), name, same_secret: fields.checked("same-secret"), rows, homes }
 }

@@ -67,7 +67,7 @@ pub(super) fn diff_rows(old: &str, new: &str) -> Vec<DiffRow> {
 }
 
 fn words(old: &str, new: &str) -> Vec<String> {
-    match (shared::conf::load(old).conf, shared::conf::load(new).conf) {
+    match (shared::conf::load_view(old), shared::conf::load_view(new)) {
         (Some(old), Some(new)) => diff(&old, &new).iter().map(ToString::to_string).collect(),
         _ => Vec::new(),
     }

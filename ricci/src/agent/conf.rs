@@ -260,7 +260,7 @@ pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
     }
     let (corosync, _) =
         render(app, &text, Some(&text)).await.map_err(|_| format!("{} has errors", app.options.conf.display()))?;
-    let conf = shared::conf::load(&text).conf;
+    let conf = shared::conf::load_view(&text);
     let path = app.options.corosync_dir.join("corosync.conf");
     // corosync does not start if it cannot open its log.
     let mut log_folders = vec![app.options.log_dir.clone()];

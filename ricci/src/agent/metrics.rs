@@ -44,7 +44,7 @@ pub(super) struct Known {
 /// The configuration on disk, even if it has errors.
 pub(super) async fn conf_on_disk(app: &App) -> Option<Conf> {
     let (_, text) = conf::read(app).await.ok()??;
-    off_loop(move || shared::conf::load(&text).conf).await
+    off_loop(move || shared::conf::load_view(&text)).await
 }
 
 impl Known {

@@ -54,5 +54,5 @@ fn of_conf(names: impl Fn(&Conf) -> Vec<String>) -> Vec<String> {
             Err(_) => return Vec::new(),
         },
     };
-    shared::conf::load(&text).conf.map(|conf| names(&conf)).unwrap_or_default()
+    shared::conf::load_view(&text).map(|conf| names(&conf)).unwrap_or_default()
 }

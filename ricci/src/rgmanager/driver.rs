@@ -697,7 +697,7 @@ impl Driver {
     /// Applies a configuration to the adapters.
     fn use_conf(&mut self, text: &ConfText) {
         self.in_force = Some(text.clone());
-        let Some(conf) = shared::conf::load(&text.text).conf else { return };
+        let Some(conf) = shared::conf::load_view(&text.text) else { return };
         let conf = Arc::new(conf);
         self.watched.watch(&conf);
         self.targets.follow(&conf.connectivity);

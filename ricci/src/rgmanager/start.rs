@@ -105,7 +105,7 @@ fn conf_on_disk(files: &Files) -> Result<ConfText, StartError> {
     let bytes = files.cluster_conf()?.ok_or_else(|| StartError::NoConf { path: path() })?;
     let text = decode(bytes).map_err(|source| StartError::ConfNotText { path: path(), source })?;
     // A text that is not a cluster.conf has no version; the engine refuses it with all findings.
-    let version = shared::conf::load(&text).conf.map(|conf| conf.version).unwrap_or_default();
+    let version = shared::conf::load_view(&text).map(|conf| conf.version).unwrap_or_default();
     Ok(ConfText { version, digest: shared::conf::digest(&text), text })
 }
 
@@ -140,7 +140,7 @@ async fn local_node() -> Result<NodeId, StartError> {
 
 /// Restores this node's access (usually to storage) before any resource is probed or started.
 async fn unfence(node: NodeId, conf: &ConfText, agents: &FenceAgents) -> Result<(), StartError> {
-    let Some(conf) = shared::conf::load(&conf.text).conf else { return Ok(()) };
+    let Some(conf) = shared::conf::load_view(&conf.text) else { return Ok(()) };
     let Some(local) = conf.node_by_id(node).filter(|local| !local.unfence.is_empty()) else { return Ok(()) };
     let devices = agents.run(&local.unfence, FenceAction::Unfence, CancellationToken::new()).await;
     log_devices(&local.name, &devices);

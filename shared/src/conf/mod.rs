@@ -2,7 +2,7 @@
 //! corosync.conf.
 //!
 //! `load` is the entry point: it turns text into a document, a view and all findings. Call `Loaded::accept` before
-//! writing or using a configuration; it fails if there is an error.
+//! writing or using a configuration; it fails if there is an error. `load_view` reads one that was accepted before.
 
 pub mod addresses;
 pub mod check;
@@ -96,6 +96,11 @@ pub fn load(text: &str) -> Loaded {
     findings.sort_by_key(|finding| (finding.place.line, finding.place.column));
     let findings = limit_findings(findings);
     Loaded { document, conf: reading.conf, findings }
+}
+
+/// The same view as `load(text).conf`, without the checks, which take most of the time.
+pub fn load_view(text: &str) -> Option<Conf> {
+    view::read(&Document::parse(text).0).0
 }
 
 /// If there are too many findings, keeps the most severe ones and reports the truncation.

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use shared::conf::corosync::{RenderOptions, digest_of, render_corosync_conf};
 use shared::conf::model::Conf;
-use shared::conf::{judge, load, secret};
+use shared::conf::{judge, load, load_view, secret};
 
 /// corosync reads lines up to this length.
 const COROSYNC_LINE_MAX: usize = 511;
@@ -16,6 +16,7 @@ pub(crate) fn samples() -> Vec<String> {
 pub(crate) fn check(text: &str) {
     let loaded = load(text);
     assert_eq!(loaded.document.print(), text, "the text is not kept");
+    assert_eq!(load_view(text), loaded.conf);
     judge::questions(&loaded, None);
     secret::mask_text(text);
     if let Some(conf) = &loaded.conf {

@@ -336,7 +336,7 @@ fn render_service(text: &mut String, index: usize, service: &ServiceSpec, target
 
 /// A cluster.conf written by hand.
 pub fn from_text(text: &str) -> ConfText {
-    let version = shared::conf::load(text).conf.map_or(ConfVersion(0), |conf| conf.version);
+    let version = shared::conf::load_view(text).map_or(ConfVersion(0), |conf| conf.version);
     ConfText { version, digest: shared::conf::digest(text), text: text.to_owned() }
 }
 

@@ -140,7 +140,7 @@ impl<'a> Talk<'a> {
         let Some(after) = self.engine.replicated() else { return };
         let Some(before) = before else {
             let member = after.members.contains_key(&self.listener.me);
-            if !member || shared::conf::load(&after.conf.text).conf.is_none() {
+            if !member || shared::conf::load_view(&after.conf.text).is_none() {
                 self.fail("it has taken a state that it cannot go by");
             }
             return;

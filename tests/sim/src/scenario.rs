@@ -147,7 +147,7 @@ impl Stage<'_> {
 
     fn begin(&self) -> Result<Sim> {
         let conf = self.conf()?;
-        let nodes = shared::conf::load(&conf.text).conf.map_or(0, |conf| conf.nodes.len());
+        let nodes = shared::conf::load_view(&conf.text).map_or(0, |conf| conf.nodes.len());
         let params = Params::calm(nodes == 2);
         let mut sim = Sim::new(params, Rng::calm(), law::check, u32::try_from(nodes)?, &conf);
         sim.trace = Some(if self.detailed { Trace::detailed() } else { Trace::default() });

@@ -482,7 +482,7 @@ impl Sim {
         if let Some(conf) = self.confs.get(&text.digest) {
             return Some(Arc::clone(conf));
         }
-        let conf = Arc::new(shared::conf::load(&text.text).conf?);
+        let conf = Arc::new(shared::conf::load_view(&text.text)?);
         self.confs.insert(text.digest.clone(), Arc::clone(&conf));
         Some(conf)
     }

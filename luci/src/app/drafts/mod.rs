@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use shared::conf::delta::{Delta, ServiceChange};
 use shared::conf::diff::diff;
 use shared::conf::edit::{self, Edit};
-use shared::conf::{self, Finding, Loaded};
+use shared::conf::{self, Document, Finding, Loaded};
 use shared::ids::{ConfVersion, ServiceName};
 
 use super::conf::{Change, Changed, Current, Derive, check_message, moved, raise_version, refused, shorten_message};
@@ -78,7 +78,7 @@ pub struct Review {
 
 /// Differences between two texts, each with its object.
 fn changes(before: &str, after: &str) -> Vec<(String, String)> {
-    match (conf::load(before).conf, conf::load(after).conf) {
+    match (conf::load_view(before), conf::load_view(after)) {
         (Some(before), Some(after)) => {
             diff(&before, &after).into_iter().map(|change| (change.subject.clone(), change.to_string())).collect()
         }
@@ -95,7 +95,7 @@ fn after_step(text: &str, content: &StepContent) -> Result<String, AppError> {
     match content {
         StepContent::Text(whole) => Ok(whole.clone()),
         StepContent::Edits(edits) => {
-            let mut document = conf::load(text).document;
+            let mut document = Document::parse(text).0;
             edit::apply_all(&mut document, edits).map_err(|(_, error)| refused(error))?;
             Ok(document.print())
         }
@@ -162,7 +162,7 @@ fn repeat_steps(
                 step.content = StepContent::Text(merged);
             }
             StepContent::Edits(edits) if both => {
-                let (before, onto) = (conf::load(&before).document, conf::load(&text).document);
+                let (before, onto) = (Document::parse(&before).0, Document::parse(&text).0);
                 step.content = StepContent::Edits(edits.iter().map(|edit| keep_both(edit, &before, &onto)).collect());
             }
             StepContent::Edits(_) => {}
@@ -338,7 +338,7 @@ impl App {
         if snapshot.as_ref().is_some_and(|snapshot| matches!(snapshot.link, Link::NotRunning { .. })) {
             return Ok(false);
         }
-        let Some((now, next)) = self.current_conf(cluster).await?.loaded.conf.zip(conf::load(text).conf) else {
+        let Some((now, next)) = self.current_conf(cluster).await?.loaded.conf.zip(conf::load_view(text)) else {
             return Ok(false);
         };
         let status = snapshot.as_ref().and_then(|snapshot| snapshot.status.as_deref());

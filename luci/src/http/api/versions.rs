@@ -163,7 +163,7 @@ async fn difference(
     let cluster = app.cluster(&name).await?;
     let from = stored(&app, &cluster, which.from).await?;
     let to = stored(&app, &cluster, which.to).await?;
-    let words = match (shared::conf::load(&from.text).conf, shared::conf::load(&to.text).conf) {
+    let words = match (shared::conf::load_view(&from.text), shared::conf::load_view(&to.text)) {
         (Some(from), Some(to)) => diff(&from, &to),
         _ => Vec::new(),
     };

@@ -69,7 +69,7 @@ pub(super) async fn node_page(
     let snapshot = snapshot(app, &cluster);
     let working = app.working_conf(&who, &cluster).await?;
     let version = working.as_ref().map_or_else(String::new, |stored| stored.version.to_string());
-    let conf = working.and_then(|stored| shared::conf::load(&stored.text).conf);
+    let conf = working.and_then(|stored| shared::conf::load_view(&stored.text));
     let filter = EventFilter { subject: Some(("node", name.to_owned())), ..EventFilter::default() };
     let events = app.repo.events(cluster.id, &filter, EVENTS).await?;
     let incidents = app.incidents_of(&cluster, &events).await?;

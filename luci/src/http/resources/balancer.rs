@@ -21,7 +21,7 @@ pub(in crate::http) async fn balancer_now(
     name: &str,
 ) -> Result<Option<BalancerNow>, PageError> {
     let stored = app.working_conf(who, cluster).await?;
-    let conf = stored.and_then(|stored| shared::conf::load(&stored.text).conf);
+    let conf = stored.and_then(|stored| shared::conf::load_view(&stored.text));
     let found = conf.as_ref().and_then(|conf| configs(conf, service).into_iter().find(|(one, _)| *one == name));
     let Some((_, config)) = found else { return Ok(None) };
     Ok(Some(BalancerNow::new(app.running_balancer(cluster, service).await?, config)))

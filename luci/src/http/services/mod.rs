@@ -42,7 +42,7 @@ pub(super) async fn services_panel(
     let draft = app.repo.draft(cluster.id, who.id).await?;
     let conf = match draft {
         Some(_) => {
-            app.working_conf(who, cluster).await?.and_then(|stored| shared::conf::load(&stored.text).conf).map(Arc::new)
+            app.working_conf(who, cluster).await?.and_then(|stored| shared::conf::load_view(&stored.text)).map(Arc::new)
         }
         None => known_conf(app, cluster).await?,
     };

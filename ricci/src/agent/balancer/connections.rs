@@ -43,7 +43,7 @@ async fn start(app: &App) -> Result<bool, String> {
     if !text.contains("<lvs") || !Path::new(PROGRAM).exists() {
         return Ok(false);
     }
-    let Some(conf) = shared::conf::load(&text).conf else { return Ok(false) };
+    let Some(conf) = shared::conf::load_view(&text) else { return Ok(false) };
     let interface = interface(&conf).await.ok_or("no node name of cluster.conf has an address of this node")?;
     let number = sync_id(&conf.name).to_string();
     let running = run(PROGRAM, &["--list", "--daemon"]).await?;

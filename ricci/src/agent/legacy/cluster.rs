@@ -148,7 +148,7 @@ async fn set_conf(app: &Arc<App>, origin: &str, with: &Arguments<'_>) -> Called 
 /// never run. A cluster that has run can be replaced only by one without nodes, which is what `ccs --createcluster`
 /// sends.
 async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), Failed> {
-    let Some(new) = shared::conf::load(next).conf else { return Ok(()) };
+    let Some(new) = shared::conf::load_view(next) else { return Ok(()) };
     if (!new.nodes.is_empty() && key::has_run(app).await) || conf::may_follow(app, next).await? {
         return Ok(());
     }

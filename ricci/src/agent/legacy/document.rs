@@ -12,7 +12,7 @@ const CLUSTER_VERSION: &str = "6";
 
 /// `text` is the configuration, possibly damaged or empty; without a status nothing is known to run.
 pub(super) fn render(text: &str, status: Option<&ClusterStatus>) -> Element {
-    let conf = shared::conf::load(text).conf;
+    let conf = shared::conf::load_view(text);
     let name = status.map(|status| status.cluster.clone()).or_else(|| conf.as_ref().map(|conf| conf.name.clone()));
     let name = name.unwrap_or_default();
     let version = status.and_then(|status| status.conf.as_ref().map(|conf| conf.version));

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use shared::conf::check::is_unfinished;
-use shared::conf::{Finding, Severity, load};
+use shared::conf::{Finding, Severity, load, load_view};
 
 use super::batch::Failed;
 use crate::agent::app::App;
@@ -55,7 +55,7 @@ pub(super) async fn after(app: &App, in_force: Option<&str>) -> Option<String> {
     let path = path(app);
     let bytes = files::off_loop(move || files::read(&path)).await.ok()??;
     let text = String::from_utf8(bytes).ok()?;
-    let version = |text: &str| load(text).conf.map(|conf| conf.version);
+    let version = |text: &str| load_view(text).map(|conf| conf.version);
     (version(&text)? > in_force.and_then(version).unwrap_or_default()).then_some(text)
 }
 

@@ -14,7 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use shared::api::CorosyncKey;
-use shared::conf::load;
+use shared::conf::load_view;
 
 use super::batch::Failed;
 use super::{draft, peer};
@@ -155,7 +155,7 @@ pub(super) async fn take(app: &App, origin: &str, text: &str, invitation: Invita
     if has_run && is_running(app).await? {
         return Ok(());
     }
-    let nodes = load(text).conf.map(|conf| conf.nodes).unwrap_or_default();
+    let nodes = load_view(text).map(|conf| conf.nodes).unwrap_or_default();
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     let key = match peer::fetch_key(app, &names, &invitation).await {
         Ok(key) => key,
@@ -203,7 +203,7 @@ async fn on_disk(app: &App) -> Option<String> {
 async fn other_nodes(app: &App) -> usize {
     let present = on_disk(app).await;
     let text = draft::after(app, present.as_deref()).await.or(present).unwrap_or_default();
-    load(&text).conf.map_or(0, |conf| conf.nodes.len().saturating_sub(1))
+    load_view(&text).map_or(0, |conf| conf.nodes.len().saturating_sub(1))
 }
 
 /// Refuses the first start without a configuration, or with an older one than clients see.

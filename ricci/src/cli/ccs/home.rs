@@ -143,7 +143,7 @@ impl Home {
             }
             _ => {}
         }
-        let head = shared::conf::load(text).conf.map(|conf| (conf.name, conf.version.0)).unwrap_or_default();
+        let head = shared::conf::load_view(text).map(|conf| (conf.name, conf.version.0)).unwrap_or_default();
         let cluster: String = file_name(&head.0);
         let now = OffsetDateTime::now_utc();
         let stamp = format!(

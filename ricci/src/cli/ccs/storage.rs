@@ -7,8 +7,8 @@ use reqwest::Method;
 use shared::api::path;
 use shared::checks::Severity;
 use shared::conf::edit::{Edit, apply, apply_all};
-use shared::conf::load;
 use shared::conf::model::Conf;
+use shared::conf::{load, load_view};
 use shared::ids::{ConfVersion, NodeName};
 use shared::storage::{
     Finding, Inspect, Inspected, NodeFacts, NodeStorage, Plan, StepDone, StepRequest, check, check_edits,
@@ -38,7 +38,7 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let host = options.host.as_deref().ok_or_else(|| Fault::usage(format!("--{command} requires -h HOST")))?;
     let mut target = Target::Host(open_host(options, host)?);
     let source = target.read()?;
-    let conf = load(&source.text).conf.ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
+    let conf = load_view(&source.text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
     let (home, credentials) = (Home::open()?, credentials(options));
     let hosts = hosts(options, &home, &credentials);
     let addresses = hosts.nodes(&source.text, Some(&super::remote::address(host)));
@@ -70,7 +70,7 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let mut document = load(&source.text).document;
     let changes = edits(&plan, &document)?;
     if !changes.is_empty() {
-        let version = load(&source.text).conf.map_or(conf.version, |conf| conf.version);
+        let version = load_view(&source.text).map_or(conf.version, |conf| conf.version);
         apply_all(&mut document, &changes).map_err(|(_, error)| error)?;
         apply(&mut document, &Edit::SetVersion { version: ConfVersion(version.0 + 1) })?;
         target.write(&source, &document.print(), terms(options))?;

@@ -1,7 +1,7 @@
 //! `clustat --detection`: how soon a failed node is noticed, and which token timeout the record of this node allows.
 //! The token passes all nodes, so the record includes their pauses.
 
-use shared::conf::load;
+use shared::conf::load_view;
 use shared::delays::BUCKETS;
 use shared::pauses::Detection;
 use shared::socket::{Ask, Reply};
@@ -51,7 +51,7 @@ fn read() -> Result<Detection, String> {
         (Reply::PermissionDenied, _) => return Err("Permission denied; run this command as root".into()),
         _ => return Err("this node has no configuration yet".into()),
     };
-    let conf = load(&text).conf.ok_or("cluster.conf is invalid")?;
+    let conf = load_view(&text).ok_or("cluster.conf is invalid")?;
     let node = conf.nodes.iter().find(|node| node.id == local).ok_or("this node is not in cluster.conf")?;
     let record = pauses::read(&Paths::default().pauses);
     Ok(Detection::new(&conf, &[(node.name.clone(), record.as_ref())]))

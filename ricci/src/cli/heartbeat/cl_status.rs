@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use shared::conf::corosync::detection_ms;
-use shared::conf::load;
+use shared::conf::load_view;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::socket::{Ask, Reply};
@@ -360,7 +360,7 @@ fn held(status: &ClusterStatus, conf: &Conf) -> &'static str {
 fn ask_conf() -> Result<Conf, Failed> {
     match ask_once(&Ask::Conf, LIMIT) {
         Ok(Reply::Conf { text, .. }) => {
-            load(&text).conf.ok_or_else(|| Failed("cluster.conf is invalid".into(), EXIT_OTHER))
+            load_view(&text).ok_or_else(|| Failed("cluster.conf is invalid".into(), EXIT_OTHER))
         }
         Ok(_) => Err(Failed("this node has no configuration yet".into(), EXIT_OTHER)),
         Err(error) => Err(Failed(shared::chain(&error), EXIT_OTHER)),

@@ -9,7 +9,7 @@ mod moves;
 pub mod standby;
 pub mod takeover;
 
-use shared::conf::load;
+use shared::conf::load_view;
 use shared::conf::model::{Conf, Service};
 use shared::ids::NodeName;
 use shared::socket::{Ask, Reply};
@@ -27,7 +27,7 @@ fn is_home(conf: &Conf, service: &Service, node: &NodeName) -> bool {
 /// The active configuration.
 fn ask_conf(client: &mut Client) -> Result<Conf, Failed> {
     match client.ask(&Ask::Conf, QUICK) {
-        Ok(Reply::Conf { text, .. }) => load(&text).conf.ok_or_else(|| Failed("cluster.conf is invalid".into())),
+        Ok(Reply::Conf { text, .. }) => load_view(&text).ok_or_else(|| Failed("cluster.conf is invalid".into())),
         Ok(other) => Err(unexpected(other)),
         Err(error) => Err(no_reply(&error)),
     }

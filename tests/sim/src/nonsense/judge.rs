@@ -68,7 +68,7 @@ fn check_whole(state: &Replicated) -> Result<(), String> {
 /// An offered configuration must be valid, and a joiner must be a node of the cluster.
 fn check_admitted(before: &Replicated, after: &Replicated) -> Result<(), String> {
     if let Some(offer) = after.offer.as_ref().filter(|_| after.offer != before.offer) {
-        let readable = shared::conf::load(&offer.conf.text).conf.is_some();
+        let readable = shared::conf::load_view(&offer.conf.text).is_some();
         if !readable || shared::conf::digest(&offer.conf.text) != offer.conf.digest {
             return Err(format!("configuration {} is to be stored and cannot be used", offer.conf.version));
         }
@@ -77,7 +77,7 @@ fn check_admitted(before: &Replicated, after: &Replicated) -> Result<(), String>
     if new.peek().is_none() {
         return Ok(());
     }
-    let Some(conf) = shared::conf::load(&after.conf.text).conf else { return Ok(()) };
+    let Some(conf) = shared::conf::load_view(&after.conf.text) else { return Ok(()) };
     match new.find(|node| conf.node_by_id(**node).is_none()) {
         Some(node) => Err(format!("n{node} is a member, and cluster.conf does not have it")),
         None => Ok(()),
