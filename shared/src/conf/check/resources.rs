@@ -323,16 +323,17 @@ fn check_attributes_of_machines(ctx: &mut Context<'_>) {
 }
 
 fn check_attribute(ctx: &mut Context<'_>, element: ElementId, row: &Kind, (name, value): (&str, &str), told: &Told) {
-    let place = ctx.document.attribute_place(element, name);
+    let document = ctx.document;
+    let place = || document.attribute_place(element, name);
     let attribute = row.attribute(name);
     match attribute.map(|attribute| attribute.becomes) {
         Some(Becomes::Ignored(reason)) => {
-            ctx.info("attribute-ignored", place, format!("{name} of <{}> has no effect", row.name), reason);
+            ctx.info("attribute-ignored", place(), format!("{name} of <{}> has no effect", row.name), reason);
         }
         Some(_) => {
-            if let Some(misread) = attribute.filter(|attribute| !attribute.fits(value) && !told.knows(&place)) {
+            if let Some(misread) = attribute.filter(|attribute| !attribute.fits(value) && !told.knows(&place())) {
                 let text = format!("{name}=\"{value}\" is not valid for <{}>", row.name);
-                ctx.warning("value-misread", place, text, hint_of(misread.values));
+                ctx.warning("value-misread", place(), text, hint_of(misread.values));
             }
         }
         None if row.free_attributes => {}
@@ -341,7 +342,7 @@ fn check_attribute(ctx: &mut Context<'_>, element: ElementId, row: &Kind, (name,
             let text = format!("unknown attribute {name} of <{}>; it has no effect", row.name);
             let hint =
                 format!("remove it, or use <ocf> to pass any parameter to an agent{}", ctx.suggestion(name, known));
-            ctx.warning("attribute-unknown", place, text, hint);
+            ctx.warning("attribute-unknown", place(), text, hint);
         }
     }
 }

@@ -89,12 +89,11 @@ fn check_attributes(ctx: &mut Context<'_>, element: ElementId, row: &Element, to
             None => check_other(ctx, element, row, name),
         }
     }
-    let place = ctx.document.place(element);
     let is_reference = ctx.document.attribute(element, "ref").is_some();
     for Attribute { name, .. } in row.attributes.iter().filter(|attribute| attribute.required) {
-        if ctx.text(element, name).is_none() && !is_reference && !told.refuses(&place) {
+        if ctx.text(element, name).is_none() && !is_reference && !told.refuses(&ctx.document.place(element)) {
             let text = format!("<{}> has no {name} attribute", ctx.document.name(element));
-            ctx.error("attribute-missing", place.clone(), text, format!("add {name}=\"…\""));
+            ctx.error("attribute-missing", ctx.document.place(element), text, format!("add {name}=\"…\""));
         }
     }
 }
@@ -124,13 +123,18 @@ fn check_other(ctx: &mut Context<'_>, element: ElementId, row: &Element, name: &
 }
 
 fn check_value(ctx: &mut Context<'_>, element: ElementId, row: &Attribute, value: &str, told: &Told) {
+    // An empty value is equivalent to a missing attribute, but RHEL 6 rejected it for numbers and keywords.
+    let counts = !value.trim().is_empty() || matches!(row.values, Values::Number { .. } | Values::Words(_));
+    let is_invalid = counts && !row.values.fit(value);
+    // Most attributes have no finding, and a place is expensive.
+    if !is_invalid && row.unused.is_none() {
+        return;
+    }
     let (name, place) = (row.name, ctx.document.attribute_place(element, row.name));
     if told.knows(&place) {
         return;
     }
-    // An empty value is equivalent to a missing attribute, but RHEL 6 rejected it for numbers and keywords.
-    let counts = !value.trim().is_empty() || matches!(row.values, Values::Number { .. } | Values::Words(_));
-    if counts && !row.values.fit(value) {
+    if is_invalid {
         let text = format!("{name}=\"{value}\" is not valid for <{}>", ctx.document.name(element));
         ctx.warning("value-misread", place, text, hint_of(row.values));
     } else if let Some(reason) = row.unused
