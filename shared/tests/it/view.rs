@@ -7,8 +7,9 @@ use shared::agents::mapping;
 use shared::conf::model::{Conf, Recovery, Resource};
 use shared::conf::{self};
 use shared::ids::{NodeName, ServiceName};
+use shared::placement::{Level, Situation, is_allowed, level};
 
-use crate::samples::sample;
+use crate::samples::{sample, samples};
 
 fn conf(name: &str) -> Conf {
     conf::load(&sample(name)).accept().unwrap()
@@ -179,7 +180,7 @@ fn a_resource_used_twice_in_one_service_has_two_names() {
 #[test]
 fn every_resource_of_every_sample_can_be_run() {
     let mut count = 0;
-    for (name, text) in crate::samples::samples() {
+    for (name, text) in samples() {
         let conf = conf::load(&text).conf.unwrap();
         for service in &conf.services {
             for resource in shared::tree::start_order(service) {
@@ -203,4 +204,20 @@ fn resource_used_twice_cannot_be_non_critical() {
     };
     assert_eq!(read(""), 2);
     assert_eq!(read("<service name='b'><ip address='10.0.0.1/24'><script ref='x'/></ip></service>"), 0);
+}
+
+#[test]
+fn a_node_is_allowed_exactly_if_its_level_is_legal() {
+    let mut refused = 0;
+    for conf in samples().iter().filter_map(|(_, text)| conf::load_view(text)) {
+        let online: Vec<_> = conf.nodes.iter().map(|node| node.id).collect();
+        let situation = Situation { online: &online, owner: None, running: false };
+        for (service, node) in conf.services.iter().flat_map(|service| online.iter().map(move |node| (service, *node)))
+        {
+            let allowed = is_allowed(&conf, service, node);
+            assert_eq!(allowed, level(&conf, service, node, situation) > Level::Illegal, "{} on {node}", service.name);
+            refused += usize::from(!allowed);
+        }
+    }
+    assert!(refused > 0, "no sample has a restricted domain");
 }
