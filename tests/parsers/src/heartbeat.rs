@@ -1,9 +1,11 @@
-//! The files of Heartbeat.
+//! The files of Heartbeat. One text holds a whole folder, so that files that refer to each other are damaged together.
 
-use std::collections::BTreeMap;
-
-use shared::conf::load;
+use shared::conf::Document;
 use shared::heartbeat::{Folder, decode, import};
+
+/// The files in the order of a text, and the character between them.
+const FILES: [&str; 5] = ["ha.cf", "haresources", "authkeys", "ldirectord.cf", "cib.xml"];
+const SEPARATOR: &str = "\u{1c}";
 
 const HA_CF: &str = "node a b\nbcast eth0\nkeepalive 2\ndeadtime 10\n";
 const HARESOURCES: &str = "a 10.0.0.1/24/eth0 Filesystem::/dev/sdb1::/data::ext4 mysqld\n";
@@ -12,42 +14,52 @@ provider="heartbeat"><instance_attributes id="i"><attributes><nvpair id="n" name
 </instance_attributes></primitive></group></resources><constraints/></configuration></cib>"#;
 
 pub(crate) fn samples() -> Vec<String> {
-    let folders =
-        ["directors", "mysql", "nginx", "serial"].map(|name| format!("shared/tests/fixtures/heartbeat/{name}"));
-    let files = folders.iter().flat_map(|folder| crate::files(folder, ""));
-    files.chain([HA_CF, HARESOURCES, CIB].map(str::to_owned)).collect()
+    let fixtures = ["directors", "mysql", "nginx", "serial"].map(|name| {
+        let folder = format!("shared/tests/fixtures/heartbeat/{name}");
+        FILES.map(|file| crate::files(&folder, file).concat()).join(SEPARATOR)
+    });
+    let with_crm = [&format!("{HA_CF}crm on\n"), "", "", "", CIB].join(SEPARATOR);
+    fixtures.into_iter().chain([[HA_CF, HARESOURCES].join(SEPARATOR), with_crm]).collect()
 }
 
-/// The text takes the place of each file in turn.
-pub(crate) fn check(text: &str) {
-    let text = decode(text.as_bytes());
-    let good = Folder {
-        ha_cf: Some(HA_CF.to_owned()),
-        authkeys: Some("auth 1\n1 sha1 x\n".to_owned()),
+fn folder(text: &str) -> Folder {
+    let mut files = text.splitn(FILES.len(), SEPARATOR);
+    let [ha_cf, haresources, authkeys, director, cib] =
+        FILES.map(|_| files.next().filter(|file| !file.is_empty()).map(|file| decode(file.as_bytes())));
+    Folder {
+        ha_cf,
+        haresources,
+        authkeys,
         authkeys_mode: Some(0o600),
-        haresources: Some(HARESOURCES.to_owned()),
-        cib: None,
-        directors: BTreeMap::new(),
+        cib,
+        directors: director.map(|text| ("ldirectord.cf".to_owned(), text)).into_iter().collect(),
         scripts: vec!["mysqld".to_owned()],
-        idle_scripts: Vec::new(),
-        renamed: BTreeMap::new(),
-        added: Vec::new(),
-    };
-    check_import(&Folder { ha_cf: Some(text.clone()), ..good.clone() });
-    check_import(&Folder { authkeys: Some(text.clone()), ..good.clone() });
-    check_import(&Folder { haresources: Some(text.clone()), ..good.clone() });
-    check_import(&Folder { ha_cf: Some(format!("{HA_CF}crm on\n")), cib: Some(text), ..good });
+        ..Folder::default()
+    }
 }
 
-fn check_import(folder: &Folder) {
-    if let Some(document) = import(folder).document {
+pub(crate) fn check(text: &str) {
+    if let Some(document) = import(&folder(text)).document {
         let printed = document.print();
-        let loaded = load(&printed);
-        assert!(loaded.document.is_well_formed(), "the new cluster.conf cannot be read:\n{printed}");
-        assert_eq!(loaded.document.print(), printed);
+        let (read, _) = Document::parse(&printed);
+        assert!(read.is_well_formed(), "the new cluster.conf cannot be read:\n{printed}");
+        assert_eq!(read.print(), printed);
     }
 }
 
 pub(crate) fn large(parts: usize) -> String {
-    (0..parts).map(|part| format!("a script{part}::x 10.0.{}.{}\n", part >> 8 & 255, part & 255)).collect()
+    let groups = (0..parts).map(|part| format!("a script{part}::x 10.0.{}.{}\n", part >> 8 & 255, part & 255));
+    [HA_CF, &groups.collect::<String>()].join(SEPARATOR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_sample_is_imported_with_its_services() {
+        for sample in samples() {
+            assert!(!import(&folder(&sample)).groups.is_empty(), "{sample}");
+        }
+    }
 }
