@@ -17,20 +17,15 @@ const AFTER_MS: i64 = 6 * 3600 * 1000;
 
 /// The latest events of each cluster with the highest event ID at that time, because every open page needs them.
 #[derive(Debug, Default)]
-pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Latest>>);
+pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Arc<tokio::sync::Mutex<Latest>>>>);
 
-/// The highest event ID, and the events.
+/// The highest event ID, and the events. Empty for a cluster without events.
 type Latest = (i64, Arc<Vec<Event>>);
 
 impl RecentEvents {
-    fn of(&self, cluster: ClusterId, newest: i64) -> Option<Arc<Vec<Event>>> {
-        let all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        all.get(&cluster).filter(|(of, _)| *of == newest).map(|(_, events)| Arc::clone(events))
-    }
-
-    fn put(&self, cluster: ClusterId, newest: i64, events: &Arc<Vec<Event>>) {
+    fn of(&self, cluster: ClusterId) -> Arc<tokio::sync::Mutex<Latest>> {
         let mut all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        all.insert(cluster, (newest, Arc::clone(events)));
+        Arc::clone(all.entry(cluster).or_default())
     }
 }
 
@@ -58,13 +53,14 @@ impl App {
 
     /// The latest events that incidents are computed from, newest first.
     pub async fn latest_events(&self, cluster: &Cluster) -> Result<Arc<Vec<Event>>, AppError> {
+        // After an event, all open pages ask at once. One of them searches, and the others wait for its result.
+        let latest = self.recent_events.of(cluster.id);
+        let mut latest = latest.lock().await;
         let newest = self.repo.last_event(cluster.id).await?;
-        if let Some(events) = self.recent_events.of(cluster.id, newest) {
-            return Ok(events);
+        if latest.0 != newest {
+            *latest = (newest, Arc::new(self.repo.events_until(cluster.id, KINDS, i64::MAX, EVENTS_MAX).await?));
         }
-        let events = Arc::new(self.repo.events_until(cluster.id, KINDS, i64::MAX, EVENTS_MAX).await?);
-        self.recent_events.put(cluster.id, newest, &events);
-        Ok(events)
+        Ok(Arc::clone(&latest.1))
     }
 
     async fn incidents_in(&self, cluster: &Cluster, events: &[Event]) -> Result<Vec<Incident>, AppError> {

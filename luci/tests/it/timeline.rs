@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
+use futures_util::future::try_join_all;
+use luci::repo::events::Told;
 use luci::views::event_filter::GROUPS;
-use shared::ids::{NodeName, ServiceName};
-use shared::status::{FactKind, Subject};
+use shared::ids::{NodeName, ServiceName, Time};
+use shared::status::{Fact, FactKind, FactSeverity, Subject};
 
 use crate::fake::Fake;
 use crate::sources::root;
@@ -160,4 +163,25 @@ async fn only_the_clusters_that_are_not_in_order_are_listed_if_one_asks_for_them
     assert!(fine.body.contains("No clusters with problems."), "{}", fine.text());
     stage.fake.change(|world| world.nodes.get_mut("node2").expect("node").running = false);
     stage.browser.wait_for("/clusters?only=problems", "data-test=\"cluster-alpha\"").await;
+}
+
+#[tokio::test]
+async fn pages_that_need_the_latest_events_at_once_share_one_search() {
+    let stage = eventful().await;
+    let app = &stage.luci.app;
+    let cluster = app.cluster("alpha").await.expect("the cluster");
+    let fact = Fact {
+        at: Time(1),
+        subject: Subject::Node(NodeName::from("node2")),
+        severity: FactSeverity::Error,
+        kind: FactKind::NodeLost,
+        text: "node2 is gone".into(),
+        reason: None,
+    };
+    app.repo.store_facts(cluster.id, &[fact], &mut Told::default()).await.expect("stored");
+    let results = try_join_all((0..20).map(|_| app.latest_events(&cluster))).await.expect("events");
+    for events in &results {
+        assert!(events.iter().any(|event| event.text == "node2 is gone"));
+        assert!(Arc::ptr_eq(events, &results[0]));
+    }
 }
