@@ -14,6 +14,7 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures_util::Stream;
 use serde::{Deserialize, Serialize};
+use shared::conf::model::Conf;
 use shared::ids::{ConfVersion, ServiceName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -36,6 +37,7 @@ use crate::repo::users::Role;
 use crate::views::drafts::RolloutPanel;
 use crate::views::head::HeadPanel;
 use crate::views::matrix::MatrixPanel;
+use crate::watcher::Snapshot;
 
 /// Changes within this time are combined into one update.
 const SETTLE: Duration = Duration::from_millis(40);
@@ -77,8 +79,8 @@ struct Told<'a> {
 enum Part {
     /// HTML of an element, by element ID.
     Drawn { id: String, html: String },
-    /// The matrix; its rows are rendered only if they must be sent.
-    Matrix(MatrixPanel),
+    /// The data of the matrix. It is built last, so that pages that wait for the database do not each hold a copy.
+    Matrix { cluster: String, snapshot: Snapshot, conf: Option<Arc<Conf>> },
 }
 
 type Parts = Vec<Part>;
@@ -167,7 +169,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             "head" => HeadPanel::new(&cluster.name, &snapshot, who).render()?,
             "matrix" => {
                 let conf = known_conf(app, cluster).await?;
-                parts.push(Part::Matrix(MatrixPanel::new(&cluster.name, &snapshot, conf.as_deref(), who)));
+                parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf });
                 continue;
             }
             "standings" => standings_panel(app, cluster, wanted.node.as_deref()).await?.render()?,
@@ -327,7 +329,10 @@ impl<T> Reader<T> {
                         news.push((id, html));
                     }
                 }
-                Part::Matrix(matrix) => self.news_of_matrix(&matrix, &mut news)?,
+                Part::Matrix { cluster, snapshot, conf } => {
+                    let matrix = MatrixPanel::new(&cluster, &snapshot, conf.as_deref(), &self.who);
+                    self.news_of_matrix(&matrix, &mut news)?;
+                }
             }
         }
         Ok(news)
