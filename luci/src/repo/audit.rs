@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use super::db::BATCH;
 use super::{Query, Repo, Result};
 use crate::clock;
 
@@ -76,6 +77,18 @@ impl Repo {
 
     /// Newest first.
     pub async fn audit(&self, filter: &AuditFilter, limit: i64) -> Result<Vec<AuditEntry>> {
+        let (mut filter, mut entries) = (filter.clone(), Vec::new());
+        let mut left = limit;
+        while left > 0 {
+            let batch = self.select_audit(&filter, left.min(BATCH)).await?;
+            left = if i64::try_from(batch.len()) == Ok(BATCH) { left - BATCH } else { 0 };
+            filter.before = batch.last().map(|entry| entry.id);
+            entries.extend(batch);
+        }
+        Ok(entries)
+    }
+
+    async fn select_audit(&self, filter: &AuditFilter, limit: i64) -> Result<Vec<AuditEntry>> {
         // One placeholder per visible cluster, because the databases have no common list type.
         let clusters = filter.visible.as_deref().unwrap_or_default();
         let places: Vec<String> = (0..clusters.len()).map(|place| format!("${}", place + 6)).collect();
@@ -101,6 +114,21 @@ impl Repo {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn more_entries_than_a_batch_are_complete_and_in_order() {
+        let folder = tempfile::tempdir().expect("folder");
+        let repo = Repo::open(&folder.path().join("luci.db")).await.expect("database");
+        let sql = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < $1)
+                   INSERT INTO audit (at, user_name, address, action, object, detail, result)
+                   SELECT n, 'anna', '', '', '', '', '' FROM n";
+        let stored = 2 * BATCH;
+        repo.query(sql).bind(stored).execute(&repo.pool).await.expect("written");
+        for limit in [BATCH + 1, stored + 1] {
+            let entries = repo.audit(&AuditFilter::default(), limit).await.expect("entries");
+            assert!(entries.iter().map(|entry| entry.id).eq(((stored - limit).max(0) + 1..=stored).rev()), "{limit}");
+        }
+    }
 
     #[test]
     fn long_audit_text_is_truncated() {

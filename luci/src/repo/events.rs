@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use shared::sentence::{Sentence, Text};
 use shared::status::{Fact, FactSeverity, Reason, Subject};
 
-use super::db::Row;
+use super::db::{BATCH, Row};
 use super::{QueryAs, Repo, Result, to_json};
 use crate::ids::ClusterId;
 
@@ -297,10 +297,18 @@ impl Repo {
 
     /// All matching events, newest first. Slow if few of many events match; see `search_events`.
     pub async fn events(&self, cluster: ClusterId, filter: &EventFilter, limit: i64) -> Result<Vec<Event>> {
-        let mut condition = Condition::new(cluster, filter);
-        condition.add_kinds(&filter.kinds);
-        condition.add_words(&filter.words);
-        self.select(condition, limit).await
+        let (mut filter, mut events) = (filter.clone(), Vec::new());
+        let mut left = limit;
+        while left > 0 {
+            let mut condition = Condition::new(cluster, &filter);
+            condition.add_kinds(&filter.kinds);
+            condition.add_words(&filter.words);
+            let batch = self.select(condition, left.min(BATCH)).await?;
+            left = if i64::try_from(batch.len()) == Ok(BATCH) { left - BATCH } else { 0 };
+            filter.before = batch.last().map(|event| event.id);
+            events.extend(batch);
+        }
+        Ok(events)
     }
 
     /// Like `events`, but fast enough for a page: searches at most `SEARCHED_MAX` events for words and kinds.
@@ -384,6 +392,22 @@ mod tests {
         let repo = Repo::open(&folder.path().join("luci.db")).await.expect("database");
         let cluster = repo.add_cluster("alpha", ClusterState::Managed).await.expect("added").expect("new");
         (folder, repo, cluster)
+    }
+
+    #[tokio::test]
+    async fn more_events_than_a_batch_are_complete_and_in_order() {
+        let (_folder, repo, cluster) = stage().await;
+        // Seven events share each time, so that batches end between equal times.
+        let sql = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < $2)
+                   INSERT INTO events (cluster_id, at, subject_kind, subject, severity, kind, text)
+                   SELECT $1, n / 7, 'cluster', '', 'info', 'node-left', '' FROM n";
+        let stored = 3 * BATCH;
+        repo.query(sql).bind(cluster).bind(stored).execute(&repo.pool).await.expect("written");
+        for limit in [1, BATCH, 2 * BATCH + 1, stored, stored + 1] {
+            let events = repo.events(cluster, &EventFilter::default(), limit).await.expect("events");
+            let newest_first = ((stored - limit).max(0) + 1..=stored).rev();
+            assert!(events.iter().map(|event| event.id).eq(newest_first), "limit {limit}");
+        }
     }
 
     #[tokio::test]
