@@ -41,6 +41,7 @@ pub use document::{Document, ElementId};
 pub use edit::{Edit, EditError, apply, new_document};
 pub use finding::{Finding, Place, Severity};
 pub use parse::{BYTES_MAX, DEPTH_MAX, ELEMENTS_MAX};
+pub use xml::is_name as is_xml_name;
 
 use crate::ids::ConfDigest;
 use model::Conf;

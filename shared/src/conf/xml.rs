@@ -166,7 +166,7 @@ fn is_name_char(c: char) -> bool {
 }
 
 /// Whether the text is a valid element or attribute name.
-pub(super) fn is_name(text: &str) -> bool {
+pub fn is_name(text: &str) -> bool {
     scan_name(text, 0, text.len()) == Some(text.len())
 }
 

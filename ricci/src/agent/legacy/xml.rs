@@ -6,6 +6,7 @@ use quick_xml::XmlVersion;
 use quick_xml::escape::escape;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::reader::Reader;
+use shared::conf::is_xml_name;
 
 /// Deeper than any message, and than any cluster.conf within one.
 const DEPTH_MAX: usize = 64;
@@ -137,7 +138,9 @@ fn element(tag: &BytesStart<'_>) -> Option<Element> {
         let value = attribute.normalized_value(XmlVersion::default()).ok()?.into_owned();
         element.attributes.push((attribute.key.as_ref().to_owned(), value));
     }
-    Some(element).filter(|element| !element.name.is_empty())
+    // quick-xml accepts any text as a name.
+    let is_valid = is_xml_name(&element.name) && element.attributes.iter().all(|(name, _)| is_xml_name(name));
+    is_valid.then_some(element)
 }
 
 #[cfg(test)]
@@ -158,8 +161,11 @@ mod tests {
     }
 
     #[test]
-    fn element_without_a_name_is_rejected() {
-        assert!(parse(b"<a>< /></a>").is_none());
+    fn missing_and_invalid_names_are_rejected() {
+        for text in ["<a>< /></a>", "<a b\"c\"='d'/>", "<a b<='c'/>", "<a&/>", "<1/>"] {
+            assert!(parse(text.as_bytes()).is_none(), "{text}");
+        }
+        assert!(parse(b"<a.b API_version='1' xmlns:c-d='e'/>").is_some());
     }
 
     #[test]
