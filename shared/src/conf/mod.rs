@@ -2,7 +2,7 @@
 //! corosync.conf.
 //!
 //! `load` is the entry point: it turns text into a document, a view and all findings. Call `Loaded::accept` before
-//! writing or using a configuration; it fails if there is an error. `load_view` reads one that was accepted before.
+//! writing or using a configuration; it fails if there is an error. `load_view` skips the checks.
 
 pub mod addresses;
 pub mod check;
