@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::pages::{Page, cluster_shell, download, draw, in_file_name, known_conf, snapshot};
 use crate::app::{App, AppError, Who};
-use crate::repo::events::{Found, SEARCHED_MAX};
+use crate::repo::events::Found;
 use crate::views::event_filter::Choice;
 use crate::views::events::{EventsPage, EventsPanel, csv};
 use crate::views::head::HeadPanel;
@@ -65,7 +65,7 @@ pub(super) async fn events(
         choice,
         most: FILE_LINES,
         older: searched_to,
-        searched: partly.then_some(SEARCHED_MAX),
+        searched: partly.then_some(filter.searched_max()),
         keep_days: app.keep_days,
         shell: cluster_shell(&app, who, &cluster, "events", panels).await?,
     })

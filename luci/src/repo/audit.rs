@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::db::BATCH;
+use super::batches;
 use super::{Query, Repo, Result};
 use crate::clock;
 
@@ -77,18 +77,13 @@ impl Repo {
 
     /// Newest first.
     pub async fn audit(&self, filter: &AuditFilter, limit: i64) -> Result<Vec<AuditEntry>> {
-        let (mut filter, mut entries) = (filter.clone(), Vec::new());
-        let mut left = limit;
-        while left > 0 {
-            let batch = self.select_audit(&filter, left.min(BATCH)).await?;
-            left = if i64::try_from(batch.len()) == Ok(BATCH) { left - BATCH } else { 0 };
-            filter.before = batch.last().map(|entry| entry.id);
-            entries.extend(batch);
-        }
-        Ok(entries)
+        batches::read(limit, |last: Option<&AuditEntry>, count| {
+            self.select_audit(filter, last.map(|entry| entry.id).or(filter.before), count)
+        })
+        .await
     }
 
-    async fn select_audit(&self, filter: &AuditFilter, limit: i64) -> Result<Vec<AuditEntry>> {
+    async fn select_audit(&self, filter: &AuditFilter, before: Option<i64>, limit: i64) -> Result<Vec<AuditEntry>> {
         // One placeholder per visible cluster, because the databases have no common list type.
         let clusters = filter.visible.as_deref().unwrap_or_default();
         let places: Vec<String> = (0..clusters.len()).map(|place| format!("${}", place + 6)).collect();
@@ -103,7 +98,7 @@ impl Repo {
         let query = self
             .query_as(sqlx::AssertSqlSafe(sql))
             .bind(&filter.cluster)
-            .bind(filter.before)
+            .bind(before)
             .bind(&filter.user)
             .bind(filter.visible.is_none())
             .bind(limit);
@@ -122,9 +117,9 @@ mod tests {
         let sql = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < $1)
                    INSERT INTO audit (at, user_name, address, action, object, detail, result)
                    SELECT n, 'anna', '', '', '', '', '' FROM n";
-        let stored = 2 * BATCH;
+        let stored = 2 * batches::BATCH;
         repo.query(sql).bind(stored).execute(&repo.pool).await.expect("written");
-        for limit in [BATCH + 1, stored + 1] {
+        for limit in [batches::BATCH + 1, stored + 1] {
             let entries = repo.audit(&AuditFilter::default(), limit).await.expect("entries");
             assert!(entries.iter().map(|entry| entry.id).eq(((stored - limit).max(0) + 1..=stored).rev()), "{limit}");
         }

@@ -23,8 +23,6 @@ use super::RepoError;
 const CONNECTIONS: u32 = 8;
 /// SQLite's cache size per connection; a negative value means KiB. The kernel's shared page cache holds the whole file.
 const PAGE_CACHE: &str = "-512";
-/// Rows of a long list that are read at once. The driver's rows are large, and each connection keeps that memory.
-pub(super) const BATCH: i64 = 1_000;
 /// A statement that finds the file locked by another process (`luci user`, `luci backup`) waits this long.
 const BUSY: Duration = Duration::from_secs(10);
 /// Timeout for getting a PostgreSQL connection, so that a page shows an error instead of hanging.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use shared::sentence::{Sentence, Text};
 use shared::status::{Fact, FactSeverity, Reason, Subject};
 
-use super::db::{BATCH, Row};
-use super::{QueryAs, Repo, Result, to_json};
+use super::db::Row;
+use super::{QueryAs, Repo, Result, batches, to_json};
 use crate::ids::ClusterId;
 
 /// Members use their own clocks. Equal events from different members within this time are duplicates.
@@ -91,8 +91,17 @@ pub struct EventFilter {
     pub before: Option<i64>,
 }
 
-/// Maximum number of events that one page searches by word or kind; more would be noticeably slow.
-pub const SEARCHED_MAX: i64 = 15_000;
+impl EventFilter {
+    /// How many events one page searches by word or kind.
+    pub fn searched_max(&self) -> i64 {
+        if self.subject.is_some() || self.problems_only { SCATTERED_MAX } else { SEARCHED_MAX }
+    }
+}
+
+/// Maximum number of consecutive events that are searched at once; more would be noticeably slow.
+const SEARCHED_MAX: i64 = 15_000;
+/// The same for the events of one subject, or for problems. They lie far apart, so each can cost a read from the disk.
+const SCATTERED_MAX: i64 = 1_000;
 /// Maximum number of search words; each one slows the query.
 const WORDS_MAX: usize = 10;
 
@@ -280,7 +289,7 @@ impl Repo {
         let mut condition = Condition::new(cluster, &EventFilter::default());
         let place = condition.place(Value::Number(until));
         condition.and(&format!("at <= {place}"));
-        let mut condition = self.nearest(condition).await?.0;
+        let mut condition = self.nearest(condition, SEARCHED_MAX).await?.0;
         condition.add_kinds(kinds);
         self.select(condition, i64::try_from(most).unwrap_or(i64::MAX)).await
     }
@@ -297,25 +306,22 @@ impl Repo {
 
     /// All matching events, newest first. Slow if few of many events match; see `search_events`.
     pub async fn events(&self, cluster: ClusterId, filter: &EventFilter, limit: i64) -> Result<Vec<Event>> {
-        let (mut filter, mut events) = (filter.clone(), Vec::new());
-        let mut left = limit;
-        while left > 0 {
-            let mut condition = Condition::new(cluster, &filter);
+        batches::read(limit, |last: Option<&Event>, count| {
+            let before = last.map(|event| event.id).or(filter.before);
+            let mut condition = Condition::new(cluster, &EventFilter { before, ..filter.clone() });
             condition.add_kinds(&filter.kinds);
             condition.add_words(&filter.words);
-            let batch = self.select(condition, left.min(BATCH)).await?;
-            left = if i64::try_from(batch.len()) == Ok(BATCH) { left - BATCH } else { 0 };
-            filter.before = batch.last().map(|event| event.id);
-            events.extend(batch);
-        }
-        Ok(events)
+            self.select(condition, count)
+        })
+        .await
     }
 
-    /// Like `events`, but fast enough for a page: searches at most `SEARCHED_MAX` events for words and kinds.
+    /// Like `events`, but fast enough for a page: searches at most `searched_max` events for words and kinds.
     pub async fn search_events(&self, cluster: ClusterId, filter: &EventFilter, limit: i64) -> Result<Found> {
         let is_search = !filter.kinds.is_empty() || !filter.words.is_empty();
         let condition = Condition::new(cluster, filter);
-        let (mut condition, last) = if is_search { self.nearest(condition).await? } else { (condition, None) };
+        let (mut condition, last) =
+            if is_search { self.nearest(condition, filter.searched_max()).await? } else { (condition, None) };
         condition.add_kinds(&filter.kinds);
         condition.add_words(&filter.words);
         let events = self.select(condition, limit).await?;
@@ -324,13 +330,13 @@ impl Repo {
         Ok(Found { events, searched_to })
     }
 
-    /// Limits a condition to the newest `SEARCHED_MAX` events that match so far. Also returns the last of them, if
-    /// there are more.
-    async fn nearest(&self, mut condition: Condition) -> Result<(Condition, Option<i64>)> {
+    /// Limits a condition to the newest `count` events that match so far. Also returns the last of them, if there are
+    /// more.
+    async fn nearest(&self, mut condition: Condition, count: i64) -> Result<(Condition, Option<i64>)> {
         let sql = format!(
             "SELECT at, id FROM events WHERE {} ORDER BY at DESC, id DESC LIMIT 1 OFFSET {}",
             condition.sql,
-            SEARCHED_MAX - 1
+            count - 1
         );
         let query = condition.bind(self.query_as(sqlx::AssertSqlSafe(sql)));
         let last: Option<(i64, i64)> = query.fetch_optional(&self.pool).await?;
@@ -374,6 +380,7 @@ mod tests {
     use shared::status::FactKind;
 
     use super::*;
+    use crate::repo::batches::BATCH;
     use crate::repo::clusters::ClusterState;
 
     fn frozen(at: u64) -> Fact {
@@ -460,6 +467,27 @@ mod tests {
         assert_eq!((pages, found.events[0].id, found.searched_to), (3, 5, None));
         let all = EventFilter { before: None, ..filter };
         assert_eq!(repo.events(cluster, &all, 20).await.expect("read").len(), 1, "programs get everything at once");
+    }
+
+    #[tokio::test]
+    async fn search_reads_fewer_events_at_once_if_they_are_scattered() {
+        let (_folder, repo, cluster) = stage().await;
+        let sql = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 2500)
+                   INSERT INTO events (cluster_id, at, subject_kind, subject, severity, kind, text)
+                   SELECT $1, n, 'node', 'node1', 'error', 'node-lost', CASE WHEN n = 5 THEN 'rare' ELSE 'x' END FROM n";
+        repo.query(sql).bind(cluster).execute(&repo.pool).await.expect("written");
+        let words = EventFilter { words: vec!["rare".into()], ..EventFilter::default() };
+        let of_node = EventFilter { subject: Some(("node", "node1".into())), ..words.clone() };
+        let problems = EventFilter { problems_only: true, ..words.clone() };
+        for (mut filter, ends) in [(words, vec![]), (of_node, vec![1501, 501]), (problems, vec![1501, 501])] {
+            for end in ends {
+                let found = repo.search_events(cluster, &filter, 20).await.expect("searched");
+                assert_eq!((found.events.len(), found.searched_to), (0, Some(end)), "{filter:?}");
+                filter.before = found.searched_to;
+            }
+            let found = repo.search_events(cluster, &filter, 20).await.expect("searched");
+            assert_eq!((found.events[0].id, found.searched_to), (5, None), "{filter:?}");
+        }
     }
 
     #[tokio::test]

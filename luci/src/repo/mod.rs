@@ -6,6 +6,7 @@ pub mod agents;
 pub mod audit;
 pub mod audit_files;
 pub mod availability;
+mod batches;
 pub mod checks;
 pub mod clusters;
 mod copy;
