@@ -95,7 +95,7 @@ async fn measure(wanted: Wanted) -> Result<()> {
     stage.wait_until_one_is_lost().await?;
     let hung = round(&stage, wanted, &marks, wanted.events).await?;
     let memory = stage.memory()?;
-    let table = Table { calm, hung, idle, memory };
+    let table = Table { calm, hung, idle, memory, has_history: wanted.old_events > 0 };
     println!("{table}");
     stage.end().await?;
     if !table.holds() {

@@ -5,8 +5,12 @@ use std::time::Duration;
 
 /// Limits of the console at this size (p99, ms; MiB).
 const PAGE_MS: f64 = 50.0;
+/// The limit for a page if the database holds years of history.
+const PAGE_WITH_HISTORY_MS: f64 = 100.0;
 const EVENT_MS: f64 = 250.0;
 const MEMORY_MIB: u64 = 150;
+/// Downloads up to 20,000 events, so with a history it is not judged as a page.
+const EXPORT: &str = "/clusters/{cluster}/events/file";
 
 /// One round.
 pub(crate) struct Sample {
@@ -34,6 +38,7 @@ pub(crate) struct Table {
     /// Before a browser was open.
     pub(crate) idle: Memory,
     pub(crate) memory: Memory,
+    pub(crate) has_history: bool,
 }
 
 fn ms(time: Duration) -> f64 {
@@ -51,18 +56,23 @@ impl Sample {
         all.sort();
         all
     }
-
-    fn holds(&self) -> bool {
-        self.pages.iter().all(|(_, times)| at(times, 99) <= PAGE_MS)
-            && self.events.len() == self.events_wanted
-            && at(&self.events, 99) <= EVENT_MS
-    }
 }
 
 impl Table {
     /// Whether all limits are met.
     pub(crate) fn holds(&self) -> bool {
-        self.calm.holds() && self.hung.holds() && self.memory.most_mib <= MEMORY_MIB
+        [&self.calm, &self.hung].iter().all(|sample| self.is_quick(sample)) && self.memory.most_mib <= MEMORY_MIB
+    }
+
+    fn is_quick(&self, sample: &Sample) -> bool {
+        let mut pages = sample.pages.iter().filter(|(route, _)| !(self.has_history && route.starts_with(EXPORT)));
+        pages.all(|(_, times)| at(times, 99) <= self.page_ms())
+            && sample.events.len() == sample.events_wanted
+            && at(&sample.events, 99) <= EVENT_MS
+    }
+
+    fn page_ms(&self) -> f64 {
+        if self.has_history { PAGE_WITH_HISTORY_MS } else { PAGE_MS }
     }
 }
 
@@ -76,7 +86,7 @@ impl fmt::Display for Table {
             for (route, times) in slowest {
                 row(f, route, times)?;
             }
-            row(f, "all pages (p99 of each at most 50)", &sample.all_pages())?;
+            row(f, &format!("all pages (p99 of each at most {})", self.page_ms()), &sample.all_pages())?;
             row(f, "event -> browser (p99 at most 250)", &sample.events)?;
             writeln!(f, "events that reached their browsers: {} of {}", sample.events.len(), sample.events_wanted)?;
         }
