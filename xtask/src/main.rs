@@ -104,7 +104,7 @@ enum Task {
         #[arg(long)]
         rpm: bool,
     },
-    /// Run a benchmark: `failover`, `detect`, `commands`, `console`, `engine`.
+    /// Run a benchmark: `failover`, `relocate`, `detect`, `commands`, `console`, `engine`.
     Bench {
         what: String,
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

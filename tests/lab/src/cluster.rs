@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use shared::ids::{NodeName, ServiceName};
 use shared::socket::{Ask, PutConf, Reply, SOCKET_PATH};
-use shared::status::{ClusterStatus, Membership, ServiceStatus};
+use shared::status::{ClusterStatus, Membership, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 
 use crate::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, bmc_address, host_name, wait_for};
@@ -66,6 +66,13 @@ impl ClusterOptions {
             daemon_arguments: String::new(),
             log_level: "info".to_owned(),
         }
+    }
+
+    /// Marks the web server with this value of `__overlap`.
+    #[must_use]
+    pub fn with_overlap(mut self, value: &str) -> Self {
+        self.rm = self.rm.replace("<apache ", &format!("<apache __overlap=\"{value}\" "));
+        self
     }
 
     fn drop_in(&self) -> String {
@@ -244,6 +251,16 @@ impl Cluster {
             (service.state == state).then_some(service.owner)
         });
         seen.with_context(|| format!("node{host} says:\n{}", self.clustat(host)))
+    }
+
+    /// Waits until `host` reports that a service is ready on all hosts except its owner.
+    pub fn wait_ready(&self, host: usize, name: &str, limit: Duration) -> Result<()> {
+        let seen = wait_for(&format!("{name} to be ready on the other hosts"), limit, || {
+            let ready = self.service(host, name)?.ready;
+            let all = ready.len() + 1 == self.options.hosts;
+            (all && ready.iter().all(|node| node.state == ReadyState::Ready)).then_some(())
+        });
+        seen.with_context(|| self.log(host))
     }
 
     /// Waits until `host` reports exactly these hosts as members.

@@ -38,7 +38,7 @@ pub use options::{DiskOptions, LabOptions};
 pub use plan::{BMC_PASSWORD, BMC_USER, MAX_HOSTS, Nic, Place, bmc_address, host_name};
 pub use probe::holder::{HolderWatch, Overlap, Span};
 pub use probe::holding::Holding;
-pub use probe::http::{Answer, HttpPoller, Outcome};
+pub use probe::http::{Answer, HttpPoller, Outcome, longest_gap, longest_wait};
 pub use protocol::{BmcMode, Cut, HostState, LabState};
 pub use run::{Finished, Running};
 pub use sweep::{base_folder, sweep};

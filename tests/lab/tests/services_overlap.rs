@@ -7,8 +7,7 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Answer, HttpPoller, Place, epoch_s};
-use shared::status::ReadyState;
+use lab::{Answer, HttpPoller, Place, epoch_s, longest_gap, longest_wait};
 use shared::text::ServiceState;
 
 const FORMING: Duration = Duration::from_secs(120);
@@ -32,21 +31,9 @@ const SLOW: [(&str, &str, u32); 2] = [
     ),
 ];
 
-/// The longest time without any answer.
-fn longest_gap(answers: &[Answer]) -> Duration {
-    let mut ends: Vec<SystemTime> = answers.iter().filter(|answer| answer.ok()).map(|answer| answer.ended).collect();
-    ends.sort();
-    ends.windows(2).filter_map(|pair| pair[1].duration_since(pair[0]).ok()).max().unwrap_or_default()
-}
-
-fn longest_wait(answers: &[Answer]) -> Duration {
-    answers.iter().filter_map(|answer| answer.ended.duration_since(answer.sent).ok()).max().unwrap_or_default()
-}
-
 #[test]
 fn a_marked_web_server_answers_every_request_while_its_service_moves() {
-    let mut options = ClusterOptions::web(3);
-    options.rm = options.rm.replace("<apache ", "<apache __overlap=\"move\" ");
+    let mut options = ClusterOptions::web(3).with_overlap("move");
     options.files = SLOW.map(|(path, content, mode)| (path.to_owned(), content.to_owned(), mode)).to_vec();
     let cluster = Cluster::boot(options).unwrap();
     cluster.wait_members(1, &[1, 2, 3], FORMING).unwrap();
@@ -108,19 +95,13 @@ fn seconds_until(cluster: &Cluster, host: usize, moment: SystemTime, text: &str)
 
 #[test]
 fn after_a_power_cut_only_the_address_of_an_always_ready_web_server_starts() {
-    let mut options = ClusterOptions::web(3);
-    options.rm = options.rm.replace("<apache ", "<apache __overlap=\"always\" ");
-    let cluster = Cluster::boot(options).unwrap();
+    let cluster = Cluster::boot(ClusterOptions::web(3).with_overlap("always")).unwrap();
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80);
     let poller = cluster.lab.poll_http(target, "/").unwrap();
     for _ in 0..CUTS {
         cluster.wait_members(1, &[1, 2, 3], FORMING).unwrap();
-        lab::wait_for("two hosts that are ready", FORMING, || {
-            let ready = cluster.service(1, "web")?.ready;
-            (ready.len() == 2 && ready.iter().all(|node| node.state == ReadyState::Ready)).then_some(())
-        })
-        .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(1)));
+        cluster.wait_ready(1, "web", FORMING).unwrap();
         let owner = cluster.owner(1, "web").expect("a started service has an owner");
         poller.wait_page(SystemTime::now(), FORMING, |page| page == format!("node{owner}")).unwrap();
         let cut = cluster.lab.power_off(owner).unwrap();

@@ -62,6 +62,18 @@ impl Answer {
     }
 }
 
+/// The longest time between two pages.
+pub fn longest_gap(answers: &[Answer]) -> Duration {
+    let mut ends: Vec<SystemTime> = answers.iter().filter(|answer| answer.ok()).map(|answer| answer.ended).collect();
+    ends.sort();
+    ends.windows(2).filter_map(|pair| pair[1].duration_since(pair[0]).ok()).max().unwrap_or_default()
+}
+
+/// The duration of the slowest request.
+pub fn longest_wait(answers: &[Answer]) -> Duration {
+    answers.iter().filter_map(|answer| answer.ended.duration_since(answer.sent).ok()).max().unwrap_or_default()
+}
+
 /// A running poller; stops when dropped.
 #[derive(Debug)]
 pub struct HttpPoller {

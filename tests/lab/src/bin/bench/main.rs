@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-//! Benchmarks on lab hosts, for rgmanager and Pacemaker: failover, repair of resources, and commands.
+//! Benchmarks on lab hosts, for rgmanager and Pacemaker: failover, relocation, repair of resources, and commands.
 //!
 //! Started by `cargo xtask bench`. Times come from an HTTP client and from the logs of the hosts, which share one
 //! clock.
@@ -12,6 +12,7 @@ mod large;
 mod ours;
 mod pacemaker;
 mod phases;
+mod relocate;
 mod stamps;
 
 use anyhow::Result;
@@ -32,20 +33,22 @@ struct Arguments {
 #[derive(Subcommand)]
 enum What {
     /// Power of the owner is cut: the phases until another host answers.
-    Failover(Failover),
+    Failover(Cuts),
+    /// Planned moves of a web server under load: failed requests and the longest gap.
+    Relocate(Runs),
     /// Wall time of `clustat`, beside that of other suites' commands.
     Commands(commands::Wanted),
     /// Takes one series of times, on the host where it is started.
     #[command(hide = true)]
     Time(commands::Series),
     /// Time to repair a killed server, a removed address and an unmounted directory.
-    Detect(Detect),
+    Detect(Runs),
 }
 
-/// Options of `detect`.
+/// Options of `detect` and `relocate`.
 #[derive(Args)]
-struct Detect {
-    /// Runs per kind of failure.
+struct Runs {
+    /// Runs per kind of failure or move.
     #[arg(long, default_value_t = 20)]
     runs: usize,
     /// Leave Pacemaker out although it is installed.
@@ -55,7 +58,7 @@ struct Detect {
 
 /// What is measured, and how often.
 #[derive(Args)]
-struct Failover {
+struct Cuts {
     /// How often the power is cut, per number of hosts.
     #[arg(long, default_value_t = 10)]
     runs: usize,
@@ -71,12 +74,15 @@ struct Failover {
     /// Both suites use their default timeouts.
     #[arg(long, conflicts_with = "token")]
     defaults: bool,
+    /// The web server runs on all hosts: `__overlap="always"`, and a clone in Pacemaker.
+    #[arg(long)]
+    always_ready: bool,
     /// Show every run.
     #[arg(long)]
     each: bool,
 }
 
-impl Failover {
+impl Cuts {
     /// `None`: the default of each suite.
     fn token_ms(&self) -> Option<u64> {
         (!self.defaults).then_some(self.token)
@@ -86,6 +92,7 @@ impl Failover {
 fn main() -> Result<()> {
     match Arguments::parse().what {
         What::Failover(wanted) => failover(&wanted),
+        What::Relocate(wanted) => relocate(&wanted),
         What::Detect(wanted) => detect(&wanted),
         What::Commands(wanted) => {
             commands::measure(&wanted)?;
@@ -96,7 +103,16 @@ fn main() -> Result<()> {
     }
 }
 
-fn detect(wanted: &Detect) -> Result<()> {
+fn relocate(wanted: &Runs) -> Result<()> {
+    println!("Address + apache move between 3 hosts; one request per 10 ms, and a client that sends one by one.");
+    println!("Seconds, min / median / max. {}", load());
+    let all = relocate::measure(wanted.runs, !wanted.without_pacemaker && pacemaker::installed())?;
+    relocate::print(&all);
+    println!("{}", load());
+    relocate::judge(&all)
+}
+
+fn detect(wanted: &Runs) -> Result<()> {
     println!(
         "A failure by hand on the owner; checks every 10 s; address + apache, and a bind mount; one request per 10 ms."
     );
@@ -108,7 +124,7 @@ fn detect(wanted: &Detect) -> Result<()> {
     detect::judge(&all)
 }
 
-fn failover(wanted: &Failover) -> Result<()> {
+fn failover(wanted: &Cuts) -> Result<()> {
     let timeouts = wanted.token_ms().map_or("default timeouts".to_owned(), |ms| format!("token {ms} ms"));
     println!("Power of the owner is cut; {timeouts}, fence_ipmilan (off), address + apache, one request per 10 ms.");
     println!("Seconds, min / median / max. {}", load());
@@ -117,9 +133,9 @@ fn failover(wanted: &Failover) -> Result<()> {
         println!("The hosts have no Pacemaker to compare with; use: cargo xtask bench failover");
     }
     for &hosts in &wanted.hosts {
-        let mut tables = vec![("ours", ours::measure(hosts, wanted.token_ms(), wanted.runs, wanted.each)?)];
+        let mut tables = vec![("ours", ours::measure(hosts, wanted)?)];
         if with_pacemaker {
-            tables.push(("Pacemaker", pacemaker::measure(hosts, wanted.token_ms(), wanted.runs, wanted.each)?));
+            tables.push(("Pacemaker", pacemaker::measure(hosts, wanted)?));
         }
         report(hosts, &tables);
     }

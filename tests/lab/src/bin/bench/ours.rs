@@ -10,6 +10,7 @@ use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{HttpPoller, Place, epoch_s, host_name};
 use shared::text::ServiceState;
 
+use crate::Cuts;
 use crate::phases::{Failover, Table, line};
 use crate::stamps::{Clock, Line, first, must};
 
@@ -21,21 +22,27 @@ const FAILOVER: Duration = Duration::from_secs(30);
 /// The host that loses power in a two-node cluster. Always the coordinator.
 const CUT_OF_TWO: usize = 1;
 
-pub(crate) fn measure(hosts: usize, token_ms: Option<u64>, runs: usize, each: bool) -> Result<Table> {
+pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
     let mut options = ClusterOptions::web(hosts);
-    options.token_ms = token_ms.unwrap_or(NEW_CLUSTER_TOKEN_MS);
+    if wanted.always_ready {
+        options = options.with_overlap("always");
+    }
+    options.token_ms = wanted.token_ms().unwrap_or(NEW_CLUSTER_TOKEN_MS);
     options.fence_extra = vec![" action=\"off\"".to_owned(); hosts];
     options.log_level = "info,ricci::rgmanager=debug".to_owned();
     let cluster = Cluster::boot(options)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
     let poller = cluster.lab.poll_http(target, "/")?;
     let mut table = Table::default();
-    for number in 1..=runs {
+    for number in 1..=wanted.runs {
         let owner = settled(&cluster, &poller)?;
+        if wanted.always_ready {
+            cluster.wait_ready(1, "web", FORMING)?;
+        }
         // Varies the position of the token at the time of the cut.
         std::thread::sleep(Duration::from_millis(500 + 97 * u64::try_from(number)?));
-        let (run, to) = cut(&cluster, &poller, owner).with_context(|| format!("run {number}"))?;
-        if each {
+        let (run, to) = cut(&cluster, &poller, owner, wanted.always_ready).with_context(|| format!("run {number}"))?;
+        if wanted.each {
             say(&line(number, owner, to, &run));
         }
         table.runs.push(run);
@@ -68,7 +75,7 @@ fn settled(cluster: &Cluster, poller: &HttpPoller) -> Result<usize> {
     Ok(owner)
 }
 
-fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize) -> Result<(Failover, usize)> {
+fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, always_ready: bool) -> Result<(Failover, usize)> {
     let name = host_name(owner);
     let moment = cluster.lab.power_off(owner)?;
     let survivors: Vec<usize> = (1..=cluster.options.hosts).filter(|&host| host != owner).collect();
@@ -93,20 +100,21 @@ fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize) -> Result<(Failover
     // journald stamps a line when it reads it, which can be some milliseconds late.
     let fenced = (fence_begins + fence_took / 1000.0).min(fence_known);
     let address = AgentRun::find(&here, "ip:")?;
-    let web = AgentRun::find(&here, "apache:")?;
+    let web = if always_ready { None } else { Some(AgentRun::find(&here, "apache:")?) };
+    let answer = epoch_s(answer.ended) - epoch_s(moment);
     let at = |text: &str| must(&logs, text, "the survivors");
     let known = at(&format!("{name} stopped responding"))?;
     let decided = at(&format!("Fencing {name} from"))?;
     let start_decided = at("Starting service service:web on")?;
-    let details = vec![
+    let mut details = vec![
         ("new membership -> known to rgmanager", known - membership),
         ("-> fencing decided (delivered to all)", decided - known),
         ("-> fence agent begins", fence_begins - decided),
         ("fence agent ended -> known to all", fence_known - fenced),
         ("-> start decided (delivered to all)", start_decided - fence_known),
         ("-> agent begins", address.begins - start_decided),
-        ("first answer -> apache's agent has ended", web.ends - (epoch_s(answer.ended) - epoch_s(moment))),
     ];
+    details.extend(web.as_ref().map(|web| ("first answer -> apache's agent has ended", web.ends - answer)));
     let run = Failover {
         token_lost: must(&corosync, "A processor failed", &name)?,
         membership,
@@ -114,8 +122,8 @@ fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize) -> Result<(Failover
         fenced,
         address_begins: address.begins,
         address_up: address.ends,
-        web_begins: web.begins,
-        answer: epoch_s(answer.ended) - epoch_s(moment),
+        web_begins: web.map_or(address.ends, |web| web.begins),
+        answer,
         details,
     };
     ensure!(run.fenced <= run.address_begins, "started before the fence agent had ended: {run:?}");

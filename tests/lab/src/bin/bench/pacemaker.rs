@@ -11,10 +11,9 @@ use anyhow::{Context, Result};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use lab::{BMC_PASSWORD, BMC_USER, HttpPoller, Lab, LabOptions, Place, bmc_address, epoch_s, host_name, wait_for};
 
-use crate::TOKEN_MS;
-use crate::detect;
 use crate::phases::{Failover, Table, line};
 use crate::stamps::{Clock, must};
+use crate::{Cuts, TOKEN_MS, detect};
 
 /// Its first start waits 20 s for others.
 const FORMING: Duration = Duration::from_secs(120);
@@ -22,25 +21,42 @@ const FAILOVER: Duration = Duration::from_secs(60);
 
 const LOG: &str = "/var/log/pacemaker/pacemaker.log";
 
+/// How the address and the web server are configured.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Layout {
+    /// Both run on one host.
+    Group,
+    /// The web server runs on every host, the address on one of them.
+    Clone,
+}
+
 pub(crate) fn installed() -> bool {
     ["pacemakerd", "cibadmin", "crm_mon", "crm_resource"]
         .iter()
         .all(|tool| lab::image_has(Path::new("/usr/sbin").join(tool)))
 }
 
-pub(crate) fn measure(hosts: usize, token_ms: Option<u64>, runs: usize, each: bool) -> Result<Table> {
+/// Hosts with fence devices, the address and the web server.
+pub(crate) fn boot_web(hosts: usize, token_ms: Option<u64>, layout: Layout) -> Result<Lab> {
     let lab = boot_with(hosts, token_ms)?;
     online(&lab, hosts, 1)?;
-    configure(&lab, hosts)?;
+    configure(&lab, hosts, layout)?;
+    Ok(lab)
+}
+
+pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
+    let layout = if wanted.always_ready { Layout::Clone } else { Layout::Group };
+    let lab = boot_web(hosts, wanted.token_ms(), layout)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
     let poller = lab.poll_http(target, "/")?;
     let mut table = Table::default();
     let mut via = 1;
-    for number in 1..=runs {
+    for number in 1..=wanted.runs {
         let owner = settled(&lab, hosts, via, &poller)?;
         std::thread::sleep(Duration::from_millis(500 + 97 * u64::try_from(number)?));
-        let (run, to) = cut(&lab, hosts, &poller, owner).with_context(|| format!("run {number} of Pacemaker"))?;
-        if each {
+        let (run, to) =
+            cut(&lab, hosts, &poller, owner, layout).with_context(|| format!("run {number} of Pacemaker"))?;
+        if wanted.each {
             say(&line(number, owner, to, &run));
         }
         table.runs.push(run);
@@ -65,8 +81,7 @@ pub(crate) fn boot_for_detection(source: &str, mountpoint: &str) -> Result<Lab> 
         ("options", "bind".to_owned()),
         ("force_unmount", "false".to_owned()),
     ];
-    let mut resources = String::new();
-    write_web(&mut resources)?;
+    let mut resources = web(Layout::Group);
     write!(
         resources,
         "<primitive id=\"disk\" class=\"ocf\" provider=\"heartbeat\" type=\"Filesystem\">{}<operations>\
@@ -167,7 +182,7 @@ pub(crate) fn configure_dummies(lab: &Lab, count: usize) -> Result<()> {
     Ok(())
 }
 
-fn configure(lab: &Lab, hosts: usize) -> Result<()> {
+fn configure(lab: &Lab, hosts: usize, layout: Layout) -> Result<()> {
     let mut resources = String::new();
     let mut constraints = String::new();
     for host in 1..=hosts {
@@ -193,7 +208,10 @@ fn configure(lab: &Lab, hosts: usize) -> Result<()> {
             "<rsc_location id=\"l-{name}\" rsc=\"fence-{name}\" score=\"-INFINITY\" node=\"{name}\"/>"
         )?;
     }
-    write_web(&mut resources)?;
+    resources += &web(layout);
+    if layout == Layout::Clone {
+        constraints += "<rsc_colocation id=\"with-site\" rsc=\"vip\" with-rsc=\"sites\" score=\"INFINITY\"/>";
+    }
     let policy = if hosts == 2 { "ignore" } else { "stop" };
     // Without a load threshold, Pacemaker does not throttle its actions on a busy machine.
     let options = format!(
@@ -213,25 +231,36 @@ fn configure(lab: &Lab, hosts: usize) -> Result<()> {
     steps.iter().try_for_each(|(scope, xml)| put(lab, scope, xml))
 }
 
-/// Address and web server as a group.
-fn write_web(resources: &mut String) -> Result<()> {
+/// The resources of the address and the web server.
+fn web(layout: Layout) -> String {
     let address = [("ip", SERVICE_ADDRESS.to_owned()), ("cidr_netmask", "24".to_owned()), ("nic", "eth0".to_owned())];
-    let web = [
+    let address = format!(
+        "<primitive id=\"vip\" class=\"ocf\" provider=\"heartbeat\" type=\"IPaddr2\">{}<operations>\
+         <op id=\"vip-m\" name=\"monitor\" interval=\"10s\"/></operations></primitive>",
+        attributes("vip", &address)
+    );
+    let site = [
         ("configfile", "/etc/apache2/apache2.conf".to_owned()),
         ("statusurl", "http://127.0.0.1/server-status".to_owned()),
     ];
-    write!(
-        resources,
-        "<group id=\"web\"><primitive id=\"vip\" class=\"ocf\" provider=\"heartbeat\" type=\"IPaddr2\">{}<operations>\
-         <op id=\"vip-m\" name=\"monitor\" interval=\"10s\"/></operations></primitive>\
-         <primitive id=\"site\" class=\"ocf\" provider=\"heartbeat\" type=\"apache\">{}<operations>\
+    let site = format!(
+        "<primitive id=\"site\" class=\"ocf\" provider=\"heartbeat\" type=\"apache\">{}<operations>\
          <op id=\"site-m\" name=\"monitor\" interval=\"10s\" timeout=\"20s\"/>\
          <op id=\"site-s\" name=\"start\" interval=\"0\" timeout=\"40s\"/>\
-         <op id=\"site-e\" name=\"stop\" interval=\"0\" timeout=\"60s\"/></operations></primitive></group>",
-        attributes("vip", &address),
-        attributes("site", &web)
-    )?;
-    Ok(())
+         <op id=\"site-e\" name=\"stop\" interval=\"0\" timeout=\"60s\"/></operations></primitive>",
+        attributes("site", &site)
+    );
+    match layout {
+        Layout::Group => format!("<group id=\"web\">{address}{site}</group>"),
+        Layout::Clone => format!("{address}<clone id=\"sites\">{site}</clone>"),
+    }
+}
+
+/// Moves the address, and with it a group, to a host. Returns when nothing is under way.
+pub(crate) fn relocate(lab: &Lab, layout: Layout, to: usize) -> Result<()> {
+    let resource = if layout == Layout::Group { "web" } else { "vip" };
+    lab.sh_ok(Place::Host(1), &format!("crm_resource --move --resource {resource} --node {}", host_name(to)))?;
+    lab.sh_ok(Place::Host(1), "crm_resource --wait --timeout=60").map(drop)
 }
 
 /// Sets a section of the configuration.
@@ -252,7 +281,7 @@ fn attributes(id: &str, values: &[(&str, String)]) -> String {
 }
 
 /// Waits until all hosts are online and all resources run. Returns the owner.
-fn settled(lab: &Lab, hosts: usize, via: usize, poller: &HttpPoller) -> Result<usize> {
+pub(crate) fn settled(lab: &Lab, hosts: usize, via: usize, poller: &HttpPoller) -> Result<usize> {
     online(lab, hosts, via)?;
     let calm = || is_calm(lab, via);
     wait_for("Pacemaker to come to rest", FORMING, calm).with_context(|| overview(lab, via))?;
@@ -269,7 +298,7 @@ fn is_calm(lab: &Lab, via: usize) -> Option<()> {
     .then_some(())
 }
 
-fn cut(lab: &Lab, hosts: usize, poller: &HttpPoller, owner: usize) -> Result<(Failover, usize)> {
+fn cut(lab: &Lab, hosts: usize, poller: &HttpPoller, owner: usize, layout: Layout) -> Result<(Failover, usize)> {
     let name = host_name(owner);
     let moment = lab.power_off(owner)?;
     let survivors: Vec<usize> = (1..=hosts).filter(|&host| host != owner).collect();
@@ -281,9 +310,14 @@ fn cut(lab: &Lab, hosts: usize, poller: &HttpPoller, owner: usize) -> Result<(Fa
     // The result of the last start is logged after the page can be had.
     let clock = Clock::from(lab, to, moment)?;
     let log = |host: usize| lab.get(host, LOG).map(|text| clock.lines(&text));
-    wait_for("the result of the last start", FAILOVER, || {
-        crate::stamps::first(&log(to).ok()?, "Result of start operation for site")
-    })?;
+    let address_up = "Result of start operation for vip";
+    let (web_begins, last) = match layout {
+        Layout::Group => {
+            ("Requesting local execution of start operation for site", "Result of start operation for site")
+        }
+        Layout::Clone => (address_up, address_up),
+    };
+    wait_for("the result of the last start", FAILOVER, || crate::stamps::first(&log(to).ok()?, last))?;
     let mut corosync = Vec::new();
     let mut logs = Vec::new();
     for &host in &survivors {
@@ -308,8 +342,8 @@ fn cut(lab: &Lab, hosts: usize, poller: &HttpPoller, owner: usize) -> Result<(Fa
         fence_begins: requested,
         fenced,
         address_begins: at("Requesting local execution of start operation for vip")?,
-        address_up: at("Result of start operation for vip")?,
-        web_begins: at("Requesting local execution of start operation for site")?,
+        address_up: at(address_up)?,
+        web_begins: at(web_begins)?,
         answer: epoch_s(answer.ended) - epoch_s(moment),
         details: Vec::new(),
     };

@@ -17,7 +17,7 @@ pub(crate) struct Failover {
     pub(crate) address_begins: f64,
     /// → the address is up.
     pub(crate) address_up: f64,
-    /// → the agent of the web server begins.
+    /// → the agent of the web server begins. Equal to `address_up` if the web server already runs.
     pub(crate) web_begins: f64,
     /// → the client gets a page. The agent of the web server may still be at work.
     pub(crate) answer: f64,
@@ -42,7 +42,7 @@ pub(crate) struct Table {
 
 type Column = (&'static str, fn(&Failover) -> f64);
 
-const ROWS: [Column; 11] = [
+const ROWS: [Column; 12] = [
     ("power off -> token lost", |run| run.token_lost),
     ("-> new membership", |run| run.membership - run.token_lost),
     ("A -> decided, fence agent begins", |run| run.fence_begins - run.membership),
@@ -52,6 +52,7 @@ const ROWS: [Column; 11] = [
     ("C -> apache's agent begins", |run| run.web_begins - run.address_up),
     ("-> first HTTP answer (apache)", |run| run.answer - run.web_begins),
     ("A + B + C", Failover::own_share),
+    ("fenced -> first answer", |run| run.answer - run.fenced),
     ("new membership -> first answer", |run| run.answer - run.membership),
     ("power off -> first answer", |run| run.answer),
 ];
