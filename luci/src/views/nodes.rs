@@ -341,6 +341,9 @@ pub fn fencing_note(node: &NodeStatus) -> String {
             FencingStep::NoQuorum => "no quorum",
             FencingStep::Unwitnessed => "not confirmed",
         };
+        if fencing.attempt == 0 {
+            return format!("fencing: {step}");
+        }
         let method = fencing.method.as_ref().map_or_else(String::new, |method| format!(", method {method}"));
         return format!("fencing attempt {}: {step}{method}", fencing.attempt);
     }

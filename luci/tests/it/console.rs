@@ -758,6 +758,12 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
     assert!(text.contains("bmc3 (fence_ipmilan): exit 1, 2100 ms. Unable to connect/login"), "{text}");
     let page = browser.get("/clusters").await;
     assert!(page.text().contains("Needs attention") && page.text().contains("2 of 3 joined"), "{}", page.text());
+    fake.change(|world| {
+        let fencing = world.fencing.get_mut("node3").expect("node3 is being fenced");
+        (fencing.attempt, fencing.step, fencing.method, fencing.last) = (0, FencingStep::NoMethod, None, None);
+    });
+    let text = browser.wait_for("/clusters/alpha", ": no fence method").await.text();
+    assert!(text.contains("fencing: no fence method") && !text.contains("attempt 0"), "{text}");
     // Manual confirmation requires typing the name.
     let acknowledge = "/clusters/alpha/nodes/node3/acknowledge-fence";
     let answer = browser.submit(acknowledge, acknowledge, &[("confirmed", "yes"), ("type-name", "node1")]).await;
