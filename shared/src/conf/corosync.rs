@@ -96,7 +96,7 @@ pub fn value_fault(value: &str) -> Option<&'static str> {
 
 /// Omits values that the file cannot hold. The checks report them, but a configuration may predate the checks.
 pub(super) fn render_setting(text: &mut String, indent: &str, name: &str, value: &str) {
-    if !value.is_empty() && value_fault(value).is_none() {
+    if !value.trim().is_empty() && value_fault(value).is_none() {
         let _ = writeln!(text, "{indent}{name}: {value}");
     }
 }

@@ -202,3 +202,14 @@ fn a_value_that_corosync_conf_cannot_hold_is_an_error() {
         assert_eq!(found, ["log-file /cluster/logging/@logfile"], "{logfile}");
     }
 }
+
+#[test]
+fn blank_values_are_left_out_of_corosync_conf() {
+    let text = "<cluster name=' ' config_version='1'><logging logfile=' ' syslog_facility=' '/>\
+                <qdevice host=' ' tls=' ' tie_breaker=' '><heuristic name='h' program=' '/></qdevice>\
+                <clusternodes><clusternode name=' ' nodeid='1'><altname name=' '/></clusternode></clusternodes></cluster>";
+    let rendered = render_corosync_conf(&conf::load(text).conf.unwrap(), &RenderOptions::default());
+    let blank: Vec<&str> = rendered.lines().map(str::trim).filter(|line| line.ends_with(':')).collect();
+    assert_eq!(blank, [""; 0], "{rendered}");
+    assert!(rendered.contains("logfile: /var/log/cluster/corosync.log"), "{rendered}");
+}
