@@ -127,6 +127,9 @@ fn detect(wanted: &Runs) -> Result<()> {
 fn failover(wanted: &Cuts) -> Result<()> {
     let timeouts = wanted.token_ms().map_or("default timeouts".to_owned(), |ms| format!("token {ms} ms"));
     println!("Power of the owner is cut; {timeouts}, fence_ipmilan (off), address + apache, one request per 10 ms.");
+    if wanted.always_ready {
+        println!("apache already runs on all hosts. Its row is negative if it responds before the address agent ends.");
+    }
     println!("Seconds, min / median / max. {}", load());
     let with_pacemaker = !wanted.without_pacemaker && pacemaker::installed();
     if !with_pacemaker && !wanted.without_pacemaker {
