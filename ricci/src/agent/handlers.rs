@@ -88,7 +88,11 @@ pub(super) async fn node(State(app): Shared) -> Answered<NodeReport> {
     let mut corosync = corosync.map_err(|error| ApiError::internal(&error))?;
     let mut rgmanager = rgmanager.map_err(|error| ApiError::internal(&error))?;
     // rgmanager runs only on the corosync of its own cluster; the report is returned even if corosync does not respond.
-    let other_cluster = if rgmanager.running { None } else { takeover::other_cluster(&app).await.ok().flatten() };
+    let other_cluster = if rgmanager.running {
+        None
+    } else {
+        takeover::other_cluster(&app, takeover::REPORT_WAIT).await.ok().flatten()
+    };
     let rgmanager_program = app.options.rgmanager();
     (corosync.version, rgmanager.version) = tokio::join!(
         app.versions.of(&app.options.corosync_program, "-v"),

@@ -15,11 +15,13 @@ use super::problem::ApiError;
 use crate::corosync::Value;
 use crate::corosync::query::{self, QueryError};
 
-/// Timeout for one corosync query.
-const ASK_WAIT: Duration = Duration::from_secs(2);
+/// How long the report on the node waits for corosync; it is returned without the answer.
+pub(super) const REPORT_WAIT: Duration = Duration::from_secs(2);
+/// How long a change waits for corosync; it fails without the answer.
+const CHANGE_WAIT: Duration = Duration::from_secs(20);
 
 /// The cluster of the corosync that runs here, if ricci did not set it up; `None` also if corosync does not run.
-pub(super) async fn other_cluster(app: &App) -> Result<Option<CorosyncCluster>, ApiError> {
+pub(super) async fn other_cluster(app: &App, wait: Duration) -> Result<Option<CorosyncCluster>, ApiError> {
     // Without systemd, ricci itself starts corosync, with its own configuration.
     if !matches!(app.host, Host::Systemd(_)) {
         return Ok(None);
@@ -28,7 +30,7 @@ pub(super) async fn other_cluster(app: &App) -> Result<Option<CorosyncCluster>, 
     if !state.running {
         return Ok(None);
     }
-    let running = ask().await.map_err(|error| {
+    let running = ask(wait).await.map_err(|error| {
         ApiError::refused(format!(
             "corosync runs on {} but does not respond ({}). Restart it with: systemctl restart corosync",
             app.hostname,
@@ -53,7 +55,7 @@ pub(super) async fn make_room(app: &App, who: &str) -> Result<(), ApiError> {
             ),
         ));
     }
-    let Some(other) = other_cluster(app).await? else { return Ok(()) };
+    let Some(other) = other_cluster(app, CHANGE_WAIT).await? else { return Ok(()) };
     if !other.packaged {
         return Err(ApiError::new(ProblemCode::ClusterRunning, refusal(&app.hostname, &other)));
     }
@@ -71,11 +73,11 @@ fn refusal(hostname: &str, other: &CorosyncCluster) -> String {
     )
 }
 
-async fn ask() -> Result<CorosyncCluster, QueryError> {
+async fn ask(wait: Duration) -> Result<CorosyncCluster, QueryError> {
     let (totem, nodes, members) = tokio::try_join!(
-        query::values("totem.c", ASK_WAIT),
-        query::values("nodelist.node.", ASK_WAIT),
-        query::values("runtime.members.", ASK_WAIT),
+        query::values("totem.c", wait),
+        query::values("nodelist.node.", wait),
+        query::values("runtime.members.", wait),
     )?;
     Ok(describe(&totem, &nodes, &members))
 }

@@ -71,3 +71,20 @@ fn three_hosts_form_an_encrypted_cluster_that_survives_partition_ring_loss_and_p
         wait_members(&lab, host, &[1, 2, 3]);
     }
 }
+
+#[test]
+fn a_node_is_configured_even_if_its_packaged_corosync_responds_slowly() {
+    let lab = common::lab(1);
+    let script = r#"set -e
+        echo 'ricci:slow-but-alive' | chpasswd
+        echo '<cluster name="lab" config_version="1"><clusternodes><clusternode name="node1" nodeid="1"/>
+              </clusternodes></cluster>' > /root/new.conf
+        ccs -h node1 -p slow-but-alive --lsfenceopts > /dev/null
+        corosync=$(pidof corosync)
+        kill -STOP $corosync
+        (sleep 8; kill -CONT $corosync) &
+        ccs -h node1 -f /root/new.conf --setconf
+        grep -q 'cluster_name: lab' /etc/corosync/corosync.conf"#;
+    let done = lab.sh(Place::Host(1), &format!("export HOME=/root; {script}")).unwrap();
+    assert!(done.ok(), "{}{}", done.stdout, done.stderr);
+}
