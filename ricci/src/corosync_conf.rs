@@ -1,11 +1,15 @@
 //! Creates the corosync.conf of this node: the text from `shared`, with values that are available only on the node.
-//! Used by ricci before a start and by rgmanager for a new version, so that both write the same file. Resolves names,
-//! which can block.
+//! Used by ricci before a start and by rgmanager for a new version, so that both write the same file. Resolves names and
+//! creates the folders of log files, which can block.
 
+use std::fs::DirBuilder;
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs as _, UdpSocket};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
-use shared::conf::corosync::{RenderOptions, render_corosync_conf};
+use rustix::fs::{Access, access};
+use shared::conf::corosync::{RenderOptions, render_corosync_conf, value_fault};
 use shared::conf::model::{Conf, Node};
 use shared::ids::NodeName;
 
@@ -20,7 +24,32 @@ pub(crate) fn render(conf: &Conf, corosync_dir: &Path, logfile: Option<String>) 
         logfile: logfile.unwrap_or(defaults.logfile),
         qdevice_certificates: corosync_dir.join("qdevice/net/nssdb").is_dir(),
     };
-    render_corosync_conf(conf, &options)
+    render_corosync_conf(&with_usable_logs(conf), &options)
+}
+
+/// corosync does not start if it cannot open a log file, so such a file is replaced by the default.
+fn with_usable_logs(conf: &Conf) -> Conf {
+    let mut conf = conf.clone();
+    for settings in conf.logging.of_corosync_mut() {
+        let Some(file) = settings.logfile.as_deref().filter(|file| value_fault(file).is_none()) else { continue };
+        if let Err(error) = prepare_log(Path::new(file)) {
+            tracing::warn!("corosync cannot write to {file} ({error}) and uses its default log file instead");
+            settings.logfile = None;
+        }
+    }
+    conf
+}
+
+/// Creates the folder of a log file and checks that the file can be written.
+fn prepare_log(file: &Path) -> io::Result<()> {
+    let folder = file.parent().filter(|folder| folder.is_absolute()).ok_or(io::ErrorKind::InvalidFilename)?;
+    DirBuilder::new().recursive(true).mode(0o755).create(folder)?;
+    match file.metadata() {
+        Ok(found) if found.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
+        Ok(_) => Ok(access(file, Access::WRITE_OK)?),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(access(folder, Access::WRITE_OK)?),
+        Err(error) => Err(error),
+    }
 }
 
 /// Debian's installer maps the node's own name to 127.0.1.1, where no other node can reach it. In that case, the source
@@ -78,6 +107,35 @@ mod tests {
     fn a_node_is_recognised_with_and_without_its_domain_and_never_by_part_of_an_address() {
         assert!(is_host(&node("db1"), "db1.example.com") && is_host(&node("db1.example.com"), "db1"));
         assert!(!is_host(&node("db1"), "db10") && !is_host(&node("10.0.0.1"), "10"));
+    }
+
+    /// The log files in the generated file, if corosync and its subsystem CPG are configured with these.
+    fn log_files(own: &Path, of_subsystem: &Path) -> Vec<String> {
+        let text = format!(
+            "<cluster name='a' config_version='1'><logging logfile='{}'><logging_daemon name='corosync' subsys='CPG' \
+             logfile='{}'/></logging></cluster>",
+            own.display(),
+            of_subsystem.display()
+        );
+        let rendered = render(&shared::conf::load_view(&text).unwrap(), Path::new("/"), Some("/default".to_owned()));
+        rendered.lines().filter_map(|line| line.trim().strip_prefix("logfile: ")).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn folders_of_log_files_are_created() {
+        let root = tempfile::tempdir().unwrap();
+        let files = ["a/b/own.log", "c/cpg.log"].map(|file| root.path().join(file));
+        assert_eq!(log_files(&files[0], &files[1]), files.each_ref().map(|file| file.display().to_string()));
+        assert!(root.path().join("a/b").is_dir() && root.path().join("c").is_dir());
+    }
+
+    #[test]
+    fn a_log_file_that_cannot_be_opened_is_replaced_by_the_default() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::write(root.path().join("file"), "").unwrap();
+        for file in [root.path().to_owned(), root.path().join("file/own.log"), root.path().join("x".repeat(256))] {
+            assert_eq!(log_files(&file, &file), ["/default"], "{}", file.display());
+        }
     }
 
     #[test]

@@ -263,10 +263,9 @@ pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
     let conf = shared::conf::load_view(&text);
     let path = app.options.corosync_dir.join("corosync.conf");
     // corosync does not start if it cannot open its log.
-    let mut log_folders = vec![app.options.log_dir.clone()];
-    log_folders.extend(conf.as_ref().and_then(|conf| conf.log_folder().map(Path::to_owned)));
+    let log_dir = app.options.log_dir.clone();
     files::off_loop(move || {
-        log_folders.iter().try_for_each(|folder| files::create_folder(folder, 0o755))?;
+        files::create_folder(&log_dir, 0o755)?;
         if files::read(&path)?.as_deref() == Some(corosync.as_bytes()) {
             return Ok(());
         }

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use shared::conf::corosync::{RenderOptions, render_corosync_conf};
-use shared::ids::NodeName;
+use shared::conf::elements::{Values, find};
+use shared::conf::model::{Conf, Node};
 
 const NODES: &str = "<clusternodes><clusternode name='a' nodeid='1'><altname name='a2'/></clusternode>\
                      <clusternode name='b' nodeid='2'><altname name='b2'/></clusternode></clusternodes>";
@@ -14,15 +15,18 @@ const NODES: &str = "<clusternodes><clusternode name='a' nodeid='1'><altname nam
 /// corosync's error for the generated file; `None` if it accepts the file.
 fn refused(folder: &Path, inside: &str, change: impl Fn(String) -> String) -> Option<String> {
     let text = format!("<cluster name='c' config_version='1'>{inside}{NODES}</cluster>");
-    let conf = shared::conf::load(&text).conf.unwrap();
+    refusal(folder, &shared::conf::load(&text).conf.unwrap(), change)
+}
+
+fn refusal(folder: &Path, conf: &Conf, change: impl Fn(String) -> String) -> Option<String> {
     // corosync would try to resolve the names, which do not exist.
-    let addresses: BTreeMap<NodeName, Vec<String>> = [
-        (NodeName::from("a"), vec!["127.0.0.1".to_owned(), "127.0.0.2".to_owned()]),
-        (NodeName::from("b"), vec!["127.0.0.3".to_owned(), "127.0.0.4".to_owned()]),
-    ]
-    .into();
+    let of_node = |(number, node): (usize, &Node)| {
+        let links = 0..=usize::from(node.altname.is_some());
+        (node.name.clone(), links.map(|link| format!("127.{}.{}.{}", number / 200, number % 200, link + 1)).collect())
+    };
+    let addresses = conf.nodes.iter().enumerate().map(of_node).collect();
     let logfile = folder.join("corosync.log").display().to_string();
-    let rendered = render_corosync_conf(&conf, &RenderOptions { addresses, logfile, ..RenderOptions::default() });
+    let rendered = render_corosync_conf(conf, &RenderOptions { addresses, logfile, ..RenderOptions::default() });
     let key = folder.join("key");
     std::fs::write(&key, [7; 256]).unwrap();
     let rendered = rendered.replacen("totem {\n", &format!("totem {{\n    keyfile: {}\n", key.display()), 1);
@@ -66,4 +70,60 @@ fn corosync_rejects_what_validation_reports_as_an_error() {
     // The invalid value is replaced by the default. Written verbatim, it would prevent corosync from starting.
     assert_eq!(refused(folder.path(), "<totem rrp_mode='fast'/>", |text| text), None);
     assert!(refused(folder.path(), "", |text| text.replace("link_mode: passive", "link_mode: fast")).is_some());
+}
+
+/// The elements whose attributes reach corosync.conf.
+const ELEMENTS: [&str; 7] =
+    ["cman", "totem", "totem/interface", "qdevice", "logging", "logging/logging_daemon", "clusternodes/clusternode"];
+
+/// A cluster with all `ELEMENTS`, in which one of them has this attribute.
+fn with_attribute(element: &str, name: &str, value: &str) -> String {
+    let attributes = |of: &str, usual: &[(&str, &str)]| {
+        let all: BTreeMap<_, _> = usual.iter().copied().chain((of == element).then_some((name, value))).collect();
+        all.iter().map(|(name, value)| format!(" {name}='{value}'")).collect::<Vec<_>>().concat()
+    };
+    format!(
+        "<cluster name='c' config_version='1'><cman{}/><totem{}><interface{}/></totem><qdevice{}/>\
+         <logging{}><logging_daemon{}/></logging><clusternodes><clusternode{}><altname name='a2'/></clusternode>\
+         <clusternode name='b' nodeid='2'><altname name='b2'/></clusternode></clusternodes></cluster>",
+        attributes("cman", &[]),
+        attributes("totem", &[]),
+        attributes("totem/interface", &[("knet_ping_interval", "500"), ("knet_ping_timeout", "1000")]),
+        attributes("qdevice", &[("host", "w")]),
+        attributes("logging", &[]),
+        attributes("logging/logging_daemon", &[("name", "corosync")]),
+        attributes("clusternodes/clusternode", &[("name", "a"), ("nodeid", "1")]),
+    )
+}
+
+#[test]
+fn corosync_takes_every_extreme_value_that_validation_accepts() {
+    let folder = tempfile::tempdir().unwrap();
+    let numbers = [0, 1, 255, 256, 65_535, 65_536, 1_000_000_000, u32::MAX.into(), 1 << 32, u64::MAX];
+    let texts = [63, 64, 128, 255].map(|length| "A".repeat(length));
+    let values: Vec<String> = numbers.iter().map(u64::to_string).chain(texts).collect();
+    let (mut tried, mut failures) = (Vec::new(), Vec::new());
+    for element in ELEMENTS {
+        let attributes = find(&format!("/cluster/{element}")).unwrap().attributes;
+        // ricci checks paths on the node.
+        for attribute in attributes.iter().filter(|attribute| attribute.values != Values::Path) {
+            for value in &values {
+                let loaded = shared::conf::load(&with_attribute(element, attribute.name, value));
+                let Some(conf) = loaded.accept().ok().filter(|conf| !tried.contains(conf)) else { continue };
+                if let Some(said) = refusal(folder.path(), &conf, |text| text) {
+                    failures.push(format!("{element} {}={value}: {said}", attribute.name));
+                }
+                tried.push(conf);
+            }
+        }
+    }
+    assert!(tried.len() > 80, "only {} configurations were accepted", tried.len());
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn corosync_takes_any_number_of_subsystems() {
+    let daemons = (0..40).map(|number| format!("<logging_daemon name='corosync' subsys='S{number}' debug='on'/>"));
+    let logging = format!("<logging>{}</logging>", daemons.collect::<Vec<_>>().concat());
+    assert_eq!(refused(tempfile::tempdir().unwrap().path(), &logging, |text| text), None);
 }

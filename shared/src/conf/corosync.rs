@@ -30,6 +30,11 @@ const PONG_COUNT: u64 = 2;
 pub(super) const PING_INTERVAL_MS_MIN: u64 = 200;
 /// corosync limits lines to 511 bytes; the rest is for the name and the indent.
 pub(super) const VALUE_BYTES_MAX: usize = 400;
+/// corosync reads times as 32-bit numbers. Longer ones, above 49 days, are reduced to this.
+pub(super) const TIME_MS_LARGEST: u64 = u32::MAX as u64;
+/// corosync has room for 32 subsystems, and uses up to half of it for its own.
+pub(super) const SUBSYSTEMS_MAX: usize = 16;
+const SUBSYSTEM_BYTES_MAX: usize = 63;
 
 /// The start of every generated corosync.conf, including those from earlier releases.
 pub const MADE: &str = "# Made from cluster.conf version ";
@@ -168,8 +173,8 @@ fn render_link(text: &mut String, conf: &Conf, number: u32) {
         (Some(interval), Some(timeout)) => (interval, timeout),
         _ => (conf.totem.token_ms / (pongs * 2), conf.totem.token_ms / pongs),
     };
-    let interval = interval.max(PING_INTERVAL_MS_MIN);
-    let timeout = timeout.max(2 * PING_INTERVAL_MS_MIN);
+    let interval = interval.clamp(PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);
+    let timeout = timeout.clamp(2 * PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);
     let _ = write!(text, "        knet_ping_interval: {interval}\n        knet_ping_timeout: {timeout}\n");
     if let Some(count) = pong_count {
         let _ = writeln!(text, "        knet_pong_count: {count}");
@@ -235,7 +240,8 @@ fn render_logging(text: &mut String, conf: &Conf, options: &RenderOptions) {
     }
     text.push_str("logging {\n    timestamp: hires\n");
     render_log_settings(text, "    ", &daemon);
-    for (subsystem, settings) in conf.logging.subsystems.iter().filter(|(subsystem, _)| is_key(subsystem)) {
+    let subsystems = conf.logging.subsystems.iter().filter(|(subsystem, _)| is_subsystem(subsystem));
+    for (subsystem, settings) in subsystems.take(SUBSYSTEMS_MAX) {
         text.push_str("    logger_subsys {\n");
         render_setting(text, "        ", "subsys", subsystem);
         render_log_settings(text, "        ", settings);
@@ -263,6 +269,11 @@ fn render_log_settings(text: &mut String, indent: &str, settings: &LogSettings) 
 /// Whether a name can be part of a key: corosync restricts the character set and limits keys to 255 characters.
 pub(super) fn is_key(name: &str) -> bool {
     (1..=128).contains(&name.len()) && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+}
+
+/// Whether corosync accepts this as the name of a logging subsystem.
+pub(super) fn is_subsystem(name: &str) -> bool {
+    is_key(name) && name.len() <= SUBSYSTEM_BYTES_MAX
 }
 
 fn addresses(node: &Node, options: &RenderOptions) -> Vec<String> {

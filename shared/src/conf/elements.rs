@@ -209,6 +209,9 @@ const fn is_same(one: &str, other: &str) -> bool {
 
 pub(crate) const COUNT: Values = Values::Number { least: 0, most: u32::MAX as i64 };
 const FROM_ONE: Values = Values::Number { least: 1, most: u32::MAX as i64 };
+/// knet has 16 bits for a node ID.
+pub(super) const NODE_ID_MAX: u32 = 65_535;
+const NODE_ID: Values = Values::Number { least: 1, most: NODE_ID_MAX as i64 };
 pub(crate) const PORT: Values = Values::Number { least: 1, most: u16::MAX as i64 };
 
 const NO_CMAN: &str = "cman no longer exists";
@@ -225,7 +228,9 @@ const SYSLOG_PRIORITY: Attribute =
     attribute("syslog_priority", Values::Words(PRIORITIES), "Messages with a lower priority are not logged.")
         .default("info");
 const TO_LOGFILE: Attribute = attribute("to_logfile", Values::OnOff("yes", "no"), "").default("yes");
-const LOGFILE: Attribute = attribute("logfile", Values::Path, "").default("/var/log/cluster/corosync.log");
+const LOGFILE: Attribute =
+    attribute("logfile", Values::Path, "A node that cannot write to this file uses the default.")
+        .default("/var/log/cluster/corosync.log");
 const LOGFILE_PRIORITY: Attribute = attribute("logfile_priority", Values::Words(PRIORITIES), "").default("info");
 const DEBUG: Attribute = attribute("debug", Values::OnOff("on", "off"), "").default("off");
 
@@ -398,7 +403,7 @@ pub const ELEMENTS: &[Element] = &[
         "One node.",
         &[
             text("name", "Hostname or address on the first link.").required(),
-            attribute("nodeid", FROM_ONE, "A number that no other node has.").required(),
+            attribute("nodeid", NODE_ID, "A number that no other node has.").required(),
             attribute("votes", FROM_ONE, "Votes for quorum.").default("1"),
             unused("weight", Values::Text, OF_DLM),
         ],

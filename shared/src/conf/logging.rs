@@ -2,8 +2,6 @@
 //! settings. corosync gets them through the generated corosync.conf. rgmanager uses only the log level, and writes to
 //! the journal or the file set by its init system.
 
-use std::path::Path;
-
 use serde::{Deserialize, Serialize};
 
 use super::document::ElementId;
@@ -60,13 +58,15 @@ pub struct Logging {
     pub rgmanager: LogSettings,
 }
 
-impl Conf {
-    /// The folder of corosync's log file, if one is configured.
-    pub fn log_folder(&self) -> Option<&Path> {
-        let file = self.logging.corosync.logfile.as_deref().or(self.logging.all.logfile.as_deref())?;
-        Path::new(file).parent()
+impl Logging {
+    /// The settings that reach corosync.conf.
+    pub fn of_corosync_mut(&mut self) -> impl Iterator<Item = &mut LogSettings> {
+        let subsystems = self.subsystems.iter_mut().map(|(_, settings)| settings);
+        [&mut self.all, &mut self.corosync].into_iter().chain(subsystems)
     }
+}
 
+impl Conf {
     /// rgmanager's log level, as an index into [`PRIORITIES`]; `None` keeps the startup level. Its own element takes
     /// precedence over `<rm log_level=>`, which takes precedence over `<logging>`.
     pub fn log_level(&self) -> Option<usize> {

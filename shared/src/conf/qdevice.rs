@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-use super::corosync::{RenderOptions, is_key, render_setting};
+use super::corosync::{RenderOptions, TIME_MS_LARGEST, is_key, render_setting};
 use super::diff::{ChangeKind, Changes};
 use super::diff_stack::compare;
 use super::view::Reader;
@@ -99,10 +99,10 @@ impl Qdevice {
     pub(super) fn render(&self, text: &mut String, nodes: usize, options: &RenderOptions) {
         let _ = write!(text, "    device {{\n        model: net\n        votes: {}\n", self.votes_of(nodes));
         if let Some(timeout) = self.timeout_ms {
-            let _ = writeln!(text, "        timeout: {timeout}");
+            let _ = writeln!(text, "        timeout: {}", timeout.min(TIME_MS_LARGEST));
         }
         if let Some(timeout) = self.sync_timeout_ms {
-            let _ = writeln!(text, "        sync_timeout: {timeout}");
+            let _ = writeln!(text, "        sync_timeout: {}", timeout.min(TIME_MS_LARGEST));
         }
         text.push_str("        net {\n");
         render_setting(text, "            ", "host", &self.host);

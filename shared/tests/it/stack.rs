@@ -204,6 +204,28 @@ fn a_value_that_corosync_conf_cannot_hold_is_an_error() {
 }
 
 #[test]
+fn limits_of_corosync_are_reported() {
+    let rules = |cman: &str, ids: std::ops::RangeInclusive<u32>, subsystems: u32| -> Vec<String> {
+        let nodes =
+            ids.map(|id| format!("<clusternode name='n{id}' nodeid='{id}'><altname name='a{id}'/></clusternode>"));
+        let daemons = (0..subsystems).map(|number| format!("<logging_daemon name='corosync' subsys='S{number}'/>"));
+        let text = format!(
+            "<cluster name='c' config_version='1'><cman {cman}/><logging>{}</logging><clusternodes>{}</clusternodes></cluster>",
+            daemons.collect::<Vec<_>>().concat(),
+            nodes.collect::<Vec<_>>().concat()
+        );
+        let limits = ["nodeid-range", "too-many-nodes", "link-port", "log-subsystem-count"];
+        let rules = conf::load(&text).findings.into_iter().map(|finding| finding.rule);
+        rules.filter(|rule| limits.contains(&rule.as_str())).collect()
+    };
+    assert_eq!(rules("port='65534'", 65_152..=65_535, 16), [""; 0]);
+    assert_eq!(rules("", 65_534..=65_536, 0), ["nodeid-range"]);
+    assert_eq!(rules("", 1..=385, 0), ["too-many-nodes"]);
+    assert_eq!(rules("port='65535'", 1..=3, 0), ["link-port"]);
+    assert_eq!(rules("", 1..=3, 17), ["log-subsystem-count"]);
+}
+
+#[test]
 fn blank_values_are_left_out_of_corosync_conf() {
     let text = "<cluster name=' ' config_version='1'><logging logfile=' ' syslog_facility=' '/>\
                 <qdevice host=' ' tls=' ' tie_breaker=' '><heuristic name='h' program=' '/></qdevice>\

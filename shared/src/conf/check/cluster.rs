@@ -7,7 +7,7 @@ use crate::agents::footprint::parse_address;
 use crate::conf::corosync::VALUE_BYTES_MAX;
 use crate::conf::document::ElementId;
 use crate::conf::duration::parse_duration_ms;
-use crate::conf::elements::{ELEMENTS, Unused};
+use crate::conf::elements::{ELEMENTS, NODE_ID_MAX, Unused};
 use crate::conf::model::Conf;
 
 pub(super) const RULES: &[Rule] = &[
@@ -26,6 +26,10 @@ pub(super) const RULES: &[Rule] = &[
 
 /// RHEL 6 hashed the name and limited it to this length.
 const CLUSTER_NAME_LENGTH_ORIGINAL: usize = 15;
+/// `PROCESSOR_COUNT_MAX` of corosync.
+const NODES_MAX: usize = 384;
+/// corosync adds votes in 32 bits. After an overflow, a minority can have quorum.
+const VOTES_MAX: u32 = 2_000_000_000;
 
 fn check_cluster_name(ctx: &mut Context<'_>) {
     let Some(root) = ctx.document.root() else { return };
@@ -159,6 +163,9 @@ fn check_node_ids(ctx: &mut Context<'_>) {
                 text,
                 "use a node ID of 1 or higher",
             );
+        } else if id > NODE_ID_MAX {
+            let text = format!("node {name} has nodeid {id}; corosync accepts up to {NODE_ID_MAX}");
+            ctx.error("nodeid-range", ctx.document.attribute_place(node, "nodeid"), text, "enter a smaller number");
         } else if let Some(first) = seen.get(&id) {
             let text = format!("nodes {first} and {name} have the same nodeid {id}");
             ctx.error(
@@ -182,6 +189,10 @@ fn check_node_count(ctx: &mut Context<'_>) {
             text,
             "add <clusternodes> with one <clusternode> for each node",
         );
+    }
+    if let Some(&surplus) = nodes(ctx).get(NODES_MAX) {
+        let text = format!("corosync supports at most {NODES_MAX} nodes");
+        ctx.error("too-many-nodes", ctx.document.place(surplus), text, "divide the nodes among several clusters");
     }
 }
 
@@ -229,6 +240,12 @@ fn check_votes(ctx: &mut Context<'_>) {
         return;
     }
     let sum = conf.votes();
+    if sum > VOTES_MAX
+        && let Some(&nodes) = ctx.document.select("/cluster/clusternodes").first()
+    {
+        let text = format!("the nodes have more than {VOTES_MAX} votes in total; corosync would miscalculate quorum");
+        return ctx.error("too-many-votes", ctx.document.place(nodes), text, "give each node one vote");
+    }
     let expected = conf.cman.votes_expected.unwrap_or(sum);
     let quorum = Conf::quorum_of(expected);
     let cman = ctx.document.select("/cluster/cman").first().copied();
@@ -329,7 +346,8 @@ mod tests {
             "<cluster name='c' config_version='1'><cman {cman}/><clusternodes>{nodes}</clusternodes></cluster>"
         );
         let findings = crate::conf::load(&text).findings;
-        let told = ["expected-votes-low", "expected-votes-high", "expected-votes-differ", "single-failure"];
+        let told =
+            ["expected-votes-low", "expected-votes-high", "expected-votes-differ", "single-failure", "too-many-votes"];
         findings.into_iter().map(|finding| finding.rule).filter(|rule| told.contains(&rule.as_str())).collect()
     }
 
@@ -377,5 +395,6 @@ mod tests {
         assert_eq!(rules("expected_votes='6'", &four), ["expected-votes-differ", "single-failure"]);
         assert_eq!(rules("expected_votes='9'", &four), ["expected-votes-high"]);
         assert_eq!(rules("", &[3, 1, 1]), ["single-failure"]);
+        assert_eq!(rules("", &[1 << 31; 3]), ["too-many-votes"]);
     }
 }

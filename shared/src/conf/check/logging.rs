@@ -1,11 +1,11 @@
 //! Rules for `<logging>` and the log level of `<rm>`.
 
 use super::{Context, Rule};
-use crate::conf::corosync::{is_key, value_fault};
+use crate::conf::corosync::{SUBSYSTEMS_MAX, is_subsystem, value_fault};
 use crate::conf::document::ElementId;
 use crate::conf::logging::{FACILITIES, PRIORITIES};
 
-pub(super) const RULES: &[Rule] = &[check_words, check_daemons, check_level];
+pub(super) const RULES: &[Rule] = &[check_words, check_daemons, check_subsystem_count, check_level];
 
 /// Settings that apply only to corosync; rgmanager logs to the journal or to the file set by its init system.
 const OF_COROSYNC: &[&str] = &["to_syslog", "to_logfile", "syslog_facility", "logfile", "logfile_priority"];
@@ -51,7 +51,7 @@ fn check_daemons(ctx: &mut Context<'_>) {
         let subsystem = ctx.text(element, "subsys");
         match ctx.text(element, "name") {
             Some("corosync") => {
-                if let Some(word) = subsystem.filter(|word| !is_key(word)) {
+                if let Some(word) = subsystem.filter(|word| !is_subsystem(word)) {
                     let text = format!("{word} is not a valid subsystem name");
                     let hint = "use a corosync subsystem name, for example TOTEM, QUORUM, CPG or KNET";
                     ctx.error("log-subsystem", ctx.document.attribute_place(element, "subsys"), text, hint);
@@ -87,6 +87,18 @@ fn check_daemons(ctx: &mut Context<'_>) {
                 );
             }
         }
+    }
+}
+
+fn check_subsystem_count(ctx: &mut Context<'_>) {
+    let daemons = ctx.document.select("/cluster/logging/logging_daemon");
+    let is_counted = |daemon: &ElementId| {
+        ctx.text(*daemon, "name") == Some("corosync") && ctx.text(*daemon, "subsys").is_some_and(is_subsystem)
+    };
+    if let Some(surplus) = daemons.into_iter().filter(is_counted).nth(SUBSYSTEMS_MAX) {
+        let text = format!("only the logging settings of the first {SUBSYSTEMS_MAX} subsystems have an effect");
+        let hint = "move the settings that they share to <logging>";
+        ctx.warning("log-subsystem-count", ctx.document.place(surplus), text, hint);
     }
 }
 

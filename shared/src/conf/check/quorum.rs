@@ -5,10 +5,19 @@ use super::{Context, Rule};
 use crate::conf::corosync::{PING_INTERVAL_MS_MIN, consensus_ms, detection_ms, is_key, value_fault};
 use crate::conf::document::ElementId;
 use crate::conf::elements::{Values, find};
+use crate::conf::links::port;
 use crate::conf::qdevice::Qdevice;
 
-pub(super) const RULES: &[Rule] =
-    &[check_qdevice, check_qdevice_words, check_heuristics, check_waiting, check_links, check_times, check_consensus];
+pub(super) const RULES: &[Rule] = &[
+    check_qdevice,
+    check_qdevice_words,
+    check_heuristics,
+    check_waiting,
+    check_links,
+    check_second_port,
+    check_times,
+    check_consensus,
+];
 
 /// The element and its parsed settings.
 fn qdevice<'a>(ctx: &Context<'a>) -> Option<(ElementId, &'a Qdevice)> {
@@ -142,6 +151,17 @@ fn check_links(ctx: &mut Context<'_>) {
                 ctx.info("link-attribute", place, text, "links are defined by the node names and altnames");
             }
         }
+    }
+}
+
+/// The second link uses the port after that of the first link.
+fn check_second_port(ctx: &mut Context<'_>) {
+    let Some(conf) = &ctx.reading.conf else { return };
+    let Some(cman) = ctx.document.select("/cluster/cman").first().copied() else { return };
+    let port = port(conf, 1);
+    if conf.nodes.iter().all(|node| node.altname.is_some()) && u16::try_from(port).is_err() {
+        let text = format!("the second link would use port {port}, which does not exist");
+        ctx.error("link-port", ctx.document.attribute_place(cman, "port"), text, "enter a smaller number");
     }
 }
 
