@@ -77,7 +77,7 @@ pub(crate) fn due(
         // Nodes whose return has restored quorum have not reported yet that they are back (rhel6.md#fence-methods).
         // This delay applies only once: members that lose each other every few seconds must not delay the fencing
         // forever.
-        Some(since) => conf.fence_daemon.post_join_delay_s.map(|delay_s| due.max(since.plus_ms(delay_s * 1000))),
+        Some(since) => conf.fence_daemon.post_join_delay_s.map(|delay_s| due.max(since.plus_ms(in_ms(delay_s)))),
         None => Some(due),
     }
 }
@@ -95,12 +95,12 @@ fn due_by_itself(
         return (methods > 0).then_some(local.now);
     }
     if let (true, true, Some(last)) = (lost.unwitnessed, conf.fence_daemon.require_witness, &lost.last) {
-        return Some(last.at.plus_ms(conf.fence_daemon.witness_timeout_s * 1000));
+        return Some(last.at.plus_ms(in_ms(conf.fence_daemon.witness_timeout_s)));
     }
     if let Some(last) = &lost.last {
         let sweep = methods.max(1) * fencers(state, id).len().max(1);
         let pause = (lost.attempt as usize).is_multiple_of(sweep) && lost.conf_version == state.conf.version;
-        let pause_ms = if pause { conf.fence_daemon.override_time_s * 1000 } else { 0 };
+        let pause_ms = if pause { in_ms(conf.fence_daemon.override_time_s) } else { 0 };
         return Some(last.at.plus_ms(pause_ms));
     }
     if lost.victim {
@@ -108,7 +108,7 @@ fn due_by_itself(
     }
     if lost.startup {
         let delay_s = conf.fence_daemon.post_join_delay_s?;
-        return Some(state.formed_at.plus_ms(delay_s * 1000));
+        return Some(state.formed_at.plus_ms(in_ms(delay_s)));
     }
     let seen = local.losses.get(&id).copied().unwrap_or(LossSeen {
         at: local.now,
@@ -119,7 +119,7 @@ fn due_by_itself(
     let delay_ms = if daemon_only {
         if lost.restarting { RESTART_GRACE_MS } else { GRACE_MS }
     } else {
-        (conf.fence_daemon.post_fail_delay_s * 1000).max(head_start_ms(state, conf, local))
+        in_ms(conf.fence_daemon.post_fail_delay_s).max(head_start_ms(state, conf, local))
     };
     Some(seen.at.plus_ms(delay_ms))
 }
@@ -157,7 +157,7 @@ fn head_start_ms(state: &Replicated, conf: &Conf, local: &Local<'_>) -> u64 {
         0
     } else {
         let delays = here.iter().filter_map(|&id| conf.node_by_id(id)).map(longest_delay_s);
-        NO_LINK_WAIT_MS + delays.max().unwrap_or(0) * 1000
+        in_ms(delays.max().unwrap_or(0)).saturating_add(NO_LINK_WAIT_MS)
     };
     if conf.nodes.iter().any(|node| longest_delay_s(node) > 0) {
         return blind_ms;
@@ -168,7 +168,12 @@ fn head_start_ms(state: &Replicated, conf: &Conf, local: &Local<'_>) -> u64 {
         std::cmp::Ordering::Equal => here.iter().min() > gone.iter().min(),
     };
     // Both halves may be without their service network.
-    blind_ms + if waits { HEAD_START_MS } else { 0 }
+    blind_ms.saturating_add(if waits { HEAD_START_MS } else { 0 })
+}
+
+/// cluster.conf accepts any number of seconds. An overflow would turn a very long wait into a short one.
+fn in_ms(seconds: u64) -> u64 {
+    seconds.saturating_mul(1000)
 }
 
 /// The longest `delay` in the fence methods of the node.
@@ -176,7 +181,8 @@ fn longest_delay_s(node: &Node) -> u64 {
     let delay_s = |method: &FenceMethod| -> u64 {
         let arguments = method.devices.iter().flat_map(|device| &device.arguments);
         // A value that is not a number also counts as a delay.
-        arguments.filter(|(name, _)| name == "delay").map(|(_, value)| value.parse().unwrap_or(1)).sum()
+        let delays = arguments.filter(|(name, _)| name == "delay").map(|(_, value)| value.parse().unwrap_or(1));
+        delays.fold(0, u64::saturating_add)
     };
     node.methods.iter().map(delay_s).max().unwrap_or(0)
 }
