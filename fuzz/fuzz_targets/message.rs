@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use sim::nonsense::{Listener, deliver, listeners};
+use sim::pieces::Pieces;
 
 static LISTENERS: LazyLock<Vec<Listener>> = LazyLock::new(listeners);
 
@@ -12,3 +13,5 @@ static LISTENERS: LazyLock<Vec<Listener>> = LazyLock::new(listeners);
 fuzz_target!(init: LazyLock::force(&LISTENERS), |bytes: &[u8]| {
     deliver(&LISTENERS, bytes);
 });
+
+fuzz::mutator!(Pieces::collect(&parsers::files("fuzz/corpus/message", ""), &[]));

@@ -14,9 +14,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::{packages, run};
 
 /// The instrumentation that libFuzzer reads. The parsers have no unsafe code, so they need no sanitizer.
+/// Tracing comparisons would take half of the time, and the targets take their keywords from the sources instead.
 const FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
-    -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
-    -Cllvm-args=-sanitizer-coverage-trace-compares";
+    -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table";
 const OPTIONS: [&str; 4] = ["-max_len=8192", "-timeout=60", "-rss_limit_mb=2048", "-print_final_stats=1"];
 
 #[derive(Args)]

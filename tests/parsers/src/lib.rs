@@ -14,6 +14,7 @@ mod values;
 use std::path::Path;
 
 use sim::nonsense::spoil;
+use sim::pieces::{Pieces, literals};
 use sim::rng::Rng;
 
 /// A parser and the texts to try it with.
@@ -26,36 +27,89 @@ pub struct Parser {
     samples: fn() -> Vec<String>,
     /// A text with the given number of parts. Ten times the parts may take about ten times the work.
     pub large: fn(usize) -> String,
+    /// Files and folders of the repository with the parser and its tests.
+    sources: &'static [&'static str],
 }
 
 /// All parsers.
 pub const PARSERS: [Parser; 11] = [
-    Parser { name: "cluster-conf", check: conf::check, samples: conf::samples, large: conf::large },
-    Parser { name: "corosync-conf", check: conf::check_digest, samples: conf::corosync_samples, large: conf::large },
-    Parser { name: "heartbeat", check: heartbeat::check, samples: heartbeat::samples, large: heartbeat::large },
-    Parser { name: "ldirectord", check: ldirectord::check, samples: ldirectord::samples, large: ldirectord::large },
+    Parser {
+        name: "cluster-conf",
+        check: conf::check,
+        samples: conf::samples,
+        large: conf::large,
+        sources: &["shared/src/conf", "shared/src/agents", "shared/tests/it"],
+    },
+    Parser {
+        name: "corosync-conf",
+        check: conf::check_digest,
+        samples: conf::corosync_samples,
+        large: conf::large,
+        sources: &["shared/src/conf/corosync.rs"],
+    },
+    Parser {
+        name: "heartbeat",
+        check: heartbeat::check,
+        samples: heartbeat::samples,
+        large: heartbeat::large,
+        sources: &["shared/src/heartbeat", "shared/tests/it/heartbeat.rs"],
+    },
+    Parser {
+        name: "ldirectord",
+        check: ldirectord::check,
+        samples: ldirectord::samples,
+        large: ldirectord::large,
+        sources: &["shared/src/heartbeat/ldirectord"],
+    },
     Parser {
         name: "agent-metadata",
         check: lines::check_metadata,
         samples: lines::metadata,
         large: lines::large_metadata,
+        sources: &["shared/src/agents/metadata", "shared/tests/it/metadata.rs"],
     },
     Parser {
         name: "ricci-message",
         check: lines::check_message,
         samples: lines::messages,
         large: lines::large_message,
+        sources: &["ricci/src/agent/legacy"],
     },
-    Parser { name: "program-output", check: lines::check_output, samples: lines::outputs, large: lines::large_output },
+    Parser {
+        name: "program-output",
+        check: lines::check_output,
+        samples: lines::outputs,
+        large: lines::large_output,
+        sources: &["ricci/src/agent/log.rs", "ricci/src/rgmanager/systemd.rs", "ricci/src/rgmanager/notice"],
+    },
     Parser {
         name: "socket-line",
         check: lines::check_socket,
         samples: lines::socket_lines,
         large: lines::large_socket,
+        sources: &["shared/src/socket.rs", "shared/src/status.rs", "shared/src/why.rs"],
     },
-    Parser { name: "secret-marks", check: secrets::check, samples: conf::samples, large: secrets::large },
-    Parser { name: "kernel-tables", check: kernel::check, samples: kernel::samples, large: kernel::large },
-    Parser { name: "values", check: values::check, samples: values::samples, large: values::large },
+    Parser {
+        name: "secret-marks",
+        check: secrets::check,
+        samples: conf::samples,
+        large: secrets::large,
+        sources: &["luci/src/secrets.rs", "shared/src/conf/secret.rs"],
+    },
+    Parser {
+        name: "kernel-tables",
+        check: kernel::check,
+        samples: kernel::samples,
+        large: kernel::large,
+        sources: &["shared/src/storage/drbd", "shared/src/balancer/table.rs"],
+    },
+    Parser {
+        name: "values",
+        check: values::check,
+        samples: values::samples,
+        large: values::large,
+        sources: &["shared/src/conf/duration.rs", "shared/src/agents/footprint.rs", "shared/src/conf/sealed.rs"],
+    },
 ];
 
 /// Tokens that are significant to at least one parser.
@@ -90,22 +144,34 @@ pub const WORDS: [&str; 28] = [
     "99999999999999999999",
 ];
 
-/// Feeds fuzzer input to the named parser.
-pub fn check(name: &str, bytes: &[u8]) {
-    if let Some(parser) = PARSERS.iter().find(|parser| parser.name == name) {
-        (parser.check)(&String::from_utf8_lossy(bytes));
-    }
-}
-
 impl Parser {
+    /// The parser with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        PARSERS.into_iter().find(|parser| parser.name == name)
+    }
+
+    /// The pieces of the samples. A seeded test uses only these, so that other changes of the code keep its texts.
+    pub fn pieces(&self) -> Pieces {
+        Pieces::collect(&(self.samples)(), &[])
+    }
+
+    /// The pieces of the samples and of the string literals in the sources.
+    pub fn all_pieces(&self) -> Pieces {
+        Pieces::collect(&(self.samples)(), &literals(self.sources))
+    }
+
     /// The valid samples, which must exist.
     pub fn samples(&self) -> Vec<Vec<u8>> {
         (self.samples)().into_iter().map(String::into_bytes).collect()
     }
 }
 
-/// A sample with random damage.
-pub fn damage(rng: &mut Rng, samples: &[Vec<u8>]) -> String {
+/// A sample with random damage to its bytes or its pieces.
+pub fn damage(rng: &mut Rng, samples: &[Vec<u8>], pieces: &Pieces) -> String {
+    if rng.chance(500) {
+        let sample = String::from_utf8_lossy(&samples[rng.index(samples.len())]).into_owned();
+        return (0..=rng.below(4)).fold(sample, |text, _| pieces.change(rng, &text));
+    }
     let mut text = String::from_utf8_lossy(&spoil(rng, samples)).into_owned();
     for _ in 0..rng.below(4) {
         let at = text.floor_char_boundary(rng.index(text.len() + 1));
@@ -115,11 +181,23 @@ pub fn damage(rng: &mut Rng, samples: &[Vec<u8>]) -> String {
 }
 
 /// The text files of a folder of the repository, in the order of their names.
-fn files(folder: &str, ending: &str) -> Vec<String> {
+pub fn files(folder: &str, ending: &str) -> Vec<String> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder);
     let mut paths: Vec<_> =
         std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.to_string_lossy().ends_with(ending));
     paths.sort();
     paths.iter().filter_map(|path| std::fs::read_to_string(path).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_sources_exist() {
+        for path in PARSERS.iter().flat_map(|parser| parser.sources) {
+            assert!(!literals(&[path]).is_empty(), "{path}");
+        }
+    }
 }

@@ -63,10 +63,11 @@ fn main() -> anyhow::Result<()> {
 
 /// A folder for each parser, and `words` as a dictionary of libFuzzer.
 fn write_samples(folder: &Path) -> anyhow::Result<()> {
-    for parser in PARSERS {
-        let corpus = folder.join(parser.name);
+    let running = ("running-conf", sim::any_conf::samples().into_iter().map(String::into_bytes).collect());
+    for (name, samples) in PARSERS.iter().map(|parser| (parser.name, parser.samples())).chain([running]) {
+        let corpus = folder.join(name);
         fs::create_dir_all(&corpus)?;
-        for (number, sample) in parser.samples().iter().enumerate() {
+        for (number, sample) in samples.iter().enumerate() {
             fs::write(corpus.join(format!("sample-{number}")), sample)?;
         }
     }
@@ -77,9 +78,9 @@ fn write_samples(folder: &Path) -> anyhow::Result<()> {
 /// How many texts were tried, and the first that violated a property.
 fn run(parser: &Parser, time: Duration, seed: u64) -> (u64, Option<String>) {
     let (samples, mut rng, begun) = (parser.samples(), Rng::new(seed), Instant::now());
-    let mut texts = 0;
+    let (pieces, mut texts) = (parser.all_pieces(), 0);
     while begun.elapsed() < time {
-        let text = damage(&mut rng, &samples);
+        let text = damage(&mut rng, &samples, &pieces);
         texts += 1;
         if catch_unwind(|| (parser.check)(&text)).is_err() {
             return (texts, Some(text));

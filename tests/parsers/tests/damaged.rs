@@ -4,7 +4,7 @@ use parsers::{PARSERS, damage};
 use sim::rng::Rng;
 
 /// Some seconds for all parsers together.
-const TEXTS: usize = 400;
+const TEXTS: usize = 800;
 
 #[test]
 fn every_parser_survives_damaged_text_and_reads_back_what_was_written() {
@@ -18,9 +18,9 @@ fn every_parser_survives_damaged_text_and_reads_back_what_was_written() {
         for sample in &samples {
             (parser.check)(&String::from_utf8_lossy(sample));
         }
-        let mut rng = Rng::new(17);
+        let (pieces, mut rng) = (parser.pieces(), Rng::new(17));
         for _ in 0..TEXTS {
-            (parser.check)(&damage(&mut rng, &samples));
+            (parser.check)(&damage(&mut rng, &samples, &pieces));
         }
     }
 }

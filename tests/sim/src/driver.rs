@@ -291,7 +291,7 @@ impl Sim {
         let effect = !lies && !fails || (!broken && wrong.is_none() && self.rng.chance(300));
         // The agent itself waits for the delay that its device has.
         let delays = method.devices.iter().flat_map(|device| &device.arguments).filter(|(key, _)| key == "delay");
-        let delay: u64 = delays.filter_map(|(_, value)| value.parse::<u64>().ok()).sum();
+        let delay: u64 = delays.filter_map(|(_, value)| value.parse::<u32>().ok()).map(u64::from).sum();
         let duration = delay * 1000 + self.rng.between(self.params.fence_ms);
         self.note(|| {
             format!(

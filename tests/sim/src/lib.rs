@@ -4,9 +4,10 @@
 //! `driver` (the daemon's loop, pure), `targets` (connectivity targets), `faults` and `operator` (faults and requests),
 //! `invariants` and `goal` (checks at every step and at the end), `told` (checks of status output), `rogue` and `laws`
 //! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
-//! transcripts), `meter` (CPU time of the engines).
+//! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
+pub mod any_conf;
 pub mod conf;
 pub mod cpg;
 mod driver;
@@ -18,6 +19,7 @@ pub mod meter;
 pub mod nonsense;
 mod operator;
 pub mod params;
+pub mod pieces;
 pub mod quorum;
 pub mod random;
 pub mod rng;

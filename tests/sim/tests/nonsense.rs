@@ -1,6 +1,6 @@
 //! Group messages can be invalid because of a bug, another release or another program in the group.
 //! `fuzz/corpus/message` has a sample of every message kind. This test delivers the samples and their mutations to
-//! members on stable Rust; `cargo fuzz` does the same indefinitely on nightly.
+//! members; `cargo xtask fuzz` does the same for longer.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 

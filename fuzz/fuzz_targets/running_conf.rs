@@ -1,0 +1,12 @@
+//! Runs every cluster.conf that the checks accept on simulated nodes.
+#![no_main]
+
+use sim::any_conf::{run, samples};
+use sim::pieces::{Pieces, literals};
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    // The length selects the faults, so that a small change keeps them.
+    run(&String::from_utf8_lossy(bytes), bytes.len() as u64 / 16);
+});
+
+fuzz::mutator!(Pieces::collect(&samples(), &literals(&["shared/src/conf", "shared/src/agents", "shared/tests/it"])));
