@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-use shared::conf::sealed::referred;
+use shared::conf::secret;
 pub use shared::conf::secret::{MASK, is_secret};
 
 /// Prefix of every mark.
@@ -106,40 +106,23 @@ fn owner(tag: &str) -> Option<&str> {
 
 /// The values of all secret attributes, including those in comments and malformed XML.
 fn find(text: &str) -> Vec<Found> {
-    let bytes = text.as_bytes();
     let mut tags = Tags::new(text);
     let mut found = Vec::new();
-    let mut at = 0;
-    while let Some(offset) = text[at..].find('=') {
-        let equals = at + offset;
-        let before = text[at..equals].trim_end();
-        at = equals + 1;
-        let is_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | ':' | '.');
-        let name = &before[before.trim_end_matches(is_name).len()..];
-        let value_at = at + (text[at..].len() - text[at..].trim_start().len());
-        let Some(quote) = bytes.get(value_at).copied().filter(|byte| matches!(byte, b'"' | b'\'')) else { continue };
-        if !is_secret(name) {
-            continue;
-        }
-        let start = value_at + 1;
-        let end = text[start..].find(char::from(quote)).map_or(text.len(), |length| start + length);
-        // A reference is not itself secret; users may see and move it.
-        if end > start && referred(&text[start..end]).is_none() {
-            let loose = !tags.read_to(value_at);
-            let spot = Spot { tag: tags.tag.clone(), attribute: name.to_owned(), loose };
-            found.push(Found { span: start..end, spot, owner: tags.owner.clone() });
-            // Brackets and quotes in a secret must not count, because its mark has none.
-            tags.read_to(start);
-            tags.at = end;
-        }
-        at = end;
+    for (name, span) in secret::find(text).into_iter().filter(|(_, span)| !span.is_empty()) {
+        let loose = !tags.read_to(span.start - 1);
+        let spot = Spot { tag: tags.tag.clone(), attribute: name.to_owned(), loose };
+        // Brackets and quotes in a secret must not count, because its mark has none.
+        tags.read_to(span.start);
+        tags.at = span.end;
+        found.push(Found { span, spot, owner: tags.owner.clone() });
     }
     found
 }
 
 /// The mark of each secret: its name, and a number if several have the same one.
 fn marks(found: &[Found]) -> Vec<String> {
-    let name = |found: &Found| format!("{}.{}", found.owner, found.spot.attribute);
+    // A mark can be in a comment, where XML forbids two hyphens.
+    let name = |found: &Found| format!("{}.{}", found.owner, found.spot.attribute).replace("--", "_");
     let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
     for one in found {
         counts.entry(name(one)).or_default().1 += 1;

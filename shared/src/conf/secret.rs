@@ -3,7 +3,9 @@
 //! Used by diffs and all other code that displays attributes of fence devices or resources.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
+use super::Document;
 use super::sealed::referred;
 
 /// The placeholder for a secret.
@@ -42,32 +44,63 @@ pub(super) fn mask_pair(old: &str, new: &str) -> (String, String) {
     (masked_old, mask(new, |secret| if known.contains(secret) { MASK } else { MASK_CHANGED }))
 }
 
-/// Scans the text instead of the tree, so that unparsed parts are covered too.
 fn mask(text: &str, mut mask_for: impl FnMut(&str) -> &'static str) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(equals) = rest.find('=') {
-        let (before, after) = rest.split_at(equals + 1);
-        out.push_str(before);
-        rest = after;
-        let name = before[..equals].trim_end().rsplit(|c: char| !is_name_char(c)).next().unwrap_or_default();
-        let value = after.trim_start();
-        let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'')) else { continue };
-        if !is_secret(name) {
-            continue;
-        }
-        let start = after.len() - value.len() + 1;
-        // Truncated secrets must be masked too.
-        let end = after[start..].find(quote).map_or(after.len(), |length| start + length);
-        if referred(&after[start..end]).is_some() {
-            continue;
-        }
-        out.push_str(&after[..start]);
-        out.push_str(mask_for(&after[start..end]));
-        rest = &after[end..];
+    let (mut out, mut from) = (String::with_capacity(text.len()), 0);
+    for (_, value) in find(text) {
+        out.push_str(&text[from..value.start]);
+        from = value.end;
+        out.push_str(mask_for(&text[value]));
     }
-    out.push_str(rest);
-    out
+    out + &text[from..]
+}
+
+/// The name of each secret attribute and the place of its value, without references. Scans the text instead of the
+/// tree, so that comments and malformed parts are covered too.
+pub fn find(text: &str) -> Vec<(&str, Range<usize>)> {
+    let limits = if Document::parse(text).0.is_well_formed() { limits(text) } else { Vec::new() };
+    let (mut found, mut at) = (Vec::new(), 0);
+    for limit in limits.into_iter().chain([text.len()]) {
+        let part = &text[..limit];
+        while let Some((before, after)) = part[at..].split_once('=') {
+            at = limit - after.len();
+            let name = before.trim_end().rsplit(|c: char| !is_name_char(c)).next().unwrap_or_default();
+            let value = after.trim_start();
+            let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'') && is_secret(name)) else {
+                continue;
+            };
+            let start = limit - value.len() + 1;
+            // Truncated secrets must be masked too.
+            at = part[start..].find(quote).map_or(limit, |length| start + length);
+            if referred(&part[start..at]).is_none() {
+                found.push((name, start..at));
+            }
+        }
+        at = limit;
+    }
+    found
+}
+
+/// Where the values, comments and texts of well-formed XML end. What only resembles a secret must end there too, or it
+/// would take the opening quote of the next real secret: `options="--password=" passwd="x"`.
+fn limits(text: &str) -> Vec<usize> {
+    let next = |from: usize, end: &str| text[from..].find(end).map(|length| from + length);
+    let (mut limits, mut at) = (Vec::new(), 0);
+    while let Some(start) = next(at, "<") {
+        limits.push(start);
+        at = start + 1;
+        let mut others = [("<!--", "-->"), ("<![CDATA[", "]]>"), ("<?", "?>")].into_iter();
+        if let Some((open, close)) = others.find(|(open, _)| text[start..].starts_with(open)) {
+            at = next(start + open.len(), close).unwrap_or(text.len());
+            limits.push(at);
+            continue;
+        }
+        while let Some((length, quote @ ("\"" | "'"))) = text[at..].match_indices(['"', '\'', '<', '>']).next() {
+            let Some(end) = next(at + length + 1, quote) else { return limits };
+            limits.push(end);
+            at = end + 1;
+        }
+    }
+    limits
 }
 
 fn is_name_char(c: char) -> bool {
@@ -90,6 +123,10 @@ mod tests {
             ("<d passwd='secret:bmc1.passwd.1' p='x'/>", "<d passwd='secret:bmc1.passwd.1' p='x'/>"),
             ("<d passwd='secret:not a name'/>", "<d passwd='(secret)'/>"),
             ("<d community='' a='='/>", "<d community='(secret)' a='='/>"),
+            ("<d options='--password=' passwd='x'/>", "<d options='--password=' passwd='(secret)'/>"),
+            ("<!--key='--><d passwd='x'/>", "<!--key='(secret)--><d passwd='(secret)'/>"),
+            ("<c>key='y<d passwd='x'/></c>", "<c>key='(secret)<d passwd='(secret)'/></c>"),
+            ("<d a=\"key='y\" passwd=\"it's\"/>", "<d a=\"key='(secret)\" passwd=\"(secret)\"/>"),
         ] {
             assert_eq!(mask_text(text), expected);
         }

@@ -1,13 +1,20 @@
 //! cluster.conf, and the corosync.conf generated from it.
 
 use std::fmt::Write as _;
+use std::sync::LazyLock;
 
 use shared::conf::corosync::{RenderOptions, digest_of, render_corosync_conf};
+use shared::conf::delta::Delta;
+use shared::conf::diff::diff;
 use shared::conf::model::Conf;
 use shared::conf::{judge, load, load_view, secret};
 
 /// corosync reads lines up to this length.
 const COROSYNC_LINE_MAX: usize = 511;
+
+static OTHER: LazyLock<Conf> = LazyLock::new(|| {
+    load_view(&crate::files("tests/fixtures/conf", "three-node-nested.conf").concat()).expect("the sample is valid")
+});
 
 pub(crate) fn samples() -> Vec<String> {
     crate::files("tests/fixtures/conf", ".conf")
@@ -21,6 +28,19 @@ pub(crate) fn check(text: &str) {
     secret::mask_text(text);
     if let Some(conf) = &loaded.conf {
         check_corosync_conf(&corosync_conf(conf));
+        check_comparisons(conf, !loaded.has_errors());
+    }
+}
+
+/// luci compares any draft with the active version, even one with errors.
+fn check_comparisons(conf: &Conf, is_valid: bool) {
+    if is_valid {
+        assert_eq!(diff(conf, conf), []);
+        assert!(Delta::between(conf, conf).is_empty());
+    }
+    for (old, new) in [(conf, &*OTHER), (&*OTHER, conf)] {
+        diff(old, new);
+        Delta::between(old, new);
     }
 }
 

@@ -92,9 +92,9 @@ pub const PARSERS: [Parser; 11] = [
     Parser {
         name: "secret-marks",
         check: secrets::check,
-        samples: conf::samples,
+        samples: secrets::samples,
         large: secrets::large,
-        sources: &["luci/src/secrets.rs", "shared/src/conf/secret.rs"],
+        sources: &["luci/src/secrets.rs", "shared/src/conf", "shared/src/agents"],
     },
     Parser {
         name: "kernel-tables",
