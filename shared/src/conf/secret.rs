@@ -64,6 +64,8 @@ pub fn find(text: &str) -> Vec<(&str, Range<usize>)> {
         while let Some((before, after)) = part[at..].split_once('=') {
             at = limit - after.len();
             let name = before.trim_end().rsplit(|c: char| !is_name_char(c)).next().unwrap_or_default();
+            // The hyphens of a comment or an option.
+            let name = name.trim_start_matches('-');
             let value = after.trim_start();
             let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'') && is_secret(name)) else {
                 continue;
