@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::diff::by_key;
 use super::model::{Conf, Resource, Service};
 use crate::agents::mapping;
 use crate::ids::{DomainName, ResourceName, ServiceName};
@@ -104,8 +105,9 @@ struct Marks {
 
 impl Marks {
     fn compare(&mut self, old: &[Resource], new: &[Resource]) {
+        let (earlier, later) = (by_key(old, |resource| &resource.name), by_key(new, |resource| &resource.name));
         for before in old {
-            let after = new.iter().find(|after| after.name == before.name);
+            let after = later.get(&before.name).copied();
             match after.map(|after| (after, run_changes(before, after))) {
                 Some((after, RunChange::None)) => self.compare(&before.children, &after.children),
                 Some((after, RunChange::Reconfigure)) => {
@@ -119,7 +121,7 @@ impl Marks {
                 None => take_subtree(before, &mut self.stop),
             }
         }
-        for after in new.iter().filter(|after| old.iter().all(|before| before.name != after.name)) {
+        for after in new.iter().filter(|after| !earlier.contains_key(&after.name)) {
             take_subtree(after, &mut self.start);
         }
     }
@@ -181,9 +183,9 @@ impl Delta {
             })
             .collect();
         services.extend(old.services.iter().filter(|before| new.service(&before.name).is_none()).map(removed));
-        let mut domains: Vec<DomainName> = Vec::new();
+        let (mut domains, mut seen) = (Vec::new(), BTreeSet::new());
         for domain in new.domains.iter().chain(&old.domains) {
-            if old.domain(&domain.name) != new.domain(&domain.name) && !domains.contains(&domain.name) {
+            if seen.insert(&domain.name) && old.domain(&domain.name) != new.domain(&domain.name) {
                 domains.push(domain.name.clone());
             }
         }

@@ -114,16 +114,26 @@ impl Changes {
         inside: impl Fn(&mut Self, &str, &T, &T),
     ) {
         let subject = |one: &T| format!("{what} {}", name(one)).trim_start().to_owned();
-        for gone in old.iter().filter(|one| !new.iter().any(|other| name(other) == name(one))) {
+        let (earlier, later) = (by_key(old, &name), by_key(new, &name));
+        for gone in old.iter().filter(|one| !later.contains_key(&name(one))) {
             self.push(ChangeKind::Removed, &subject(gone), String::new());
         }
         for after in new {
-            match old.iter().find(|before| name(before) == name(after)) {
+            match earlier.get(&name(after)) {
                 Some(before) => inside(self, &subject(after), before, after),
                 None => self.push(ChangeKind::Added, &subject(after), String::new()),
             }
         }
     }
+}
+
+/// The first item with each key, so that matching two lists does not take quadratic time.
+pub(super) fn by_key<'a, T, K: Ord>(items: &'a [T], key: impl Fn(&'a T) -> K) -> BTreeMap<K, &'a T> {
+    let mut found = BTreeMap::new();
+    for item in items {
+        found.entry(key(item)).or_insert(item);
+    }
+    found
 }
 
 fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
@@ -173,8 +183,9 @@ fn diff_node(changes: &mut Changes, subject: &str, old: &Node, new: &Node) {
         let text = |names: String| if names.is_empty() { "none".to_owned() } else { names };
         changes.compare(subject, "fence methods", &text(before), &text(after));
     }
+    let earlier = by_key(&old.methods, |method| &method.name);
     for method in &new.methods {
-        let Some(before) = old.methods.iter().find(|before| before.name == method.name) else { continue };
+        let Some(before) = earlier.get(&method.name) else { continue };
         let devices = |method: &FenceMethod| {
             method.devices.iter().map(|instance| instance.device.clone()).collect::<Vec<_>>().join(", ")
         };
@@ -211,13 +222,14 @@ fn diff_domain(changes: &mut Changes, subject: &str, old: &Domain, new: &Domain)
     changes.compare_switch(subject, "ordered", old.ordered, new.ordered);
     changes.compare_switch(subject, "restricted", old.restricted, new.restricted);
     changes.compare_switch(subject, "nofailback", old.nofailback, new.nofailback);
+    let (earlier, later) = (by_key(&old.nodes, |(name, _)| name), by_key(&new.nodes, |(name, _)| name));
     for (name, priority) in &new.nodes {
-        match old.nodes.iter().find(|(before, _)| before == name) {
+        match earlier.get(name) {
             None => changes.push(ChangeKind::Changed, subject, format!("node {name} added")),
             Some((_, before)) => changes.compare(subject, &format!("priority of node {name}"), before, priority),
         }
     }
-    for (name, _) in old.nodes.iter().filter(|(name, _)| !new.nodes.iter().any(|(after, _)| after == name)) {
+    for (name, _) in old.nodes.iter().filter(|(name, _)| !later.contains_key(name)) {
         changes.push(ChangeKind::Changed, subject, format!("node {name} removed"));
     }
 }
@@ -242,11 +254,12 @@ fn diff_service(changes: &mut Changes, subject: &str, old: &Service, new: &Servi
     };
     changes.compare(subject, "connectivity targets", &targets(old), &targets(new));
     let (before, after) = (flatten(&old.tree), flatten(&new.tree));
-    for (path, _) in before.iter().filter(|(path, _)| !after.iter().any(|(other, _)| other == path)) {
+    let (in_old, in_new) = (by_key(&before, |(path, _)| path), by_key(&after, |(path, _)| path));
+    for (path, _) in before.iter().filter(|(path, _)| !in_new.contains_key(path)) {
         changes.push(ChangeKind::Changed, subject, format!("resource {path} removed"));
     }
     for (path, resource) in &after {
-        let Some((_, earlier)) = before.iter().find(|(other, _)| other == path) else {
+        let Some((_, earlier)) = in_old.get(path) else {
             changes.push(ChangeKind::Changed, subject, format!("resource {path} added"));
             continue;
         };
@@ -264,8 +277,8 @@ fn diff_service(changes: &mut Changes, subject: &str, old: &Service, new: &Servi
     }
     let order = |list: &[(String, &Resource)]| list.iter().map(|(path, _)| path.clone()).collect::<Vec<_>>();
     let (mut before_order, mut after_order) = (order(&before), order(&after));
-    before_order.retain(|path| after.iter().any(|(other, _)| other == path));
-    after_order.retain(|path| before.iter().any(|(other, _)| other == path));
+    before_order.retain(|path| in_new.contains_key(path));
+    after_order.retain(|path| in_old.contains_key(path));
     if before_order != after_order {
         changes.push(ChangeKind::Changed, subject, "resource order changed".to_owned());
     }

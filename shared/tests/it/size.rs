@@ -1,5 +1,5 @@
-//! Reading and checking a cluster.conf takes linear time even for invalid input, because viewers can submit any text
-//! for checking.
+//! Reading, checking and comparing a cluster.conf takes linear time even for invalid input, because viewers can submit
+//! any text for checking.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -30,6 +30,10 @@ fn checking_takes_seconds_for_the_largest_file_whatever_is_wrong_with_it() {
             "a chain of dependencies",
             file("<rm>", |n| format!("<service name='s{n}' depend='service:s{}'/>", n + 1), "</rm>"),
         ),
+        (
+            "resources of one service",
+            file("<rm><service name='s'>", |n| format!("<script name='s{n}' file='/x{n}'/>"), "</service></rm>"),
+        ),
         ("definitions", file(resources, |n| format!("<script name='s{n}' file='/x{n}'/>"), "</resources></rm>")),
         (
             "one resource used again and again",
@@ -59,6 +63,9 @@ fn checking_takes_seconds_for_the_largest_file_whatever_is_wrong_with_it() {
         let loaded = shared::conf::load(&text);
         assert!(loaded.document.is_well_formed(), "{what}: {:?}", loaded.findings.first());
         shared::conf::judge::questions(&loaded, None);
+        let conf = loaded.conf.unwrap();
+        shared::conf::diff::diff(&conf, &conf);
+        shared::conf::delta::Delta::between(&conf, &conf);
         assert!(begun.elapsed() < LONGEST, "{what} took {:?}", begun.elapsed());
     }
 }

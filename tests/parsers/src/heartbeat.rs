@@ -1,7 +1,7 @@
 //! The files of Heartbeat. One text holds a whole folder, so that files that refer to each other are damaged together.
 
 use shared::conf::Document;
-use shared::heartbeat::{Folder, decode, import};
+use shared::heartbeat::{Folder, GROUPS_MAX, decode, import};
 
 /// The files in the order of a text, and the character between them.
 const FILES: [&str; 5] = ["ha.cf", "haresources", "authkeys", "ldirectord.cf", "cib.xml"];
@@ -48,7 +48,8 @@ pub(crate) fn check(text: &str) {
 }
 
 pub(crate) fn large(parts: usize) -> String {
-    let groups = (0..parts).map(|part| format!("a script{part}::x 10.0.{}.{}\n", part >> 8 & 255, part & 255));
+    // 1,000 parts are as many groups as an import accepts.
+    let groups = (0..parts * GROUPS_MAX / 1000).map(|group| format!("a script{group}::x 10.0.0.{}\n", group + 1));
     [HA_CF, &groups.collect::<String>()].join(SEPARATOR)
 }
 
