@@ -95,12 +95,13 @@ impl Reader<'_> {
         let Some(list) = document.child(root, "parameters") else { return Vec::new() };
         let mut parameters: Vec<Parameter> = Vec::new();
         let mut replaces: BTreeMap<String, String> = BTreeMap::new();
+        let mut seen = BTreeSet::new();
         for id in document.children_named(list, "parameter") {
             let Some(name) = self.attribute(id, "name") else {
                 self.remark(None, "a parameter without a name is ignored");
                 continue;
             };
-            if parameters.iter().any(|known| known.name == name) {
+            if !seen.insert(name.clone()) {
                 self.remark(Some(&name), "it is listed twice; the first one is used");
                 continue;
             }
