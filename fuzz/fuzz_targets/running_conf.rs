@@ -1,4 +1,4 @@
-//! Runs every cluster.conf that the checks accept on simulated nodes.
+//! Runs valid configurations on simulated nodes (`sim::any_conf`).
 #![no_main]
 
 use sim::any_conf::{run, samples};

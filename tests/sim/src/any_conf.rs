@@ -1,5 +1,5 @@
-//! Runs any cluster.conf that the checks accept. Whatever its values are, no member may panic or flood the group, and
-//! the invariants must hold. Used by `tests/any_conf.rs` and by the fuzz target `running-conf`.
+//! Runs a valid cluster.conf whose nodes the simulator can model. Whatever its values are, no member may panic or flood
+//! the group, and the invariants must hold. Used by `tests/any_conf.rs` and by the fuzz target `running-conf`.
 
 use engine::law;
 use shared::conf::model::Conf;
