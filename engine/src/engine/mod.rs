@@ -91,11 +91,11 @@ pub struct Engine {
     pub(crate) runner: Runner,
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
     /// When a node was last found off, unless it has joined since.
-    found_off: BTreeMap<NodeId, Time>,
+    pub(crate) found_off: BTreeMap<NodeId, Time>,
     /// As of the last event; `None`: not joined, or every service must be examined.
     conditions: Option<Conditions>,
     agenda: Agenda,
-    pending_decisions: PendingDecisions,
+    pub(crate) pending_decisions: PendingDecisions,
     /// When the policy must run again even if no event occurs.
     plan_at: Option<Time>,
     /// Fencing attempts of this node, and whether they are still running. Kept until the state contains their result.

@@ -14,7 +14,9 @@ use shared::text::ServiceState;
 use crate::engine::Engine;
 use crate::engine::progress::Stage;
 use crate::event::LeftReason;
+use crate::policy::fencing::due;
 use crate::policy::obstacles::{no_place, obstacle};
+use crate::policy::plan::Local;
 use crate::runner::assignment::QuorumHere;
 use crate::state::copies::CopyState;
 use crate::state::copy_tasks::is_in_domain;
@@ -145,8 +147,11 @@ impl Engine {
         });
         let member = if self.in_grace(id) && !lost.victim { Membership::Grace } else { Membership::Lost };
         let advice = fencing_advice(&name, member, step, lost.last.as_ref()).text();
+        let since = lost.since.or(self.losses.get(&id).map(|loss| loss.at)).unwrap_or_default();
+        let waits = matches!(step, FencingStep::Waiting | FencingStep::Unwitnessed);
         FencingStatus {
-            since: lost.since.or(self.losses.get(&id).map(|loss| loss.at)).unwrap_or_default(),
+            since,
+            next_attempt_at: waits.then(|| self.fencing_due(id, lost, since)).flatten(),
             attempt: lost.attempt,
             step,
             by: lost.running.map(|(by, _)| self.name_of(by)),
@@ -154,6 +159,23 @@ impl Engine {
             last: lost.last.clone(),
             advice,
         }
+    }
+
+    /// The end of the policy's delay. It is computed as of the loss, so that the status does not change with the time.
+    fn fencing_due(&self, id: NodeId, lost: &Lost, since: Time) -> Option<Time> {
+        let (state, conf) = (self.replicated()?, self.conf()?);
+        let local = Local {
+            now: since,
+            losses: &self.losses,
+            found_off: &self.found_off,
+            pending_decisions: &self.pending_decisions,
+            ring: &self.ring.members,
+            service_link_works: self.serves_clients(),
+            reachability: &self.connectivity.members,
+        };
+        let methods = conf.node_by_id(id)?.methods.len();
+        let latest = lost.last.as_ref().map_or(since, |last| last.at);
+        due(state, conf, &local, id, lost, methods).filter(|at| methods > 0 && *at > latest)
     }
 
     pub(crate) fn services(&self, state: &Replicated, conf: &Conf) -> Vec<ServiceStatus> {

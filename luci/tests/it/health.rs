@@ -104,7 +104,16 @@ async fn refused_login_is_not_repeated_and_a_new_password_is_tried_at_once() {
 async fn devices_are_left_alone_while_a_node_is_fenced() {
     let mut stage = cluster().await;
     let (since, step) = (crate::fake::now(), FencingStep::Running);
-    let fencing = FencingStatus { since, attempt: 1, step, by: None, method: None, last: None, advice: String::new() };
+    let fencing = FencingStatus {
+        since,
+        next_attempt_at: None,
+        attempt: 1,
+        step,
+        by: None,
+        method: None,
+        last: None,
+        advice: String::new(),
+    };
     stage.fake.change(|world| {
         world.fencing.insert("node2".into(), fencing);
         world.fence_tests.clear();

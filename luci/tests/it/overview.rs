@@ -61,6 +61,7 @@ fn lose_node3(fake: &Fake) {
     };
     let fencing = FencingStatus {
         since: now(),
+        next_attempt_at: None,
         attempt: 3,
         step: FencingStep::Waiting,
         by: Some("node1".into()),

@@ -21,6 +21,9 @@ pub struct FencingStatus {
     pub method: Option<String>,
     /// Result of the last completed attempt.
     pub last: Option<FenceAttempt>,
+    /// When the delay before the next attempt ends, by the clock of the reporting member. Absent without a delay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_attempt_at: Option<Time>,
     /// What the administrator can do, in one sentence.
     pub advice: String,
 }

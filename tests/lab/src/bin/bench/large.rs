@@ -65,6 +65,7 @@ fn with_hanging_fence(mut status: ClusterStatus) -> ClusterStatus {
         (node.online, node.member) = (false, Membership::Victim);
         node.fencing = Some(FencingStatus {
             since: AT,
+            next_attempt_at: None,
             attempt: 1,
             step: FencingStep::Running,
             by: Some(NodeName(node_name(1))),
