@@ -1,6 +1,6 @@
 //! The list of clusters, with bulk actions; create, add and remove a cluster.
 
-use axum::extract::{Path, Query, State};
+use axum::extract::{Query, State};
 use axum::response::Redirect;
 use futures_util::future::join_all;
 use serde::Deserialize;
@@ -129,8 +129,8 @@ pub(super) async fn add(State(app): State<App>, Posted { who, fields }: Posted) 
     respond(&app, who, next, form).await
 }
 
-async fn remove_page(app: &App, who: Who, name: &str, error: Option<Text>) -> Result<ConfirmPage, PageError> {
-    let cluster = app.cluster(name).await?;
+async fn remove_page(app: &App, who: Who, cluster: &Cluster, error: Option<Text>) -> Result<ConfirmPage, PageError> {
+    let name = &cluster.name;
     Ok(ConfirmPage {
         shell: shell(app, who, "Remove cluster", "clusters").await?,
         heading: sentence!("Remove {name} from luci", name).into(),
@@ -138,7 +138,7 @@ async fn remove_page(app: &App, who: Who, name: &str, error: Option<Text>) -> Re
             sentence!("Deletes the versions, events and requests of {name} from luci.", name).into(),
             "The cluster keeps running. You can add it again later.".into(),
         ],
-        action: at(&cluster, "/remove"),
+        action: at(cluster, "/remove"),
         button: sentence!("Remove {name} from luci", name).into(),
         danger: true,
         type_name: Some(name.to_owned()),
@@ -149,13 +149,13 @@ async fn remove_page(app: &App, who: Who, name: &str, error: Option<Text>) -> Re
     })
 }
 
-pub(super) async fn remove_form(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn remove_form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&remove_page(&app, who, &cluster, None).await?)
 }
 
 pub(super) async fn remove(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     if let error @ Some(_) = fields.name_error(&cluster.name) {
-        return render_refused(&remove_page(&app, who, &cluster.name, error).await?);
+        return render_refused(&remove_page(&app, who, &cluster, error).await?);
     }
     app.remove_cluster(&who, &cluster).await?;
     go(

@@ -1,14 +1,14 @@
 //! The diagnosis of a cluster, made anew for each request.
 
-use axum::extract::{Path, State};
+use axum::extract::State;
 
 use super::pages::{Page, cluster_shell, render, snapshot};
 use crate::app::{App, Who};
+use crate::repo::clusters::Cluster;
 use crate::views::diagnosis::DiagnosisPage;
 use crate::views::head::HeadPanel;
 
-pub(super) async fn diagnosis(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
-    let cluster = app.cluster(&cluster).await?;
+pub(super) async fn diagnosis(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&DiagnosisPage {
         diagnosis: app.diagnose(&cluster, None).await?,
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),

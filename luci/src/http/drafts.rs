@@ -1,6 +1,6 @@
 //! Drafts: create, review, update to a newer version, apply and discard.
 
-use axum::extract::{Path, State};
+use axum::extract::State;
 use shared::sentence;
 
 use super::conf::frame;
@@ -17,15 +17,14 @@ use crate::views::drafts::ReviewPage;
 use crate::views::form_errors::FormErrors;
 use crate::views::versions::FindingLine;
 
-async fn review_page(app: &App, who: Who, cluster: &str, errors: FormErrors) -> Result<ReviewPage, PageError> {
-    let cluster = app.cluster(cluster).await?;
-    let review = app.review(&who, &cluster).await?;
-    let predictions = draft_prediction(app, &who, &cluster).await?;
-    let (shell, head) = frame(app, who, &cluster, "configure").await?;
+async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ReviewPage, PageError> {
+    let review = app.review(&who, cluster).await?;
+    let predictions = draft_prediction(app, &who, cluster).await?;
+    let (shell, head) = frame(app, who, cluster, "configure").await?;
     Ok(ReviewPage {
         shell,
         head,
-        cluster: cluster.name,
+        cluster: cluster.name.clone(),
         base: review.draft.base.to_string(),
         steps: review.draft.steps.iter().map(|step| step.said()).collect(),
         rows: diff_rows(&review.before, &review.after),
@@ -38,7 +37,7 @@ async fn review_page(app: &App, who: Who, cluster: &str, errors: FormErrors) -> 
     })
 }
 
-pub(super) async fn review(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn review(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&review_page(&app, who, &cluster, FormErrors::default()).await?)
 }
 
@@ -56,7 +55,7 @@ pub(super) async fn discard(State(app): State<App>, cluster: Cluster, Posted { w
 pub(super) async fn undo(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
     let undone = app.undo_step(&who, &cluster).await;
     let next = undone.map(|message| Next::message(at(&cluster, "/draft"), sentence!("Undone: {message}", message)));
-    respond(&app, who, next, |who, errors| review_page(&app, who, &cluster.name, errors)).await
+    respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, errors)).await
 }
 
 pub(super) async fn move_on(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
@@ -73,7 +72,7 @@ pub(super) async fn move_on(State(app): State<App>, cluster: Cluster, Posted { w
             sentence!("The draft is now based on version {version}. Review it again", version),
         )
     });
-    respond(&app, who, next, |who, errors| review_page(&app, who, &cluster.name, errors)).await
+    respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, errors)).await
 }
 
 pub(super) async fn apply(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
@@ -81,5 +80,5 @@ pub(super) async fn apply(State(app): State<App>, cluster: Cluster, Posted { who
         let to = at(&cluster, &format!("/configure/versions/{}", done.version));
         Next::version(to, "Draft applied", done)
     });
-    respond(&app, who, next, |who, errors| review_page(&app, who, &cluster.name, errors)).await
+    respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, errors)).await
 }

@@ -121,12 +121,11 @@ pub(super) struct KeySentBody {
     problem: Option<String>,
 }
 
-pub(super) async fn fence_key_body(app: &App, cluster: &str) -> Result<FenceKeyBody, AppError> {
-    let row = app.cluster(cluster).await?;
-    let view = FenceKeyView { nodes: fingerprints(&snapshot(app, &row)), host: String::new() };
+pub(super) fn fence_key_body(app: &App, cluster: &Cluster) -> FenceKeyBody {
+    let view = FenceKeyView { nodes: fingerprints(&snapshot(app, cluster)), host: String::new() };
     let agree = view.agree();
     let nodes = view.nodes.into_iter().map(|(node, sha256)| FingerprintBody { node, sha256 });
-    Ok(FenceKeyBody { nodes: nodes.collect(), agree })
+    FenceKeyBody { nodes: nodes.collect(), agree }
 }
 
 pub(super) fn sent_body(sent: Vec<KeySent>) -> Vec<KeySentBody> {

@@ -29,10 +29,15 @@ pub(super) async fn standings_panel(
     Ok(StandingsPanel { root, methods: standings.iter().map(MethodLine::new).collect() })
 }
 
-async fn page(app: &App, who: Who, cluster: &str, node: &str, errors: FormErrors) -> Result<FenceTestPage, PageError> {
-    let cluster = app.cluster(cluster).await?;
-    let row = app.node(&cluster, node).await?;
-    let standings = app.method_standings(&cluster, Some(&row.name)).await?;
+async fn page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    node: &str,
+    errors: FormErrors,
+) -> Result<FenceTestPage, PageError> {
+    let row = app.node(cluster, node).await?;
+    let standings = app.method_standings(cluster, Some(&row.name)).await?;
     let conf = app.known_conf(cluster.id).await?;
     let methods = conf.as_ref().and_then(|conf| conf.node(&row.name)).map_or(&[][..], |node| &node.methods);
     let mut results = app.repo.rungs(cluster.id, node).await?;
@@ -43,27 +48,27 @@ async fn page(app: &App, who: Who, cluster: &str, node: &str, errors: FormErrors
     let mut rungs = Vec::with_capacity(results.len());
     for result in &results {
         let outdated = match methods.iter().find(|method| method.name == result.method) {
-            Some(method) => app.is_method_changed(&cluster, &digests, (&row.name, method), result.at).await?,
+            Some(method) => app.is_method_changed(cluster, &digests, (&row.name, method), result.at).await?,
             None => true,
         };
         rungs.push(RungLine::new(result, outdated));
     }
     let cards = app.repo.newest_proofs(cluster.id).await?;
-    let snapshot = snapshot(app, &cluster);
+    let snapshot = snapshot(app, cluster);
     let services = snapshot.live().into_iter().flat_map(|status| &status.services);
     let services = services.filter(|service| service.owner.as_ref() == Some(&row.name));
     let services = services.map(|service| service.name.to_string()).collect();
-    let (shell, head) = frame(app, who, &cluster, "nodes").await?;
+    let (shell, head) = frame(app, who, cluster, "nodes").await?;
     Ok(FenceTestPage {
         shell,
         head,
-        back: at(&cluster, &format!("/nodes/{}", part(node))),
+        back: at(cluster, &format!("/nodes/{}", part(node))),
         node: node.to_owned(),
         methods: standings.iter().map(MethodLine::new).collect(),
         rungs,
         card: cards.iter().find(|card| card.node == node).map(CardView::new),
         services,
-        cluster: cluster.name,
+        cluster: cluster.name.clone(),
         errors,
     })
 }
@@ -71,7 +76,8 @@ async fn page(app: &App, who: Who, cluster: &str, node: &str, errors: FormErrors
 pub(super) async fn fence_test(
     State(app): State<App>,
     who: Who,
-    Path((cluster, node)): Path<(String, String)>,
+    cluster: Cluster,
+    Path((_, node)): Path<(String, String)>,
 ) -> Page {
     render(&page(&app, who, &cluster, &node, FormErrors::default()).await?)
 }
@@ -88,7 +94,7 @@ pub(super) async fn run_fence_test(
         None => app.prove_fencing(&who, &cluster, &node, power).await,
     };
     let next = result.map(|task| Next::task(&task));
-    respond(&app, who, next, |who, errors| page(&app, who, &cluster.name, &node, errors)).await
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, &node, errors)).await
 }
 
 /// Test status of a node's fence methods.
@@ -141,10 +147,9 @@ struct PowerCycleBody {
 }
 
 /// The fencing test status for the API.
-pub(super) async fn fencing_body(app: &App, cluster: &str, node: &str) -> Result<FencingBody, AppError> {
-    let cluster = app.cluster(cluster).await?;
-    let row = app.node(&cluster, node).await?;
-    let methods = app.method_standings(&cluster, Some(&row.name)).await?.into_iter();
+pub(super) async fn fencing_body(app: &App, cluster: &Cluster, node: &str) -> Result<FencingBody, AppError> {
+    let row = app.node(cluster, node).await?;
+    let methods = app.method_standings(cluster, Some(&row.name)).await?.into_iter();
     let methods = methods.map(|one| MethodBody {
         believed_until: one.at.filter(|_| one.standing.is_proven()).map(|at| at + PROOF_LIFE_MS),
         method: one.method,

@@ -96,13 +96,12 @@ pub(super) async fn cluster_stream(
     State(app): State<App>,
     Extension(sides): Extension<Sides>,
     who: Who,
-    Path(name): Path<String>,
+    cluster: Cluster,
     Query(wanted): Query<Wanted>,
     headers: HeaderMap,
 ) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, PageError> {
-    let cluster = app.cluster(&name).await?;
     let changes = app.watchers.subscribe(cluster.id);
-    let changes = changes.ok_or_else(|| AppError::NoSuch { what: "cluster", name })?;
+    let changes = changes.ok_or_else(|| AppError::NoSuch { what: "cluster", name: cluster.name.clone() })?;
     let menu = Menu { tab: wanted.tab.clone(), here: Some(cluster.name.clone()) };
     let drawing = app.clone();
     // After a reconnect, the page may match neither its initial content nor the current state, so everything is sent.

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Query, State};
 use serde::{Deserialize, Serialize};
 
 use super::{Answer, VIEWER, says};
@@ -13,6 +13,7 @@ use crate::availability::Spent;
 use crate::clock;
 use crate::http::auth::{Asked, Route, get};
 use crate::repo::availability::Downtime;
+use crate::repo::clusters::Cluster;
 use crate::views::availability::{DAYS_MAX, days_since};
 
 const DAYS: &[Asked] =
@@ -45,10 +46,9 @@ struct AvailabilityBody {
 
 async fn availability(
     State(app): State<App>,
-    Path(name): Path<String>,
+    cluster: Cluster,
     Query(which): Query<Which>,
 ) -> Answer<Json<AvailabilityBody>> {
-    let cluster = app.cluster(&name).await?;
     let days = which.days.unwrap_or(30);
     if !(1..=DAYS_MAX).contains(&days) {
         return Err(AppError::field("days", format!("days must be a number from 1 to {DAYS_MAX}")).into());

@@ -50,20 +50,20 @@ struct BalancerBody {
 }
 
 /// Looks up a service that has a load balancer.
-async fn find(app: &App, cluster: &str, service: &str) -> Result<(Cluster, ServiceName, Arc<Conf>), AppError> {
-    let cluster = app.cluster(cluster).await?;
+async fn find(app: &App, cluster: &Cluster, service: &str) -> Result<(ServiceName, Arc<Conf>), AppError> {
     let service = ServiceName::parse(service);
     match app.known_conf(cluster.id).await?.filter(|conf| !configs(conf, &service).is_empty()) {
-        Some(conf) => Ok((cluster, service, conf)),
+        Some(conf) => Ok((service, conf)),
         None => Err(AppError::NoSuch { what: "load balancer", name: service.into() }),
     }
 }
 
 async fn balancer(
     State(app): State<App>,
-    Path((cluster, service)): Path<(String, String)>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
 ) -> Answer<Json<BalancerBody>> {
-    let (cluster, service, conf) = find(&app, &cluster, &service).await?;
+    let (service, conf) = find(&app, &cluster, &service).await?;
     let running = app.running_balancer(&cluster, &service).await?;
     let mut all = Live::default();
     for live in configs(&conf, &service).iter().filter_map(|(_, config)| running.live(config)) {
@@ -80,9 +80,10 @@ async fn balancer(
 
 async fn requirements(
     State(app): State<App>,
-    Path((cluster, service)): Path<(String, String)>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
 ) -> Answer<Json<Vec<Requirement>>> {
-    let (cluster, service, conf) = find(&app, &cluster, &service).await?;
+    let (service, conf) = find(&app, &cluster, &service).await?;
     let virtuals: Vec<_> =
         configs(&conf, &service).iter().flat_map(|(_, config)| ldirectord::parse(config).services).collect();
     let facts = app.balancer_network(&cluster, &conf, &[service]).await?;
@@ -99,8 +100,12 @@ struct TestBody {
     servers: Vec<TestedServer>,
 }
 
-async fn test(State(app): State<App>, Path((cluster, service)): Path<(String, String)>) -> Answer<Json<Vec<TestBody>>> {
-    let (cluster, service, conf) = find(&app, &cluster, &service).await?;
+async fn test(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+) -> Answer<Json<Vec<TestBody>>> {
+    let (service, conf) = find(&app, &cluster, &service).await?;
     let mut bodies = Vec::new();
     for (_, config) in configs(&conf, &service) {
         let tests = app.test_balancer(&cluster, &conf, std::slice::from_ref(&service), config).await?;

@@ -133,8 +133,8 @@ async fn clusters(State(app): State<App>, who: Who) -> Answer<Json<Vec<ClusterBo
     Ok(Json(seen.map(|cluster| body(&app, &who, cluster, false)).collect()))
 }
 
-async fn cluster(State(app): State<App>, who: Who, Path(name): Path<String>) -> Answer<Json<ClusterBody>> {
-    Ok(Json(body(&app, &who, &app.cluster(&name).await?, true)))
+async fn cluster(State(app): State<App>, who: Who, cluster: Cluster) -> Json<ClusterBody> {
+    Json(body(&app, &who, &cluster, true))
 }
 
 /// A node with the credentials for its ricci.
@@ -194,8 +194,7 @@ async fn import(State(app): State<App>, who: Who, Body(node): Body<NewNodeBody>)
     Ok(begun(app.import_cluster(&who, node.entry()).await?))
 }
 
-async fn remove(State(app): State<App>, who: Who, Path(name): Path<String>) -> Answer<StatusCode> {
-    let cluster = app.cluster(&name).await?;
+async fn remove(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<StatusCode> {
     app.remove_cluster(&who, &cluster).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -205,10 +204,9 @@ async fn remove(State(app): State<App>, who: Who, Path(name): Path<String>) -> A
 async fn stream(
     State(app): State<App>,
     who: Who,
-    Path(name): Path<String>,
+    cluster: Cluster,
 ) -> Answer<Sse<impl Stream<Item = Result<Event, Infallible>>>> {
-    let cluster = app.cluster(&name).await?;
-    let missing = || AppError::NoSuch { what: "cluster", name: name.clone() };
+    let missing = || AppError::NoSuch { what: "cluster", name: cluster.name.clone() };
     let mut changes = app.watchers.subscribe(cluster.id).ok_or_else(missing)?;
     let mut any = app.watchers.subscribe_any();
     let (sender, receiver) = tokio::sync::mpsc::channel::<Result<Event, Infallible>>(8);
@@ -287,9 +285,9 @@ pub(super) async fn ask(app: &App, who: &Who, cluster: &Cluster, command: Comman
 async fn cluster_action(
     State(app): State<App>,
     who: Who,
-    Path((name, action)): Path<(String, String)>,
+    cluster: Cluster,
+    Path((_, action)): Path<(String, String)>,
 ) -> Answer<Response> {
-    let cluster = app.cluster(&name).await?;
     let command = match action.as_str() {
         "lock" => Command::Lock,
         "unlock" => Command::Unlock,
@@ -298,13 +296,17 @@ async fn cluster_action(
     ask(&app, &who, &cluster, command).await
 }
 
-async fn services(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<Vec<ServiceStatus>>> {
-    let snapshot = snapshot(&app, &app.cluster(&name).await?);
-    Ok(Json(snapshot.status.map(|status| status.services.clone()).unwrap_or_default()))
+async fn services(State(app): State<App>, cluster: Cluster) -> Json<Vec<ServiceStatus>> {
+    let snapshot = snapshot(&app, &cluster);
+    Json(snapshot.status.map(|status| status.services.clone()).unwrap_or_default())
 }
 
-async fn service(State(app): State<App>, Path((name, service)): Path<(String, String)>) -> Answer<Json<ServiceStatus>> {
-    let snapshot = snapshot(&app, &app.cluster(&name).await?);
+async fn service(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+) -> Answer<Json<ServiceStatus>> {
+    let snapshot = snapshot(&app, &cluster);
     let service = ServiceName::parse(&service);
     let found = snapshot.status.as_deref().and_then(|status| status.service(&service)).cloned();
     Ok(Json(found.ok_or(AppError::NoSuch { what: "service", name: service.into() })?))
@@ -321,23 +323,25 @@ struct Target {
 async fn service_action(
     State(app): State<App>,
     who: Who,
-    Path((name, service, action)): Path<(String, String, String)>,
+    cluster: Cluster,
+    Path((_, service, action)): Path<(String, String, String)>,
     Body(target): Body<Target>,
 ) -> Answer<Response> {
-    let cluster = app.cluster(&name).await?;
     let node = target.node.map(NodeName);
     let command = crate::http::services::requests::command_of(&action, node, ServiceName::parse(&service))?;
     ask(&app, &who, &cluster, command).await
 }
 
-async fn requests(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<Vec<RequestBody>>> {
-    let cluster = app.cluster(&name).await?;
+async fn requests(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<RequestBody>>> {
     let requests = app.repo.recent_requests(cluster.id, LINES).await?;
     Ok(Json(requests.into_iter().map(request_body).collect()))
 }
 
-async fn request(State(app): State<App>, Path((name, id)): Path<(String, String)>) -> Answer<Json<RequestBody>> {
-    let cluster = app.cluster(&name).await?;
+async fn request(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, id)): Path<(String, String)>,
+) -> Answer<Json<RequestBody>> {
     let found = app.repo.request(&RequestId(id.clone())).await?.filter(|request| request.cluster == cluster.id);
     Ok(Json(request_body(found.ok_or(AppError::NoSuch { what: "request", name: id })?)))
 }
@@ -359,18 +363,17 @@ impl<T> From<Told<T>> for ToldBody<T> {
 
 async fn why(
     State(app): State<App>,
-    Path((name, service)): Path<(String, String)>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
 ) -> Answer<Json<ToldBody<Explanation>>> {
-    let cluster = app.cluster(&name).await?;
     Ok(Json(app.explain(&cluster, &ServiceName::parse(&service)).await?.into()))
 }
 
 async fn predict(
     State(app): State<App>,
-    Path(name): Path<String>,
+    cluster: Cluster,
     Body(assumption): Body<Assumption>,
 ) -> Answer<Json<ToldBody<Prediction>>> {
-    let cluster = app.cluster(&name).await?;
     Ok(Json(app.predict(&cluster, &assumption).await?.into()))
 }
 
@@ -400,12 +403,7 @@ struct WhichEvents {
     words: String,
 }
 
-async fn events(
-    State(app): State<App>,
-    Path(name): Path<String>,
-    Query(which): Query<WhichEvents>,
-) -> Answer<Response> {
-    let cluster = app.cluster(&name).await?;
+async fn events(State(app): State<App>, cluster: Cluster, Query(which): Query<WhichEvents>) -> Answer<Response> {
     let choice = Choice { about: which.about, group: which.group, words: which.words, problems: which.problems };
     let filter = choice.filter().ok_or_else(|| {
         AppError::field("about", "about is cluster, node:NAME or service:NAME; group is one of the timeline's groups")

@@ -8,6 +8,7 @@ use super::{Answer, VIEWER, says};
 use crate::app::App;
 use crate::app::diagnosis::ClusterDiagnosis;
 use crate::http::auth::{Route, get};
+use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     let cluster = says("Find out why nodes have not joined or services do not run", 200).gives::<ClusterDiagnosis>();
@@ -18,13 +19,14 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn of_cluster(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<ClusterDiagnosis>> {
-    Ok(Json(app.diagnose(&app.cluster(&name).await?, None).await?))
+async fn of_cluster(State(app): State<App>, cluster: Cluster) -> Answer<Json<ClusterDiagnosis>> {
+    Ok(Json(app.diagnose(&cluster, None).await?))
 }
 
 async fn of_service(
     State(app): State<App>,
-    Path((name, service)): Path<(String, String)>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
 ) -> Answer<Json<ClusterDiagnosis>> {
-    Ok(Json(app.diagnose(&app.cluster(&name).await?, Some(&ServiceName::parse(&service))).await?))
+    Ok(Json(app.diagnose(&cluster, Some(&ServiceName::parse(&service))).await?))
 }

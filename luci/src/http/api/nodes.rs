@@ -137,12 +137,16 @@ async fn pair(
     Ok(begun(task))
 }
 
-async fn fencing(State(app): State<App>, Path((name, node)): Path<(String, String)>) -> Answer<Json<FencingBody>> {
-    Ok(Json(fencing_body(&app, &name, &node).await?))
+async fn fencing(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, node)): Path<(String, String)>,
+) -> Answer<Json<FencingBody>> {
+    Ok(Json(fencing_body(&app, &cluster, &node).await?))
 }
 
-async fn fence_key(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<FenceKeyBody>> {
-    Ok(Json(fence_key_body(&app, &name).await?))
+async fn fence_key(State(app): State<App>, cluster: Cluster) -> Json<FenceKeyBody> {
+    Json(fence_key_body(&app, &cluster))
 }
 
 /// The action to carry out.

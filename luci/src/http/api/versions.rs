@@ -80,16 +80,14 @@ fn version_body(conf: ConfEntry, text: Option<&str>) -> VersionBody {
     }
 }
 
-async fn newest(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<VersionBody>> {
-    let cluster = app.cluster(&name).await?;
+async fn newest(State(app): State<App>, cluster: Cluster) -> Answer<Json<VersionBody>> {
     let stored = app.repo.newest_conf(cluster.id).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
     Ok(Json(version_body((&stored).into(), Some(&stored.text))))
 }
 
-async fn versions(State(app): State<App>, Path(name): Path<String>) -> Answer<Json<Vec<VersionBody>>> {
-    let cluster = app.cluster(&name).await?;
+async fn versions(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<VersionBody>>> {
     let versions = app.repo.confs(cluster.id).await?;
     Ok(Json(versions.into_iter().map(|conf| version_body(conf, None)).collect()))
 }
@@ -99,8 +97,11 @@ async fn stored(app: &App, cluster: &Cluster, version: u64) -> Result<StoredConf
     found.ok_or_else(|| AppError::NoSuch { what: "version", name: version.to_string() })
 }
 
-async fn version(State(app): State<App>, Path((name, version)): Path<(String, u64)>) -> Answer<Json<VersionBody>> {
-    let cluster = app.cluster(&name).await?;
+async fn version(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, version)): Path<(String, u64)>,
+) -> Answer<Json<VersionBody>> {
     let stored = stored(&app, &cluster, version).await?;
     Ok(Json(version_body((&stored).into(), Some(&stored.text))))
 }
@@ -121,12 +122,7 @@ struct Difference {
     lines: Vec<Hunk>,
 }
 
-async fn difference(
-    State(app): State<App>,
-    Path(name): Path<String>,
-    Query(which): Query<FromTo>,
-) -> Answer<Json<Difference>> {
-    let cluster = app.cluster(&name).await?;
+async fn difference(State(app): State<App>, cluster: Cluster, Query(which): Query<FromTo>) -> Answer<Json<Difference>> {
     let from = stored(&app, &cluster, which.from).await?;
     let to = stored(&app, &cluster, which.to).await?;
     let words = match (shared::conf::load_view(&from.text), shared::conf::load_view(&to.text)) {
@@ -147,12 +143,7 @@ struct Findings {
     findings: Vec<Finding>,
 }
 
-async fn check(
-    State(app): State<App>,
-    Path(name): Path<String>,
-    Body(body): Body<CheckText>,
-) -> Answer<Json<Findings>> {
-    let cluster = app.cluster(&name).await?;
+async fn check(State(app): State<App>, cluster: Cluster, Body(body): Body<CheckText>) -> Answer<Json<Findings>> {
     Ok(Json(Findings { findings: app.check_text(&cluster, body.text).await? }))
 }
 
@@ -185,13 +176,7 @@ struct EditsBody {
     edits: Vec<Edit>,
 }
 
-async fn edit(
-    State(app): State<App>,
-    who: Who,
-    Path(name): Path<String>,
-    Body(body): Body<EditsBody>,
-) -> Answer<Response> {
-    let cluster = app.cluster(&name).await?;
+async fn edit(State(app): State<App>, who: Who, cluster: Cluster, Body(body): Body<EditsBody>) -> Answer<Response> {
     if body.edits.iter().any(|edit| matches!(edit, Edit::SetVersion { .. })) {
         return Err(AppError::field("edits", "the version is raised by luci; leave set-version out").into());
     }
@@ -208,13 +193,7 @@ struct ConfigText {
     text: String,
 }
 
-async fn replace(
-    State(app): State<App>,
-    who: Who,
-    Path(name): Path<String>,
-    Body(body): Body<ConfigText>,
-) -> Answer<Response> {
-    let cluster = app.cluster(&name).await?;
+async fn replace(State(app): State<App>, who: Who, cluster: Cluster, Body(body): Body<ConfigText>) -> Answer<Response> {
     let base = stored(&app, &cluster, body.base).await?;
     // Files read from the API have masked secrets; they are restored from the version that was read.
     let text = secrets::put_back(&body.text, &base.text).map_err(|error| AppError::field("text", error))?;
@@ -231,10 +210,10 @@ struct Base {
 async fn bring_back(
     State(app): State<App>,
     who: Who,
-    Path((name, version)): Path<(String, u64)>,
+    cluster: Cluster,
+    Path((_, version)): Path<(String, u64)>,
     Body(body): Body<Base>,
 ) -> Answer<Response> {
-    let cluster = app.cluster(&name).await?;
     let done = app.bring_back(&who, &cluster, ConfVersion(body.base), ConfVersion(version)).await?;
     Ok(changed(&cluster, &done))
 }

@@ -4,7 +4,7 @@
 mod edits;
 mod sections;
 
-use axum::extract::{Path, State};
+use axum::extract::State;
 use shared::conf::Finding;
 
 use super::conf::{WorkingConf, frame, known};
@@ -14,6 +14,7 @@ use super::pages::{Page, at, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::{App, AppError, FieldError, Who, errors_of};
+use crate::repo::clusters::Cluster;
 use crate::views::detection::detection;
 use crate::views::fields::Group;
 use crate::views::form_errors::{FormErrors, explain};
@@ -74,11 +75,11 @@ impl Room {
 async fn page(
     app: &App,
     who: Who,
-    cluster: &str,
+    cluster: &Cluster,
     room: Room,
     sent: Option<(&Fields, FormErrors)>,
 ) -> Result<SettingsPage, PageError> {
-    let known = known(app, &who, cluster).await?;
+    let known = known(app, &who, &cluster.name).await?;
     let (address, title) = room.words();
     let mut sections = room.sections(&known);
     let errors = match sent {
@@ -144,68 +145,67 @@ fn at_fields(error: AppError, section: &str) -> AppError {
     AppError::Invalid { fields: fields.collect() }
 }
 
-async fn show(app: App, who: Who, cluster: &str, room: Room) -> Page {
+async fn show(app: App, who: Who, cluster: &Cluster, room: Room) -> Page {
     render(&page(&app, who, cluster, room, None).await?)
 }
 
-async fn set(app: App, cluster: &str, room: Room, Posted { who, fields }: Posted) -> Page {
-    let row = app.cluster(cluster).await?;
+async fn set(app: App, cluster: &Cluster, room: Room, Posted { who, fields }: Posted) -> Page {
     let section = fields.text("section").to_owned();
     let result = match fields.base() {
         Ok(base) => {
-            app.change_conf(&who, &row, base, message(&section, &fields), |current| edits(&fields, current)).await
+            app.change_conf(&who, cluster, base, message(&section, &fields), |current| edits(&fields, current)).await
         }
         Err(error) => Err(error),
     };
-    let to = at(&row, &format!("/configure/{}", room.words().0));
+    let to = at(cluster, &format!("/configure/{}", room.words().0));
     let next = result.map(|done| Next::version(to, "Settings saved", done)).map_err(|error| at_fields(error, &section));
     respond(&app, who, next, |who, errors| page(&app, who, cluster, room, Some((&fields, errors)))).await
 }
 
-pub(super) async fn quorum(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn quorum(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     show(app, who, &cluster, Room::Quorum).await
 }
 
-pub(super) async fn set_quorum(State(app): State<App>, Path(cluster): Path<String>, posted: Posted) -> Page {
+pub(super) async fn set_quorum(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
     set(app, &cluster, Room::Quorum, posted).await
 }
 
-pub(super) async fn network(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn network(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     show(app, who, &cluster, Room::Network).await
 }
 
-pub(super) async fn set_network(State(app): State<App>, Path(cluster): Path<String>, posted: Posted) -> Page {
+pub(super) async fn set_network(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
     set(app, &cluster, Room::Network, posted).await
 }
 
-pub(super) async fn connectivity_settings(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn connectivity_settings(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     show(app, who, &cluster, Room::Connectivity).await
 }
 
-pub(super) async fn set_connectivity(State(app): State<App>, Path(cluster): Path<String>, posted: Posted) -> Page {
+pub(super) async fn set_connectivity(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
     set(app, &cluster, Room::Connectivity, posted).await
 }
 
-pub(super) async fn log_settings(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn log_settings(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     show(app, who, &cluster, Room::Logging).await
 }
 
-pub(super) async fn set_logging(State(app): State<App>, Path(cluster): Path<String>, posted: Posted) -> Page {
+pub(super) async fn set_logging(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
     set(app, &cluster, Room::Logging, posted).await
 }
 
-pub(super) async fn fence_daemon(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn fence_daemon(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     show(app, who, &cluster, Room::FenceDaemon).await
 }
 
-pub(super) async fn set_fence_daemon(State(app): State<App>, Path(cluster): Path<String>, posted: Posted) -> Page {
+pub(super) async fn set_fence_daemon(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
     set(app, &cluster, Room::FenceDaemon, posted).await
 }
 
-pub(super) async fn rgmanager(State(app): State<App>, who: Who, Path(cluster): Path<String>) -> Page {
+pub(super) async fn rgmanager(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     show(app, who, &cluster, Room::Rgmanager).await
 }
 
-pub(super) async fn set_rgmanager(State(app): State<App>, Path(cluster): Path<String>, posted: Posted) -> Page {
+pub(super) async fn set_rgmanager(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
     set(app, &cluster, Room::Rgmanager, posted).await
 }
