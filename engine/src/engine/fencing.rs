@@ -18,8 +18,9 @@ impl Engine {
         let lost = &joined.state.lost;
         self.losses.retain(|node, _| lost.contains_key(node));
         for (&node, loss) in lost {
-            // A member that joined after the loss has not seen its reason. An announced restart keeps its grace period.
-            let reason = if loss.restarting { LeftReason::Leave } else { LeftReason::NodeDown };
+            // A member that joined after the loss has not seen its reason. If the node's corosync still runs, only its
+            // daemon may have ended, so it gets the grace period.
+            let reason = if loss.startup || loss.victim { LeftReason::NodeDown } else { LeftReason::Leave };
             let seen = LossSeen { at: now, reason, quorum_back: self.quorate.regained_at };
             self.losses.entry(node).or_insert(seen);
         }
