@@ -152,6 +152,16 @@ fn incomplete_stonith_lines_are_dropped_with_the_reason() {
 }
 
 #[test]
+fn damaged_stonith_lines_do_not_show_their_password() {
+    for start in ["stonith_hots", "stonith-host", "Stonith_Host", "stonith host", "“stonith_host”", "stonith_host\n"]
+    {
+        let line = format!("{start} * external/ipmi web2 198.51.100.102 root geheim lanplus");
+        let report = format!("{:?}", import(&folder(&line, "web1 nginx")).report);
+        assert!(!report.contains("geheim"), "{line}: {report}");
+    }
+}
+
+#[test]
 fn line_ends_and_encodings_do_not_change_the_result() {
     let clean = folder("# 主节点\ndeadtime 20\n", "web1 198.51.100.8 \\\n  ldirectord\nweb2 nginx\n");
     let expected = import(&clean);

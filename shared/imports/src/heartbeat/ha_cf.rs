@@ -138,7 +138,9 @@ fn report_unknown(word: &str, line: &Line, report: &mut Report) {
         (text, "ignored; it is probably the rest of a comment and needs a # at its start")
     };
     report.warning(place, "directive-unknown", text, hint);
-    report.fate(place, &line.text, Outcome::Dropped, "not a directive");
+    // It can be a misspelled `stonith_host` line, or the wrapped rest of one, with a password.
+    let shown = if line.text.trim() == word { short(word) } else { format!("{} ***", short(word)) };
+    report.fate(place, &shown, Outcome::Dropped, "not a directive");
 }
 
 fn read_value(directive: &Directive, values: &[&str]) -> Result<Value, Sentence> {
