@@ -168,7 +168,7 @@ pub enum Reason {
     FencingPending {
         nodes: Vec<NodeName>,
     },
-    /// The failover domain is restricted and none of its nodes is online.
+    /// Every node is offline, leaving, in standby or outside the restricted failover domain.
     NoNodeAllowed,
     /// The start failed on every possible node.
     NoNodeLeft {
@@ -278,7 +278,7 @@ impl Reason {
             Self::Removed => sentence!("it was removed from the configuration"),
             Self::NotQuorate => sentence!("the cluster has no quorum"),
             Self::FencingPending { nodes } => sentence!("{nodes} must be fenced first", nodes = join(nodes)),
-            Self::NoNodeAllowed => sentence!("no node of its restricted failover domain is online"),
+            Self::NoNodeAllowed => sentence!("every node is offline, in standby or outside its failover domain"),
             Self::NoNodeLeft { tried } => sentence!("it failed to start on {nodes}", nodes = join(tried)),
             Self::ExclusiveConflict { rival: Some(rival) } if rival.anywhere => {
                 sentence!(

@@ -96,7 +96,7 @@ fn lost_quorum_explains_missing_nodes_and_stopped_services_but_not_a_failed_one(
 fn services_that_wait_for_the_same_thing_are_one_problem() {
     let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "no-node-allowed" } });
     let status = status(|all| (0..3).for_each(|place| set(&mut all["services"][place], &waits)));
-    let expected = "3 services are down: no node of its restricted failover domain is online";
+    let expected = "3 services are down: every node is offline, in standby or outside its failover domain";
     assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), [(Severity::Error, expected)]);
 }
 
