@@ -21,6 +21,21 @@ pub fn path(corosync_dir: &Path) -> PathBuf {
     corosync_dir.join("addresses.json")
 }
 
+/// Gives the addresses of a name; none if it fails.
+pub(crate) type Resolver = fn(&str) -> Vec<IpAddr>;
+
+pub(crate) fn system_resolver(name: &str) -> Vec<IpAddr> {
+    (name, 0).to_socket_addrs().map(|found| found.map(|address| address.ip()).collect()).unwrap_or_default()
+}
+
+/// The names for which DNS gave no usable address.
+#[derive(Default)]
+pub(crate) struct Faults {
+    only_loopback: Vec<String>,
+    /// They have a known address.
+    pub(crate) unanswered: Vec<String>,
+}
+
 /// Addresses by name.
 #[derive(Debug)]
 pub struct Addresses {
@@ -32,7 +47,10 @@ pub struct Addresses {
 impl Addresses {
     /// Reads the file. A missing or damaged file contains no addresses.
     pub fn read(corosync_dir: &Path) -> Self {
-        let path = path(corosync_dir);
+        Self::read_file(path(corosync_dir))
+    }
+
+    pub(crate) fn read_file(path: PathBuf) -> Self {
         let bytes = files::read(&path).ok().flatten().unwrap_or_default();
         let saved: BTreeMap<String, IpAddr> = serde_json::from_slice(&bytes).unwrap_or_default();
         Self { path, known: saved.clone(), saved }
@@ -53,16 +71,10 @@ impl Addresses {
     /// Resolves the names in parallel; a name without an answer keeps its address. Returns the names that have only
     /// loopback addresses.
     pub fn resolve<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-        self.resolve_with(names, |name| {
-            (name, 0).to_socket_addrs().map(|found| found.map(|address| address.ip()).collect()).unwrap_or_default()
-        })
+        self.resolve_with(names, system_resolver).only_loopback
     }
 
-    fn resolve_with<'a>(
-        &mut self,
-        names: impl IntoIterator<Item = &'a str>,
-        resolver: fn(&str) -> Vec<IpAddr>,
-    ) -> Vec<String> {
+    pub(crate) fn resolve_with<'a>(&mut self, names: impl IntoIterator<Item = &'a str>, resolver: Resolver) -> Faults {
         let begun = Instant::now();
         let ask = |name: &'a str| {
             let (give, answer) = mpsc::channel();
@@ -72,21 +84,24 @@ impl Addresses {
             (name, answer)
         };
         let asked: Vec<_> = names.into_iter().filter(|name| name.parse::<IpAddr>().is_err()).map(ask).collect();
-        let mut only_loopback = Vec::new();
+        let mut faults = Faults::default();
         for (name, answer) in asked {
             let known = self.of(name);
             let limit = if known.is_some() { KNOWN_LIMIT } else { UNKNOWN_LIMIT };
             let found = answer.recv_timeout(limit.saturating_sub(begun.elapsed())).unwrap_or_default();
             match (&found[..], known) {
-                ([], Some(known)) => tracing::warn!("cannot resolve {name}; using its last known address {known}"),
-                ([_, ..], _) if found.iter().all(IpAddr::is_loopback) => only_loopback.push(name.to_owned()),
+                ([], Some(known)) => {
+                    tracing::warn!("cannot resolve {name}; using its last known address {known}");
+                    faults.unanswered.push(name.to_owned());
+                }
+                ([_, ..], _) if found.iter().all(IpAddr::is_loopback) => faults.only_loopback.push(name.to_owned()),
                 _ => {}
             }
             if let Some(address) = choose(&found, known) {
                 self.set(name, address);
             }
         }
-        only_loopback
+        faults
     }
 
     /// Writes the file if an address has changed. A failure is only logged: the cluster can start without the file.

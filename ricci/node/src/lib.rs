@@ -7,6 +7,7 @@ pub mod catalogue;
 pub mod corosync;
 pub mod corosync_conf;
 pub mod distribution;
+pub mod fence_addresses;
 pub mod files;
 pub mod guests;
 pub mod journal;

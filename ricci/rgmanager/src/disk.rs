@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 
 use super::files::Files;
 use node::corosync_conf::{self, Purpose};
+use node::fence_addresses::FenceAddresses;
 
 /// Maximum queued jobs. The engine sends one per new configuration.
 const JOBS_MAX: usize = 64;
@@ -154,6 +155,7 @@ fn unresolved_name(files: &Files, next: &ConfText) -> Option<String> {
 }
 
 fn switch(files: &Files, conf: &ConfText, model: &Conf, reload_corosync: bool) -> Done {
+    FenceAddresses::in_folder(files.paths().corosync_dir()).remember(model);
     let corosync_conf = corosync_conf::render(model, files.paths().corosync_dir(), None, Purpose::Reload);
     match files.switch_conf(conf.version, &conf.digest, conf.text.as_bytes(), &corosync_conf) {
         Ok(()) => Done::Switched { version: conf.version, reload_corosync },

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::clock::millis;
 use super::masking::mask;
 use super::output::telling;
+use node::fence_addresses::FenceAddresses;
 use node::process::{self, How, Program};
 use node::secrets::{Resolved, Secrets};
 
@@ -56,24 +57,30 @@ pub struct FenceAgents {
     directories: Vec<PathBuf>,
     deadline: Duration,
     secrets: Secrets,
+    addresses: Option<FenceAddresses>,
 }
 
 impl Default for FenceAgents {
     fn default() -> Self {
         let directories = AGENT_DIRECTORIES.map(PathBuf::from).to_vec();
-        Self { directories, deadline: DEVICE_DEADLINE, secrets: Secrets::default() }
+        Self { directories, deadline: DEVICE_DEADLINE, secrets: Secrets::default(), addresses: None }
     }
 }
 
 impl FenceAgents {
     /// Uses other agent directories and another timeout.
     pub fn new(directories: Vec<PathBuf>, deadline: Duration) -> Self {
-        Self { directories, deadline, secrets: Secrets::default() }
+        Self { directories, deadline, secrets: Secrets::default(), addresses: None }
     }
 
     /// Sets the store of the secrets that cluster.conf refers to.
     pub fn with_secrets(self, secrets: Secrets) -> Self {
         Self { secrets, ..self }
+    }
+
+    /// Uses the last known address of a device whose name does not resolve.
+    pub fn with_addresses(self, corosync_dir: &Path) -> Self {
+        Self { addresses: Some(FenceAddresses::in_folder(corosync_dir)), ..self }
     }
 
     /// Runs the devices in order until one fails. All succeeded if the last run has code 0 and no device is missing
@@ -102,7 +109,11 @@ impl FenceAgents {
         action: FenceAction,
         abort: &CancellationToken,
     ) -> FenceDeviceRun {
-        let (Resolved { arguments, secrets }, lacking) = match self.secrets.resolve(&arguments(device, action)) {
+        let mut configured = arguments(device, action);
+        if let Some(addresses) = &self.addresses {
+            abort.run_until_cancelled(addresses.replace_unresolved(&mut configured)).await;
+        }
+        let (Resolved { arguments, secrets }, lacking) = match self.secrets.resolve(&configured) {
             Ok(resolved) => (resolved, None),
             Err(error) => (Resolved::default(), Some(shared::chain(&error))),
         };

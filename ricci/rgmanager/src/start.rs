@@ -20,6 +20,7 @@ use super::files::Files;
 pub use super::options::{Options, StartError};
 use super::started::Started;
 use node::corosync_conf::hostname;
+use node::fence_addresses::FenceAddresses;
 use node::refusal;
 
 /// Runs the daemon until it exits.
@@ -72,6 +73,9 @@ async fn serve(options: Options) -> Result<End, StartError> {
         // This daemon has started nothing that would have to be stopped.
         _ = reports.terminate.recv() => return Ok(End::Done(ExitReason::Left)),
     };
+    if let Some(model) = &model {
+        FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
+    }
     unfence(node, model.as_ref(), &options.fence_agents).await?;
     let incarnation = Incarnation(uuid::Uuid::new_v4().as_u64_pair().0);
     Box::pin(driver.drive(reports, Booted { node, incarnation, boot, conf, intents, started })).await

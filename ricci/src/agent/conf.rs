@@ -19,6 +19,7 @@ use super::problem::ApiError;
 use super::socket::{SocketError, unexpected};
 use super::{corosync_key, legacy, operations, takeover};
 use node::corosync_conf::{self, Purpose, is_fatal};
+use node::fence_addresses::FenceAddresses;
 use node::files::{self, FileError};
 
 /// cluster.conf holds fence device passwords.
@@ -142,11 +143,8 @@ pub(super) fn check_length(text: &str) -> Result<(), ApiError> {
 /// Returns the generated corosync.conf and the findings. The text may contain only errors that `present` has too.
 async fn render(app: &App, text: &str, present: Option<&str>) -> Result<(String, Vec<Finding>), ApiError> {
     check_length(text)?;
-    let loaded = shared::conf::load(text);
-    if loaded.findings.iter().any(is_fatal) {
-        return Err(ApiError::findings(loaded.findings));
-    }
-    let (conf, findings) = loaded.accept_after(present.unwrap_or_default()).map_err(ApiError::findings)?;
+    let (conf, findings) =
+        shared::conf::load(text).accept_after(present.unwrap_or_default()).map_err(ApiError::findings)?;
     let logfile = app.options.log_dir.join("corosync.log").display().to_string();
     let corosync_dir = app.options.corosync_dir.clone();
     let rendered =
@@ -307,6 +305,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
         app.secrets.folder().to_owned(),
         app.options.conf.with_file_name("fence_xvm.key"),
         node::addresses::path(&app.options.corosync_dir),
+        FenceAddresses::in_folder(&app.options.corosync_dir).path().to_owned(),
         app.options.corosync_dir.join("corosync.conf"),
         app.options.conf.clone(),
     ];

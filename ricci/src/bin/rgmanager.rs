@@ -98,12 +98,13 @@ fn options(arguments: Arguments) -> Options {
     // A different root means a test, with test addresses.
     let sets_addresses = arguments.root == Path::new("/");
     let ping = sets_addresses.then(|| PathBuf::from("/usr/bin/ping"));
+    let fence_agents = FenceAgents::default().with_secrets(secrets.clone()).with_addresses(paths.corosync_dir());
     Options {
         paths,
         socket: arguments.socket,
         cgroups,
-        places: Places { secrets: secrets.clone(), ping, sets_addresses, ..Places::default() },
-        fence_agents: FenceAgents::default().with_secrets(secrets),
+        places: Places { secrets, ping, sets_addresses, ..Places::default() },
+        fence_agents,
         sysrq: arguments.sysrq,
         protocol: arguments.protocol,
     }

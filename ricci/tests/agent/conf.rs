@@ -196,6 +196,20 @@ async fn agents_validate_on_demand_and_only_warn_for_offline_writes() {
 }
 
 #[tokio::test]
+async fn existing_error_outside_the_services_does_not_block_other_changes() {
+    let node = Node::start();
+    let manager = node.paired().await;
+    put(&manager, &node, CONF, true).await;
+    let broken = CONF.replace("</rm>", "</rm><totem token=\"soon\"/>");
+    let next = broken.replace("config_version=\"3\"", "config_version=\"4\"");
+    problem(put(&manager, &node, &next, true).await, 422, ProblemCode::Findings).await;
+    std::fs::write(node.conf_path(), &broken).unwrap();
+    let accepted = put(&manager, &node, &next, true).await;
+    assert_eq!(accepted.status(), StatusCode::ACCEPTED, "{}", accepted.text().await.unwrap());
+    assert_eq!(stored(&node), Some(next));
+}
+
+#[tokio::test]
 async fn existing_error_does_not_block_other_changes() {
     let node = Node::start();
     let manager = node.paired().await;

@@ -40,6 +40,8 @@ pub struct ClusterOptions {
     pub fence_extra: Vec<String>,
     /// The password the fence devices are configured with.
     pub fence_password: String,
+    /// The fence devices are given by name, not by address.
+    pub fence_by_name: bool,
     /// Attributes of `<fence_daemon>`.
     pub fence_daemon: String,
     /// Additional files on every host's disk: path, content, mode.
@@ -63,6 +65,7 @@ impl ClusterOptions {
             rm: web_service(""),
             fence_extra: vec![String::new(); hosts],
             fence_password: BMC_PASSWORD.to_owned(),
+            fence_by_name: false,
             fence_daemon: "post_join_delay=\"10\"".to_owned(),
             files: Vec::new(),
             daemon_arguments: String::new(),
@@ -100,7 +103,7 @@ impl ClusterOptions {
             devices += &format!(
                 "    <fencedevice name=\"bmc-{name}\" agent=\"fence_ipmilan\" ip=\"{}\" username=\"{BMC_USER}\" \
                  password=\"{}\" lanplus=\"1\" cipher=\"3\" power_wait=\"0\"/>\n",
-                bmc_address(host),
+                if self.fence_by_name { format!("{name}-bmc") } else { bmc_address(host).to_string() },
                 self.fence_password,
             );
         }

@@ -13,6 +13,7 @@ use crate::clock;
 use crate::conf_file::default_path;
 use node::secrets::Secrets;
 use rgmanager::fence::{FenceAction, FenceAgents, succeeded};
+use rgmanager::files::Paths;
 
 /// As [`run_agents`], with the agents of this host.
 pub(crate) fn run_here(job: &Job, node: &Node) -> Result<Vec<FenceAttempt>, String> {
@@ -20,7 +21,8 @@ pub(crate) fn run_here(job: &Job, node: &Node) -> Result<Vec<FenceAttempt>, Stri
         .enable_all()
         .build()
         .map_err(|error| format!("cannot run programs: {error}"))?;
-    Ok(runtime.block_on(run_agents(job, node, &FenceAgents::default().with_secrets(Secrets::beside(&default_path())))))
+    let agents = FenceAgents::default().with_secrets(Secrets::beside(&default_path()));
+    Ok(runtime.block_on(run_agents(job, node, &agents.with_addresses(Paths::default().corosync_dir()))))
 }
 
 /// Runs the job and returns one result per method. Empty if cluster.conf defines no method.

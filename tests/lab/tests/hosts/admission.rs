@@ -32,7 +32,7 @@ pub(crate) const START_PACEMAKER: &str = "cp /bin/sleep /usr/local/sbin/pacemake
 
 #[test]
 fn copied_files_form_a_cluster_that_survives_a_power_cut_without_dns() {
-    let options = ClusterOptions::web(3);
+    let options = ClusterOptions { fence_by_name: true, ..ClusterOptions::web(3) };
     let lab = Lab::create(LabOptions::hosts(3).file("/etc/cluster/cluster.conf", options.conf(1), 0o600)).unwrap();
     let mut cluster = Cluster { lab, options };
     let (lab, key) = (&cluster.lab, "0123456789abcdef".repeat(16));
