@@ -81,6 +81,7 @@ pub(super) async fn read() -> Result<NodeStorage, ApiError> {
         platform: node::distribution::platform(),
         multipath_running: Some(multipath::is_running().await),
         unlisted_groups: groups.unlisted,
+        lacks_copies: false,
     })
 }
 

@@ -52,6 +52,13 @@ pub struct NodeStorage {
     /// Names of volume groups that LVM ignores, because their disks are not in its devices file.
     #[serde(default)]
     pub unlisted_groups: Vec<String>,
+    /// The node's release cannot run a service on every node. Such a release does not send this field.
+    #[serde(default = "is_older_release")]
+    pub lacks_copies: bool,
+}
+
+fn is_older_release() -> bool {
+    true
 }
 
 /// The state of dlm and lvmlockd on a node.

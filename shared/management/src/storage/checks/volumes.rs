@@ -40,6 +40,8 @@ pub(super) fn check_new(plan: &Plan, known: &Known<'_>, conf: &Conf) -> Vec<Find
     if *file_system == FileSystem::Gfs2 {
         findings.extend(check_cluster_name(&conf.name));
         findings.extend(check_links(conf));
+        let older = known.iter().filter(|(_, storage)| storage.lacks_copies && service.is_none());
+        findings.extend(older.map(|(node, _)| lacks_copies(node)));
     } else if service.is_none() {
         findings.push(error(
             None,
@@ -77,6 +79,14 @@ fn check_size(id: &str, wanted_mb: Option<u64>, known: &Known<'_>) -> Option<Fin
         let remedy = sentence!("Enter a smaller size, or none for the whole disk.");
         error(None, sentence!("The disk {id} has {size}", id, size), remedy)
     })
+}
+
+fn lacks_copies(node: &NodeName) -> Finding {
+    error(
+        Some(node),
+        sentence!("{node} runs an older release, which cannot mount a new GFS2 volume on all nodes", node),
+        sentence!("Upgrade {node} first, or choose the service that uses the volume.", node),
+    )
 }
 
 fn check_cluster_name(name: &str) -> Option<Finding> {
