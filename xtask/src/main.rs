@@ -188,6 +188,9 @@ fn kernel_tests(debian: Suite, arguments: &[String]) -> Result<()> {
     packages::install(packages::EVERYTHING)?;
     image::build(debian, Profile::Dev)?;
     kernel::build()?;
+    if arguments.is_empty() || arguments.iter().any(|name| name.contains("release") || name.contains("gfs2")) {
+        releases::build()?;
+    }
     let mut words = vec!["test", "--workspace", "--test", "kernel", "--", "--include-ignored", "--test-threads", "1"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)

@@ -20,6 +20,9 @@ pub const SERVICE_ADDRESS: &str = "10.77.0.100";
 /// Drop-in of rgmanager's unit on every host.
 pub const FIRST_DAEMON: &str = "/etc/systemd/system/rgmanager.service.d/lab.conf";
 
+/// Where hosts have the rgmanager of an earlier release.
+pub const OLD_DAEMON: &str = "/opt/release/rgmanager";
+
 /// A cluster forms within seconds; the margin is for loaded machines.
 const FORMING: Duration = Duration::from_secs(120);
 /// Response timeout on the control socket.
@@ -187,6 +190,12 @@ impl Cluster {
         Ok(Self { lab, options })
     }
 
+    /// Whether the host's daemon is [`OLD_DAEMON`].
+    pub fn runs_release(&self, host: usize) -> bool {
+        let script = "readlink /proc/$(systemctl show --value -p MainPID rgmanager)/exe";
+        self.lab.sh_ok(Place::Host(host), script).is_ok_and(|path| path.trim() == OLD_DAEMON)
+    }
+
     /// Sends a request to a host's daemon over its control socket, as root.
     pub fn ask(&self, host: usize, ask: &Ask) -> Result<Reply> {
         let init = self.lab.init(host).with_context(|| format!("{} has no power", host_name(host)))?;
@@ -312,4 +321,10 @@ impl Cluster {
     pub fn log(&self, host: usize) -> String {
         self.lab.journal(Place::Host(host), "rgmanager").unwrap_or_else(|error| format!("no log: {error:#}"))
     }
+}
+
+/// The rgmanager that `cargo xtask releases` has built from this commit.
+pub fn released_daemon(commit: &str) -> Result<PathBuf> {
+    let path = built_programs()?.join("../releases").join(commit).join("rgmanager");
+    path.canonicalize().with_context(|| format!("{} is missing; run: cargo xtask releases", path.display()))
 }

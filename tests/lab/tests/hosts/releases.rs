@@ -4,12 +4,11 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
-use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, SERVICE_ADDRESS, built_programs};
+use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, SERVICE_ADDRESS, released_daemon};
 use lab::{HttpPoller, LabOptions, Place, wait_for};
 
 use crate::support::SOON;
 
-const OLD_DAEMON: &str = "/opt/release/rgmanager";
 const PATIENCE: Duration = Duration::from_secs(5);
 
 #[test]
@@ -24,13 +23,11 @@ fn cluster_with_members_of_release_0_2_0_works() {
 
 /// node1 and node3 run the release, node2 this build. The member with the lowest ID is the coordinator.
 fn upgrade(commit: &str, mut options: ClusterOptions) -> Result<()> {
-    let old = built_programs()?.join("../releases").join(commit).join("rgmanager");
-    ensure!(old.exists(), "{} is missing; run: cargo xtask releases", old.display());
-    let old = old.canonicalize()?;
+    let old = released_daemon(commit)?;
     options.daemons = vec![(1, OLD_DAEMON.to_owned()), (3, OLD_DAEMON.to_owned())];
     let mut cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(old, OLD_DAEMON))?;
     cluster.formed()?;
-    ensure!([1, 2, 3].map(|host| runs_release(&cluster, host)) == [true, false, true]);
+    ensure!([1, 2, 3].map(|host| cluster.runs_release(host)) == [true, false, true]);
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse()?);
     let client = cluster.lab.poll_http_patiently(SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80), "/", PATIENCE)?;
 
@@ -53,17 +50,12 @@ fn upgrade(commit: &str, mut options: ClusterOptions) -> Result<()> {
         let script = format!("rm {FIRST_DAEMON} && systemctl daemon-reload && systemctl {verb} rgmanager");
         cluster.lab.sh_ok(Place::Host(host), &script)?;
     }
-    wait_for("the new daemon on node3", SOON, || (!runs_release(&cluster, 3)).then_some(()))?;
+    wait_for("the new daemon on node3", SOON, || (!cluster.runs_release(3)).then_some(()))?;
     ensure!(cluster.formed()? == 3 && server()? == before, "the upgrade restarted the server\n{}", cluster.log(3));
     relocate(&cluster, &client, 1)?;
     let fenced = cluster.fencings()?;
     ensure!(!fenced.iter().any(|line| line.contains("node2")), "{fenced:?}");
     watch.finish().map(drop)
-}
-
-fn runs_release(cluster: &Cluster, host: usize) -> bool {
-    let script = "readlink /proc/$(systemctl show --value -p MainPID rgmanager)/exe";
-    cluster.lab.sh_ok(Place::Host(host), script).is_ok_and(|path| path.trim() == OLD_DAEMON)
 }
 
 fn relocate(cluster: &Cluster, client: &HttpPoller, to: usize) -> Result<()> {

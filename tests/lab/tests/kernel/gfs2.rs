@@ -1,6 +1,6 @@
 //! A GFS2 file system that every node mounts.
 
-use lab::cluster::Cluster;
+use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, released_daemon};
 use lab::{BMC_PASSWORD, BMC_USER, LabOptions, Place, bmc_address, wait_for};
 
 use crate::{NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh, wait_sh};
@@ -77,4 +77,48 @@ fn added_node_gets_a_journal_and_mounts_gfs2() {
     sh(&cluster, 3, "echo node3 >>/srv/files/list");
     assert_eq!(sh(&cluster, 2, "cat /srv/files/list"), "node1\nnode3\n");
     assert_eq!(power_cuts(&cluster), 0);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn gfs2_of_release_0_2_0_works_with_members_of_both_releases() {
+    let daemon = released_daemon("7efc9eb8").unwrap();
+    let options = ClusterOptions { daemons: vec![(1, OLD_DAEMON.to_owned())], ..pair(r#"<service name="app"/>"#) };
+    let mut cluster = boot(options, |lab| lab.disk("shared", 500).bind(daemon, OLD_DAEMON));
+    assert_eq!([1, 2].map(|host| cluster.runs_release(host)), [true, false]);
+    ccs(&cluster, 2, "--addvolume shared group=files fstype=gfs2 mountpoint=/srv/files service=app");
+
+    // As that release configured it: a domain and a service for each node.
+    let each = |element: fn(usize) -> String| [1, 2].map(element).concat();
+    let domains = each(|n| {
+        format!(
+            r#"<failoverdomain name="only-node{n}" restricted="1"><failoverdomainnode name="node{n}"/></failoverdomain>"#
+        )
+    });
+    let services = each(|n| {
+        format!(r#"<service name="files-data-node{n}" domain="only-node{n}"><clusterfs ref="files-data"/></service>"#)
+    });
+    cluster.options.rm = format!(
+        r#"<failoverdomains>{domains}</failoverdomains><resources><clusterfs name="files-data" device="/dev/files/data"
+        mountpoint="/srv/files" fstype="gfs2" options="noatime"/></resources>
+        <service name="app"><clusterfs ref="files-data"/></service>{services}"#
+    );
+    cluster.put_conf(2, 10).unwrap();
+    let appends =
+        |host: usize| wait_sh(&cluster, host, "findmnt /srv/files && hostname >>/srv/files/list && sync -f /srv/files");
+    appends(1);
+    appends(2);
+    wait_sh(&cluster, 2, "clusvcadm -r app -m node1 || clustat | grep 'app .*node1 .*started'");
+
+    // The coordinator fails, so this build decides. Afterwards node1 runs the release again.
+    cluster.lab.power_off(1).unwrap();
+    wait_sh(&cluster, 2, "clustat | grep 'app .*node2 .*started'");
+    appends(2);
+    cluster.wait_members(2, &[1, 2], SOON).unwrap();
+    appends(1);
+
+    sh(&cluster, 1, &format!("rm {FIRST_DAEMON}; systemctl daemon-reload; systemctl reload rgmanager"));
+    wait_for("the new daemon", SOON, || (!cluster.runs_release(1)).then_some(())).unwrap();
+    wait_sh(&cluster, 1, "clusvcadm -r app -m node1");
+    assert_eq!(sh(&cluster, 1, "cat /srv/files/list"), "node1\nnode2\nnode2\nnode1\n");
 }
