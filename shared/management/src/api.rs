@@ -41,6 +41,10 @@ pub mod path {
     pub const PEER_FACTS: &str = "/v1/diagnosis/facts";
     /// POST `RepairNode` → `Repaired`: replaces cluster.conf and the key of this node, whatever they hold.
     pub const CLUSTER_REPAIR: &str = "/v1/cluster/repair";
+    /// POST `InspectServer` → `ServerFacts`: how a server is installed and configured on this node.
+    pub const SERVER_INSPECTION: &str = "/v1/servers/inspection";
+    /// POST `ServerStep` → `StorageStepDone`: prepares a server for the cluster.
+    pub const SERVER_STEP: &str = "/v1/servers/step";
     /// GET → `NodeStorage`: disks, volume groups and iSCSI sessions of this node.
     pub const STORAGE: &str = "/v1/storage";
     /// POST `Inspect` → `Inspection`: examines the disk and the mount point of a new file system.

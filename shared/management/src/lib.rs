@@ -11,4 +11,5 @@ pub mod checks;
 pub mod diagnosis;
 pub mod health;
 pub mod openmetrics;
+pub mod servers;
 pub mod storage;

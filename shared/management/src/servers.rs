@@ -1,0 +1,188 @@
+//! What a service template asks a node about a server, and the fixed steps that prepare the server for the cluster.
+//!
+//! ricci reads the facts and runs single steps; luci compares the nodes and decides which node does what. No request
+//! contains a command or a password.
+
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A server whose packages ricci knows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Server {
+    Apache,
+    Nginx,
+    Postgresql,
+    Mariadb,
+    Redis,
+    Samba,
+    Nfs,
+}
+
+/// What to inspect.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct InspectServer {
+    pub server: Option<Server>,
+    /// A systemd unit; with `server`, it replaces the unit of the distribution.
+    pub unit: Option<String>,
+    /// An init script.
+    pub script: Option<String>,
+    /// The TCP port of a unit or script.
+    pub port: Option<u16>,
+    /// The address of the service.
+    pub address: Option<IpAddr>,
+    /// A block device, or `LABEL=…` or `UUID=…`.
+    pub device: Option<String>,
+    /// Default: the mount point that suits the server.
+    pub mountpoint: Option<String>,
+}
+
+/// What a node found.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ServerFacts {
+    /// `None`: it is not installed.
+    pub program: Option<Program>,
+    /// The package of the server in the node's distribution.
+    pub package: Option<String>,
+    /// Only for an installed `server`.
+    pub settings: Option<Settings>,
+    /// Other programs that listen on the port.
+    pub listeners: Vec<Listener>,
+    /// `None`: the node has no such device.
+    pub disk: Option<SharedDisk>,
+    /// Another file system is mounted at the mount point.
+    pub is_mountpoint_taken: bool,
+    /// The attached network that contains the address: `192.0.2.0/24`.
+    pub network: Option<String>,
+}
+
+/// An installed unit or script.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Program {
+    /// The name of the unit, or the path of the script.
+    pub name: String,
+    pub starts_at_boot: bool,
+    pub is_running: bool,
+}
+
+/// The configuration of a server.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Settings {
+    /// The file that defines where it listens.
+    pub config: String,
+    pub port: u16,
+    /// `0.0.0.0` and `::` stand for all addresses of their family.
+    pub addresses: Vec<IpAddr>,
+    /// `None` for file servers, which get a new directory.
+    pub data: Option<Data>,
+    pub login: Login,
+    /// A power failure loses writes that the server has acknowledged.
+    pub loses_writes: bool,
+}
+
+/// Where a server stores its data.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Data {
+    pub directory: String,
+    /// The directory or one of its parents: where a disk for the data belongs.
+    pub mountpoint: String,
+    pub bytes: u64,
+    /// The user ID of the server, if the files must belong to it.
+    pub user_id: Option<u32>,
+    /// The directory is on a network or cluster file system.
+    pub is_shared: bool,
+}
+
+/// How clients on the network log in.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "login", rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Login {
+    /// The protocol has no login.
+    #[default]
+    None,
+    /// ricci can create an account with a password.
+    NewAccount,
+    /// The administrator has set a password.
+    OwnPassword,
+    /// This setting admits clients without a password.
+    Passwordless { file: String, setting: String },
+}
+
+/// A socket of another program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Listener {
+    pub address: IpAddr,
+    pub program: String,
+}
+
+/// A block device, as one node reads it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct SharedDisk {
+    /// The type of its file system or partition table; `None` if it is blank.
+    pub content: Option<String>,
+    pub uuid: Option<String>,
+    /// Its mount points, and the devices that are built on it.
+    pub users: Vec<String>,
+}
+
+/// How a server is prepared.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct Setup {
+    pub server: Option<Server>,
+    /// The unit; `None` for an init script.
+    pub unit: Option<String>,
+    /// The server is to listen on this address.
+    pub listen: Option<IpAddr>,
+    pub account: Option<Account>,
+    /// The server is to write to disk before it acknowledges a write.
+    pub sync_writes: bool,
+    /// The name of a Samba share.
+    pub share: Option<String>,
+    /// The mount point of the disk, or the directory of a share.
+    pub directory: Option<String>,
+    pub device: Option<String>,
+    /// A blank device gets a file system.
+    pub format: bool,
+}
+
+/// An account for clients.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Account {
+    /// Also the name of its database. Lowercase letters, digits and `_`.
+    pub user: String,
+    /// The name of the secret with its password, which consists of letters and digits.
+    pub secret: String,
+}
+
+/// A step on one node. Each can be repeated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Step {
+    /// Stop the unit, and disable it at boot.
+    Stop,
+    /// Copy the data to the disk if that is empty, and create the account in a database.
+    Data,
+    /// Change the configuration of the server.
+    Configure,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServerStep {
+    pub step: Step,
+    pub setup: Setup,
+}
