@@ -62,6 +62,9 @@ pub enum Event {
     /// The kernel reported a change to a running resource: its check is due now. `evidence`: the resource has certainly
     /// failed (for example, its address was removed); this counts as a failed check with this text.
     Noticed { service: ServiceName, resource: ResourceName, evidence: Option<String> },
+    /// A client check of a service on this node has failed for long enough. It counts as a failed resource with the
+    /// name `check`.
+    ClientCheckFailed { service: ServiceName, check: ResourceName, cause: String },
     /// This node's service network is up, or its link is down. Assumed up until the first such event.
     ServiceLinkChanged { works: bool },
     /// This node reached or lost a connectivity target, or has new response times. `silent`: no target responded to

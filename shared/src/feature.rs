@@ -1,6 +1,7 @@
 //! What members of a cluster can do, by name. Members report a protocol number; this is the only table that says
 //! which features it stands for. The cluster uses a feature only while every member supports it.
 
+use crate::conf::client_check;
 use crate::conf::model::Conf;
 use crate::placement::rules;
 
@@ -40,6 +41,8 @@ pub enum Feature {
     RemovedOutcome,
     /// A node whose release lacks a feature of cluster.conf is not admitted.
     UpgradeRequired,
+    /// `<clientcheck>`.
+    ClientChecks,
 }
 
 impl Feature {
@@ -55,6 +58,7 @@ impl Feature {
             | Self::ReadyCopies
             | Self::FenceByHand => 7,
             Self::Copies
+            | Self::ClientChecks
             | Self::AllRulesAtDelivery
             | Self::StartRetry
             | Self::RemovedOutcome
@@ -78,9 +82,10 @@ pub struct Requirement {
 /// The first attribute of a configuration that a member with this protocol lacks.
 pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     let copies = Requirement { attribute: "copies", feature: Feature::Copies };
-    let mut used = conf
-        .services
-        .iter()
-        .flat_map(|service| service.copies.then_some(copies).into_iter().chain(rules::requirements(service)));
+    let checks = Requirement { attribute: client_check::ELEMENT, feature: Feature::ClientChecks };
+    let mut used = conf.services.iter().flat_map(|service| {
+        let own = [service.copies.then_some(copies), (!service.checks.is_empty()).then_some(checks)];
+        own.into_iter().flatten().chain(rules::requirements(service))
+    });
     used.find(|used| !used.feature.is_in(protocol))
 }

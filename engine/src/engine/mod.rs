@@ -287,6 +287,14 @@ impl Engine {
                 self.runner.handle_noticed(now, &service, &resource, evidence, &mut reports);
                 self.send_reports(now, reports, out);
             }
+            Event::ClientCheckFailed { service, check, cause } => {
+                let mut reports = Vec::new();
+                if self.replicated().and_then(|state| state.services.get(&service)).is_some_and(|it| !it.frozen) {
+                    let failure = not_running(self.name_of(self.me), &check, now, cause);
+                    self.runner.handle_client_check(now, &service, failure, &mut reports);
+                }
+                self.send_reports(now, reports, out);
+            }
             Event::ServiceLinkChanged { works } => self.handle_service_link(now, works, out),
             Event::TargetsSeen { targets, silent } => self.connectivity.take_in(targets, silent),
             Event::LeaveRequested => self.departure.leave(),

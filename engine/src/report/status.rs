@@ -226,6 +226,7 @@ impl Engine {
             failure: record.copies.failure().filter(|_| has_copies).or(record.failure.as_ref()).cloned(),
             copies: has_copies,
             next_attempt: record.next_attempt(),
+            checks: Vec::new(),
             resources: record.resources.clone(),
             ready: self.readiness(state, conf, name, record),
         }

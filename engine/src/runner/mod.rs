@@ -393,6 +393,22 @@ impl Runner {
         }
     }
 
+    /// A client check has failed. Clients are expected to get no answer while a part of the service is changed.
+    pub(crate) fn handle_client_check(
+        &mut self,
+        now: Time,
+        service: &ServiceName,
+        failure: Failure,
+        reports: &mut Vec<LocalReport>,
+    ) {
+        if let Some(LocalService { local, work: Work::Running(running) }) = self.services.get_mut(service)
+            && running.change.is_none()
+        {
+            running.take_check_failure(local, now, failure, reports);
+            self.noted.insert(service.clone());
+        }
+    }
+
     /// Starts the checks that are due.
     fn start_checks(
         &mut self,

@@ -378,6 +378,7 @@ impl World {
                 failure: None,
                 ready: Vec::new(),
                 next_attempt: None,
+                checks: Vec::new(),
                 copies: false,
                 resources: resources
                     .map(|resource| ResourceStatus {

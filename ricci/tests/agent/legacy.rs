@@ -157,6 +157,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        checks: Vec::new(),
         copies: false,
         resources: Vec::new(),
     };

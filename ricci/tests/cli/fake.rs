@@ -209,6 +209,7 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        checks: Vec::new(),
         copies: false,
         resources: Vec::new(),
     }

@@ -9,6 +9,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::client_check::ClientCheck;
 use super::diff_stack;
 use super::model::{
     Conf, Domain, FenceDevice, FenceInstance, FenceMethod, GlobalResource, Node, Resource, Rm, Service,
@@ -275,6 +276,26 @@ fn diff_resource(changes: &mut Changes, subject: &Value, old: &GlobalResource, n
     changes.compare_attributes(subject, &pairs(&old.attributes), &pairs(&new.attributes));
 }
 
+fn diff_client_checks(changes: &mut Changes, subject: &Value, old: &[ClientCheck], new: &[ClientCheck]) {
+    fn given(check: &ClientCheck) -> BTreeMap<&str, &str> {
+        check.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    }
+    let title = |check: &ClientCheck| sentence!("client check {name}", name = check.name).part();
+    let mut inside = Changes(Vec::new());
+    for gone in old.iter().filter(|check| new.iter().all(|other| other.name != check.name)) {
+        inside.push(ChangeKind::Removed, title(gone), "");
+    }
+    for check in new {
+        match old.iter().find(|other| other.name == check.name) {
+            Some(earlier) => inside.compare_attributes(&title(check), &given(earlier), &given(check)),
+            None => inside.push(ChangeKind::Added, title(check), ""),
+        }
+    }
+    for change in inside.0 {
+        changes.push(ChangeKind::Changed, subject, change.sentence);
+    }
+}
+
 fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Service) {
     changes.compare_option(subject, "failover domain", &old.domain, &new.domain);
     changes.compare_switch(subject, "autostart", old.autostart, new.autostart);
@@ -294,6 +315,7 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
         Some(targets) => targets.join(", "),
     };
     changes.compare(subject, "connectivity targets", &targets(old), &targets(new));
+    diff_client_checks(changes, subject, &old.checks, &new.checks);
     let (before, after) = (flatten(&old.tree), flatten(&new.tree));
     let (in_old, in_new) = (by_key(&before, |(path, _)| path), by_key(&after, |(path, _)| path));
     for (path, _) in before.iter().filter(|(path, _)| !in_new.contains_key(path)) {

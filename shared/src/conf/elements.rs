@@ -3,6 +3,7 @@
 //!
 //! Read by the checks. `docs/reference/cluster-conf.md` is generated from it.
 
+use super::client_check::{self, CheckKind};
 use super::duration::is_duration;
 use super::logging::{FACILITIES, PRIORITIES};
 
@@ -289,6 +290,43 @@ pub const ACTION: Element = element(
         text("depth", "Of status: the depth. *: every depth.").default("*"),
         attribute("interval", Values::Duration, "Time between two checks."),
         attribute("timeout", Values::Duration, "The action fails after this time."),
+    ],
+)
+.repeats();
+
+/// `<clientcheck>` below a service.
+pub const CLIENT_CHECK: Element = element(
+    client_check::ELEMENT,
+    "Sends requests to its service as a client would, from the owner and from another node.",
+    &[
+        attribute("type", Values::Words(&CheckKind::NAMES), "The protocol.").required(),
+        text("name", "Default: the type."),
+        text("address", "Default: the first IP address of the service."),
+        attribute("port", PORT, "Default: the port of the service's server, or the usual port of the protocol."),
+        text("path", "The page to request.").default("/"),
+        text("host", "The name that clients use, for virtual hosts and certificates.").example("www.example.com"),
+        text("status", "The status codes that pass.").default("200-399"),
+        text("text", "The first 256 KiB of the page must contain this text."),
+        attribute("verify", Values::OnOff("1", "0"), "1: the certificate must be trusted and match the host name.")
+            .default("0"),
+        text("user", "Log in as this user. Without a login, a request for the password counts as an answer."),
+        text("password", "The password of the user."),
+        text("database", "The database to open."),
+        text("query", "This name must exist. Without it, any DNS answer passes.").example("www.example.com"),
+        attribute(
+            "program",
+            Values::Path,
+            "Full path and arguments. Exit code 0: passed; 2: no answer; others: error.",
+        )
+        .example("/usr/local/bin/check-shop"),
+        attribute("interval", Values::Duration, "Time between two requests.").default("10"),
+        attribute("timeout", Values::Duration, "A request fails after this time.").default("5"),
+        attribute("recover_after", Values::Duration, "The service fails when the check has failed for this time.")
+            .default("15"),
+        attribute("on_failure", Values::Words(&["recover", "report"]), "report: the check never causes a recovery.")
+            .default("recover"),
+        attribute("on_error", Values::Words(&["report", "recover"]), "recover: error answers cause a recovery, too.")
+            .default("report"),
     ],
 )
 .repeats();

@@ -6,6 +6,7 @@
 
 pub mod addresses;
 pub mod check;
+pub mod client_check;
 pub mod connectivity;
 pub mod corosync;
 pub mod delta;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::client_check::ClientCheck;
 use super::connectivity::Connectivity;
 use super::index::Index;
 use super::logging::Logging;
@@ -282,6 +283,9 @@ pub struct Service {
     /// `needs`: it runs only on nodes where the copies of these services run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<ServiceName>,
+    /// `<clientcheck>`, in document order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<ClientCheck>,
     /// The top-level resources in document order.
     pub tree: Vec<Resource>,
 }
@@ -367,6 +371,7 @@ impl Service {
             targets: None,
             copies: false,
             needs: Vec::new(),
+            checks: Vec::new(),
             tree: Vec::new(),
         }
     }

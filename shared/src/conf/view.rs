@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::client_check;
 use super::connectivity::{NO_TARGETS, words};
 use super::document::{Document, ElementId};
 use super::duration::{atoi, parse_duration_ms};
@@ -398,6 +399,7 @@ impl Reader<'_> {
                 .map(|text| words(text).filter(|name| *name != NO_TARGETS).map(str::to_owned).collect()),
             copies,
             needs: attribute("needs").into_iter().flat_map(words).map(ServiceName::parse).collect(),
+            checks: self.read_client_checks(element, &tree),
             name,
             tree,
         })
@@ -430,7 +432,8 @@ impl Reader<'_> {
         names: &mut Names,
     ) -> Vec<Resource> {
         let document = self.document;
-        let children = document.children(parent).filter(|child| document.name(*child) != "action");
+        let is_resource = |child: &ElementId| !matches!(document.name(*child), "action" | client_check::ELEMENT);
+        let children = document.children(parent).filter(is_resource);
         children.filter_map(|child| self.read_resource(child, service, above, names)).collect()
     }
 

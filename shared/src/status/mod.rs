@@ -2,6 +2,7 @@
 //! unchanged; `clustat` and the console display it. Values that can be unknown are optional.
 
 mod alarms;
+mod client_checks;
 mod facts;
 mod fencing;
 mod requests;
@@ -16,6 +17,7 @@ use crate::sentence::Sentence;
 use crate::watch::Watch;
 
 pub use alarms::{Alarm, AlarmKind};
+pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencedHow,

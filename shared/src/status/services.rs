@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Reason};
+use super::{ClientCheckStatus, Command, Reason};
 use crate::ids::{NodeName, RequestId, ResourceName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -45,6 +45,9 @@ pub struct ServiceStatus {
     /// The nodes that run copies: of the whole service, or of its resources with `__overlap="always"`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ready: Vec<NodeReadiness>,
+    /// The client checks, in the order of cluster.conf.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<ClientCheckStatus>,
 }
 
 impl ServiceStatus {
@@ -142,6 +145,9 @@ impl Failure {
 
     /// Like `text`, as a translatable sentence.
     pub fn sentence(&self) -> Sentence {
+        if let Some(name) = crate::conf::client_check::check_of(&self.resource) {
+            return sentence!("client check {name} failed", name);
+        }
         let (kind, name) = self.resource.0.split_once(':').unwrap_or(("", &self.resource.0));
         match self.code {
             Some(code) => {

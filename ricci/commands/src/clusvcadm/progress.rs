@@ -119,6 +119,7 @@ mod tests {
             failure: None,
             ready: Vec::new(),
             next_attempt: None,
+            checks: Vec::new(),
             copies: false,
             resources: vec![
                 resource("ip:10.0.0.1", ResourceState::Started),

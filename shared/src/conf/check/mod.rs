@@ -3,6 +3,7 @@
 //! Called by `load` for every text, and before a configuration is replaced (`check_successor`). RHEL 6 silently dropped
 //! many invalid entries (rhel6.md#domain-attributes, #references); here an error rejects the version.
 
+mod client_checks;
 mod cluster;
 mod connectivity;
 mod copies;
@@ -51,6 +52,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         fence_methods::RULES,
         services::RULES,
         connectivity::RULES,
+        client_checks::RULES,
         resources::RULES,
         mounts::RULES,
         drbd::RULES,

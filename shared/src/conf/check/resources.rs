@@ -9,6 +9,7 @@ use super::{Context, Rule};
 use crate::agents::footprint::{Thing, collisions, is_known_file_system, is_on_device, parse_address, things};
 use crate::agents::kinds::{Becomes, Kind, Runs};
 use crate::agents::mapping::{self, MappingError};
+use crate::conf::client_check;
 use crate::conf::document::ElementId;
 use crate::conf::elements::OF_RESOURCES;
 use crate::conf::ldirectord::{self, Fault};
@@ -51,13 +52,14 @@ fn is_service(kind: &str) -> bool {
 fn definitions(ctx: &Context<'_>) -> Vec<ElementId> {
     let parents = ctx.document.select("/cluster/rm/resources");
     let children = parents.into_iter().flat_map(|parent| ctx.document.children(parent));
-    children.filter(|child| !is_service(ctx.document.name(*child))).collect()
+    let is_resource = |name: &str| !is_service(name) && name != client_check::ELEMENT;
+    children.filter(|child| is_resource(ctx.document.name(*child))).collect()
 }
 
 /// Resource elements of all services' trees.
 fn tree_elements(ctx: &Context<'_>) -> Vec<ElementId> {
     let elements = services(ctx).into_iter().flat_map(|service| ctx.document.descendants(service));
-    elements.filter(|element| ctx.document.name(*element) != "action").collect()
+    elements.filter(|element| !matches!(ctx.document.name(*element), "action" | client_check::ELEMENT)).collect()
 }
 
 /// Elements that define a resource: those in `<resources>` and those defined inline in a service.

@@ -264,7 +264,7 @@ pub struct ServiceSpec {
     pub resources: Vec<ResourceSpec>,
 }
 
-/// A resource in the tree of a service.
+/// A resource in the tree of a service, or one of its client checks (`kind`: `clientcheck`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Resource")]
@@ -469,7 +469,8 @@ fn attributes_without(document: &Document, element: ElementId, left_out: &str) -
 }
 
 fn primary_of(kind: &str) -> &'static str {
-    mapping::kind(kind).map_or("name", |kind| kind.primary)
+    let other = if kind == super::client_check::ELEMENT { "type" } else { "name" };
+    mapping::kind(kind).map_or(other, |kind| kind.primary)
 }
 
 /// Attributes in output order: the naming attribute first, empty ones omitted.

@@ -143,6 +143,7 @@ fn status() -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        checks: Vec::new(),
         copies: false,
         resources: vec![
             resource(format!("fs:data{number:04}"), 0),
