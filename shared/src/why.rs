@@ -320,7 +320,7 @@ impl Test {
             }
             Self::Restarts { used, allowed: 0 } => sentence!("{used} used, no limit", used),
             Self::Restarts { used, allowed } => sentence!("{used} of {allowed} used", used, allowed),
-            Self::LastFailure { failure } => last_failure(failure),
+            Self::LastFailure { failure } => failure.with_node(),
             Self::Member { member: true, leaving: true, .. } => sentence!("is leaving the cluster"),
             Self::Member { member: true, standby: true, .. } => {
                 sentence!("is in standby (to end standby: clusvcadm --unstandby)")
@@ -388,15 +388,6 @@ fn quorum_check(quorate: Option<bool>, votes: Option<u32>, votes_expected: Optio
         }
         (Some(false), None) => sentence!("this partition has no quorum; start more nodes"),
         (None, _) => sentence!("waiting for the vote count"),
-    }
-}
-
-fn last_failure(failure: &Failure) -> Sentence {
-    let output = failure.output.lines().map(str::trim).rfind(|line| !line.is_empty());
-    let (node, failure) = (&failure.node, failure.sentence());
-    match output {
-        Some(output) => sentence!("{failure} on {node}: {output}", failure, node, output),
-        None => sentence!("{failure} on {node}", failure, node),
     }
 }
 

@@ -291,8 +291,15 @@ impl Record {
 
     /// Makes this the service's current request.
     fn take_order(&mut self, at: Time, from: NodeId, request: &Request) {
-        self.order =
-            Some(Order { request: request.clone(), asked_on: from, since: at, owner_before: self.owner, begun: false });
+        let owner_before = self.owner;
+        self.order = Some(Order {
+            request: request.clone(),
+            asked_on: from,
+            since: at,
+            owner_before,
+            begun: false,
+            failure: None,
+        });
         self.pause = Pause::default();
         self.round.tried.clear();
         self.round.prefer = None;

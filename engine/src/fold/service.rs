@@ -55,9 +55,11 @@ impl Record {
         step.folded.released.push(step.service.clone());
     }
 
-    /// Completes the current request of the service, if any.
+    /// Completes the current request of the service, if any. Without a text, its first failure explains the result.
     pub(crate) fn end_order(&mut self, folded: &mut Folded, code: ResultCode, owner: Option<NodeName>, text: String) {
-        folded.ended.extend(self.order.take().map(|order| (order.request.id, Outcome { code, owner, text })));
+        let Some(order) = self.order.take() else { return };
+        let text = order.failure.filter(|_| text.is_empty()).map_or(text, |failure| failure.with_node().text());
+        folded.ended.push((order.request.id, Outcome { code, owner, text }));
     }
 }
 
@@ -305,6 +307,9 @@ impl Record {
         };
         if let Some(made) = self.moves.for_targets.last_mut().filter(|made| made.to == on && !self.round.check_failed) {
             made.failed = true;
+        }
+        if let Some(order) = self.order.as_mut().filter(|order| !order.wants_down()) {
+            order.failure.get_or_insert_with(|| failure.clone());
         }
         self.failure = Some(failure.clone());
         self.stop.after = AfterStop::Recover;

@@ -180,6 +180,9 @@ pub struct Order {
     pub owner_before: Option<NodeId>,
     /// The stop for this request was decided.
     pub begun: bool,
+    /// The first failure since the request. It explains the result, even if the service then starts elsewhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Failure>,
 }
 
 impl Order {

@@ -209,6 +209,7 @@ fn failed_service_stays_failed_until_disabled() {
             since: Time(0),
             owner_before: Some(N1),
             begun: false,
+            failure: None,
         });
         state
     };

@@ -25,8 +25,8 @@ use super::clock::millis;
 use super::file_system_check;
 use super::leftover;
 use super::links;
-use super::masking::mask;
-use super::{systemd, vacancy};
+use super::masking::{mask, mask_log};
+use super::{ports, systemd, vacancy};
 use node::guests::choose_definition;
 use node::process::{self, Finished, How, Program};
 use node::secrets::{SecretError, Secrets};
@@ -121,6 +121,11 @@ pub struct RunSpec {
 }
 
 impl RunSpec {
+    /// Whether the run only looks whether the resource runs. That it does not is no failure.
+    fn is_probe(&self) -> bool {
+        self.operation == Operation::Monitor && self.interval_ms == 0
+    }
+
     /// The result of a run for which no process is started.
     fn refused(&self, code: i32, output: String) -> RunFinished {
         RunFinished {
@@ -231,7 +236,9 @@ impl Runs {
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
             let id = spec.id;
+            let is_probe = spec.is_probe();
             let finished = inner.run(spec, abort).await;
+            let finished = if is_probe || finished.code == Some(0) { finished } else { inner.explain(finished).await };
             lock(&inner.aborts).remove(&id);
             // If there is no receiver, the driver has stopped, and the result is not needed.
             let _ = inner.results.send(finished).await;
@@ -328,8 +335,25 @@ impl Inner {
         }
         let name = if unit.contains('.') { unit.to_owned() } else { format!("{unit}.service") };
         let timeout = spec.timeout_ms.map(Duration::from_millis);
-        let ended = systemd::Unit { systemctl, name: &name, timeout, abort }.run(spec.operation).await;
+        let unit = systemd::Unit { systemctl, name: &name, timeout, abort };
+        let mut ended = unit.run(spec.operation).await;
+        if spec.operation == Operation::Monitor && !spec.is_probe() {
+            ended = unit.with_log(ended).await;
+        }
         finished(spec, ended, &[])
+    }
+
+    /// Prepares the output of a failure for other members and for people.
+    async fn explain(&self, failed: RunFinished) -> RunFinished {
+        let secrets = &self.places.secrets;
+        let of_node: Vec<String> = secrets.names().iter().filter_map(|name| secrets.read(name).ok()).collect();
+        let mut output = mask_log(&failed.output, &of_node);
+        if failed.operation != Operation::Stop
+            && let Some(finding) = ports::finding(&output).await
+        {
+            output = format!("{}\n{finding}", output.trim_end());
+        }
+        RunFinished { output, ..failed }
     }
 
     /// VirtualDomain reports every failed migration in the same way. Whether the virtual machine still runs here

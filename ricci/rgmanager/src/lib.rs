@@ -5,13 +5,15 @@
 //! and `address`), `fence` (fence agents), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon. `agents` and `fence` use
-//! `systemd`, `output`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where services run.
+//! `systemd`, `output`, `cause`, `ports`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where
+//! services run.
 
 mod address;
 mod admission;
 pub mod agents;
 mod alarms;
 pub mod by_hand;
+mod cause;
 pub mod cgroup;
 pub mod clock;
 pub mod control;
@@ -33,6 +35,7 @@ mod options;
 mod output;
 pub mod pauses;
 mod plan;
+mod ports;
 pub mod publish;
 mod qdevice;
 mod reboot;
@@ -52,6 +55,11 @@ mod watchdog;
 #[doc(hidden)]
 pub fn read_output(text: &str) {
     systemd::read_output(text);
+    ports::read_output(text);
+    for operation in [engine::Operation::Start, engine::Operation::Monitor] {
+        let cause = cause::cause(&masking::mask_log(text, &[]), operation);
+        assert!(cause.len() <= cause::CAUSE_BYTES_MAX && !cause.contains(char::is_control), "{cause:?}");
+    }
     notice::mounts::parse(text);
     for (_, body) in netlink::messages(text.as_bytes()) {
         drop((netlink::OwnAddress::read(body), netlink::Link::read(body)));

@@ -19,6 +19,55 @@ pub(crate) fn mask<'a>(
     secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret.as_str(), MASK))
 }
 
+/// Shorter secrets of other resources would match ordinary words.
+const FOREIGN_SECRET_BYTES_MIN: usize = 6;
+
+/// Masks the log of a program whose arguments are unknown: the secrets of this node, and values that are written like
+/// passwords.
+pub(crate) fn mask_log(text: &str, of_node: &[String]) -> String {
+    let known: Vec<String> = of_node.iter().filter(|one| one.len() >= FOREIGN_SECRET_BYTES_MIN).cloned().collect();
+    let text = mask(text, std::iter::empty(), &known);
+    text.split('\n').map(mask_words).collect::<Vec<_>>().join("\n")
+}
+
+/// `password=x`, `--requirepass x` and `postgres://user:x@host`. A quoted value is masked up to its closing quote.
+fn mask_words(line: &str) -> String {
+    let names_secret = |name: &str| {
+        let name = name.rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+        is_secret(name) || name == "requirepass"
+    };
+    let mut masked: Vec<String> = Vec::new();
+    let mut words = line.split(' ');
+    while let Some(word) = words.next() {
+        let assigned = word.match_indices('=').map(|(at, _)| at).find(|&at| names_secret(&word[..at]));
+        let value = match assigned {
+            Some(at) => {
+                masked.push(format!("{}={MASK}", &word[..at]));
+                &word[at + 1..]
+            }
+            None if word.starts_with("--") && names_secret(word) => {
+                let value = words.next();
+                masked.push(value.map_or_else(|| word.to_owned(), |_| format!("{word} {MASK}")));
+                value.unwrap_or_default()
+            }
+            None => {
+                masked.push(mask_url(word).unwrap_or_else(|| word.to_owned()));
+                ""
+            }
+        };
+        if let Some(quote) = value.chars().next().filter(|&c| matches!(c, '"' | '\'') && !value[1..].contains(c)) {
+            words.find(|word| word.contains(quote));
+        }
+    }
+    masked.join(" ")
+}
+
+fn mask_url(word: &str) -> Option<String> {
+    let (scheme, rest) = word.split_once("://")?;
+    let (login, host) = rest.rsplit_once('@')?;
+    Some(format!("{scheme}://{}:{MASK}@{host}", login.split_once(':')?.0))
+}
+
 /// How a value may appear in output: bare, quoted for a shell, escaped for Python or JSON, in a URL.
 fn spellings(value: &str) -> Vec<String> {
     let url: String = value
@@ -43,6 +92,15 @@ fn spellings(value: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn log_is_masked_without_knowing_the_arguments() {
+        let log = "  ExecStart=/usr/bin/app --requirepass one --port 80\nDB_PASSWORD='two words' user=anna\n\
+                   cannot open postgres://anna:three@db/shop?x=1 with 4th-secret as root";
+        let masked = "  ExecStart=/usr/bin/app --requirepass (secret) --port 80\nDB_PASSWORD=(secret) user=anna\n\
+                      cannot open postgres://anna:(secret)@db/shop?x=1 with (secret) as root";
+        assert_eq!(mask_log(log, &["4th-secret".into(), "root".into()]), masked);
+    }
 
     #[test]
     fn secrets_are_masked_in_every_encoding() {

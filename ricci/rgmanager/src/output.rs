@@ -60,7 +60,7 @@ pub(super) fn telling(output: &str, most: usize) -> String {
     errors.iter().chain(&[GAP]).chain(&last).copied().collect::<Vec<_>>().join("\n")
 }
 
-fn names_a_fault(line: &str) -> bool {
+pub(super) fn names_a_fault(line: &str) -> bool {
     let line = line.to_lowercase();
     FAULTS.iter().any(|word| line.contains(word))
 }

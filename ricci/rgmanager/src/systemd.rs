@@ -23,6 +23,9 @@ pub(super) const OWN_UNIT: &str = "rgmanager.service";
 /// Timeout for a query about a unit.
 const ANSWER_WAIT: Duration = Duration::from_secs(20);
 
+/// Timeout for the log of a unit that has failed. Its recovery waits meanwhile.
+const LOG_WAIT: Duration = Duration::from_millis(500);
+
 /// systemd applies the timeout of a unit to each step of a start or stop: the commands before and after, SIGTERM,
 /// SIGKILL.
 const STEPS: u32 = 4;
@@ -150,7 +153,7 @@ impl Unit<'_> {
             }
         };
         // systemctl reports only that it failed; its status has the exit code and the last lines of the log.
-        let output = [ended.output, self.status().await].join("\n");
+        let output = [ended.output, self.status(ANSWER_WAIT).await].join("\n");
         Ok(Finished { output, ..ended })
     }
 
@@ -160,16 +163,25 @@ impl Unit<'_> {
         if !(shown.is_skipped && shown.state() == State::Stopped) {
             return Ok(ended);
         }
-        let status = self.status().await;
+        let status = self.status(ANSWER_WAIT).await;
         let cause = status.lines().rev().find(|line| line.contains("skipped because"));
         let unknown = || format!("systemd skipped {} because a condition of the unit is not met", shown.id);
         Ok(exited(OCF_ERR_GENERIC, cause.map_or_else(unknown, str::to_owned)))
     }
 
-    /// As `systemctl status` prints it, with the last lines of the log.
-    async fn status(&self) -> String {
-        let status = ["status", "--lines=10", "--output=cat", "--no-pager", "--full", "--", self.name];
-        self.call(&status, Some(ANSWER_WAIT)).await.output
+    /// As `systemctl status` prints it, with the last lines that the unit has logged since its last start.
+    async fn status(&self, wait: Duration) -> String {
+        let status = ["status", "--lines=30", "--output=cat", "--no-pager", "--full", "--", self.name];
+        self.call(&status, Some(wait)).await.output
+    }
+
+    /// Adds the log to the result of a check that found the unit failed.
+    pub(super) async fn with_log(&self, checked: Finished) -> Finished {
+        if !checked.output.contains(" is failed (") {
+            return checked;
+        }
+        let output = [checked.output, self.status(LOG_WAIT).await].join("\n");
+        Finished { output, ..checked }
     }
 
     async fn stop(&self, begun: Instant) -> Result<Finished, Finished> {

@@ -437,7 +437,7 @@ fn a_link_that_is_down_fails_the_check_of_its_address() {
     let failed = settled("web has failed", |status| service(status).unwrap().failure.is_some());
     let failure = service(&failed).unwrap().failure.clone().unwrap();
     assert_eq!((failure.resource.as_str(), failure.code), ("ip:10.99.0.100/24", Some(1)));
-    assert_eq!(failure.output, "the link left with the address 10.99.0.100 is down (monitor_link)");
+    assert_eq!(failure.cause(), Some("the link left with the address 10.99.0.100 is down (monitor_link)"));
     run("ip", &["link", "set", "right", "up"]);
     let enable = Verb::Enable { service: ServiceName::parse("web"), on: None, by_domain: false };
     settled("web is at rest", |status| {

@@ -24,7 +24,9 @@ pub use fencing::{
     FencingStatus, FencingStep, fencing_advice,
 };
 pub use requests::{Answer, Command, Outcome, Refusal, Request};
-pub use services::{Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus};
+pub use services::{
+    Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus, with_cause,
+};
 
 /// The whole cluster as one member sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -133,18 +133,59 @@ pub struct Failure {
     pub operation: String,
     /// Exit code. `None` if the agent timed out or could not be started.
     pub code: Option<i32>,
-    /// Last lines of the agent output, or why the agent could not be run.
+    /// Last lines of the agent output, or why the agent could not be run. A last line that begins with `Cause: `
+    /// explains the failure.
     pub output: String,
 }
 
+/// Marks the last line of `Failure::output`. Members of earlier releases pass it on like any other line.
+const CAUSE: &str = "Cause: ";
+
+/// The output of a failure with its cause, which is one line.
+pub fn with_cause(output: &str, cause: &str) -> String {
+    let output = output.trim_end();
+    let (earlier, last) = output.rsplit_once('\n').unwrap_or(("", output));
+    match if last.trim() == cause { earlier } else { output } {
+        _ if cause.is_empty() || last.starts_with(CAUSE) => output.to_owned(),
+        "" => format!("{CAUSE}{cause}"),
+        earlier => format!("{earlier}\n{CAUSE}{cause}"),
+    }
+}
+
 impl Failure {
-    /// The log message of RHEL 6 for a failed agent (rhel6.md#log-messages).
+    /// The log message of RHEL 6 for a failed agent (rhel6.md#log-messages), followed by the cause.
     pub fn text(&self) -> String {
         self.sentence().text()
     }
 
     /// Like `text`, as a translatable sentence.
     pub fn sentence(&self) -> Sentence {
+        match self.cause() {
+            Some(cause) => sentence!("{failure}: {cause}", failure = self.call(), cause),
+            None => self.call(),
+        }
+    }
+
+    /// Like `sentence`, with the node. Without a cause, the last line of the output takes its place.
+    pub fn with_node(&self) -> Sentence {
+        let (node, failure) = (&self.node, self.call());
+        match self.cause().or_else(|| self.last_line()) {
+            Some(output) => sentence!("{failure} on {node}: {output}", failure, node, output),
+            None => sentence!("{failure} on {node}", failure, node),
+        }
+    }
+
+    /// The explanation that the node found. Nodes of earlier releases give none.
+    pub fn cause(&self) -> Option<&str> {
+        self.last_line()?.strip_prefix(CAUSE)
+    }
+
+    fn last_line(&self) -> Option<&str> {
+        self.output.lines().map(str::trim).rfind(|line| !line.is_empty())
+    }
+
+    /// The operation and its result.
+    fn call(&self) -> Sentence {
         if let Some(name) = crate::conf::client_check::check_of(&self.resource) {
             return sentence!("client check {name} failed", name);
         }
@@ -167,5 +208,31 @@ impl Failure {
                 name
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cause_follows_the_log_message_of_rhel_6() {
+        let failure = |output: String| Failure {
+            at: Time(0),
+            node: "node2".into(),
+            resource: ResourceName("fs:data".into()),
+            operation: "start".into(),
+            code: Some(1),
+            output,
+        };
+        let call = "start on fs \"data\" returned 1 (generic error)";
+        let explained = failure(with_cause("no disk\ngiving up\n", "no disk"));
+        assert_eq!(explained.text(), format!("{call}: no disk"));
+        assert_eq!(explained.with_node().text(), format!("{call} on node2: no disk"));
+        let older = failure("no disk\ngiving up\n".into());
+        assert_eq!((older.text(), older.with_node().text()), (call.to_owned(), format!("{call} on node2: giving up")));
+        assert_eq!(with_cause("checking\nno disk", "no disk"), "checking\nCause: no disk");
+        assert_eq!(with_cause("Cause: no disk", "other"), "Cause: no disk");
+        assert_eq!(with_cause("", ""), "");
     }
 }

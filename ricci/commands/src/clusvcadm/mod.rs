@@ -214,7 +214,7 @@ fn find_member(status: &ClusterStatus, name: &str) -> Result<NodeName, Failed> {
     )))
 }
 
-/// rgmanager reports a failed start without a reason; the status of the service has it.
+/// rgmanager of earlier releases reports a failed start without a reason; the status of the service has it.
 fn add_last_failure(finished: &mut Finished, service: &ServiceName) {
     if finished.code != ResultCode::Failure || !finished.explanation.is_empty() {
         return;
@@ -222,17 +222,12 @@ fn add_last_failure(finished: &mut Finished, service: &ServiceName) {
     let status = connect().ok().and_then(|mut client| ask_status(&mut client).ok());
     let failure = status.as_ref().and_then(|status| status.service(service)?.failure.as_ref());
     if let Some(failure) = failure {
-        let output = failure.output.lines().map(str::trim).rfind(|line| !line.is_empty());
-        let output = output.map(|line| format!(": {line}")).unwrap_or_default();
-        finished.explanation = format!("{} on {}{output}", failure.text(), failure.node);
+        finished.explanation = failure.with_node().text();
     }
 }
 
-/// Prints the explanation of a failure on stderr.
+/// Prints the explanation of a failure on stderr. A request can succeed on another node after a failure.
 fn explain(job: &Job, status: &ClusterStatus, finished: &Finished) {
-    if finished.code == ResultCode::Success {
-        return;
-    }
     if !finished.explanation.is_empty() {
         complain(&finished.explanation);
     }

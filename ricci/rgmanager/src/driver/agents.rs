@@ -1,16 +1,19 @@
 //! How the driver runs resource agents for the engine.
 
 use engine::{Event, Run, RunId};
+use shared::status::with_cause;
 
 use super::Driver;
 use crate::agents::{OCF_SUCCESS, RunFinished, Runs};
+use crate::cause::{CAUSE_BYTES_MAX, cause};
 use crate::output::telling;
 use crate::plan;
 use crate::started::Started;
 use crate::times::Times;
 
-/// Size limit of an agent's output, which is logged and, after a failure, sent to all members.
-const OUTPUT_TOLD_BYTES: usize = 2_000;
+/// Size limit of an agent's output, which is logged and, after a failure, sent to all members. The engine keeps 2,000
+/// bytes, including the line with the cause.
+const OUTPUT_TOLD_BYTES: usize = 1_990 - CAUSE_BYTES_MAX;
 
 /// The runs of resource agents.
 pub(super) struct Agents {
@@ -48,7 +51,10 @@ impl Driver {
                 tracing::debug!("run {} begins: {} {resource} {operation}", id.0, spec.service);
                 self.agents.runs.start(spec);
             }
-            Err(RunFinished { id, code, output, .. }) => self.happen(Event::RunFinished { id, code, output }),
+            Err(RunFinished { id, code, output, operation, .. }) => {
+                let output = with_cause(&output, &cause(&output, operation));
+                self.happen(Event::RunFinished { id, code, output });
+            }
         }
     }
 
@@ -63,10 +69,11 @@ impl Driver {
 
     pub(super) fn take_run(&mut self, finished: RunFinished) {
         let RunFinished { id, code, duration_ms, .. } = finished;
-        let output = telling(&finished.output, OUTPUT_TOLD_BYTES);
+        let mut output = telling(&finished.output, OUTPUT_TOLD_BYTES);
         // Probe results are not failures: most configured services do not run on this node.
         if self.agents.probed && code != Some(0) {
             log_output(&finished, &output);
+            output = with_cause(&output, &cause(&finished.output, finished.operation));
         }
         tracing::debug!("run {} ended with {code:?} after {duration_ms} ms", id.0);
         self.happen(Event::RunFinished { id, code, output });

@@ -318,6 +318,7 @@ impl Driver {
             Woken::Question(question) => self.take_question(question),
             Woken::Notice((Notice { service, resource }, evidence)) => {
                 tracing::debug!("{resource} of {service} changed, as reported by the kernel; checking it");
+                let evidence = evidence.map(|cause| shared::status::with_cause("", &cause));
                 self.happen(Event::Noticed { service, resource, evidence });
             }
             Woken::Targets(Seen { targets, silent }) => self.happen(Event::TargetsSeen { targets, silent }),

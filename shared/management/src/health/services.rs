@@ -134,7 +134,7 @@ fn explained_by(service: &ServiceStatus, problems: &[Problem]) -> Option<usize> 
 /// The failure with the agent's own explanation, if it gave one.
 fn failure_text(failure: &Failure) -> Sentence {
     match telling_line(&failure.output) {
-        "" => failure.sentence(),
+        output if output.is_empty() || failure.cause().is_some() => failure.sentence(),
         output => sentence!("{failure}: “{output}”", failure = failure.sentence(), output),
     }
 }
