@@ -21,6 +21,7 @@ pub mod heartbeat;
 pub mod incidents;
 pub mod known_storage;
 pub mod login;
+pub mod maintenance;
 pub mod nodes;
 pub mod notifications;
 pub mod predictions;

@@ -97,6 +97,12 @@ pub enum Input {
         testers: Vec<NodeRow>,
         power: bool,
     },
+    /// `nodes`: in the order of their turns.
+    Maintenance {
+        nodes: Vec<NodeRow>,
+        update: bool,
+        reboot: bool,
+    },
     /// `stages`: which node does what, as planned when the storage was checked.
     Storage {
         plan: storage::Plan,
@@ -156,6 +162,13 @@ impl Plan {
                     .map(|stage| (Storage, rows(stage)))
                     .chain([(StorageCompare, vec![WHOLE_CLUSTER])])
                     .collect()
+            }
+            Input::Maintenance { nodes, update, reboot } => {
+                let mut turn = vec![StepKind::Standby];
+                turn.extend(update.then_some(StepKind::UpdatePackages));
+                turn.extend(reboot.then_some(StepKind::Reboot));
+                turn.extend([StepKind::Healthy, StepKind::EndStandby]);
+                nodes.iter().flat_map(|node| turn.iter().map(move |step| (*step, vec![*node]))).collect()
             }
             Input::ProveFencing { node, testers, power, .. } => {
                 let mut stages = vec![(FenceTest, testers.clone())];
@@ -374,7 +387,7 @@ impl App {
         Ok(())
     }
 
-    async fn audit_task(&self, who: &Who, action: &str, task: &str) -> Result<(), AppError> {
+    pub(super) async fn audit_task(&self, who: &Who, action: &str, task: &str) -> Result<(), AppError> {
         let row = self.repo.task(task).await?;
         let cluster = match row.and_then(|row| row.cluster_id) {
             Some(id) => self.repo.cluster(id).await?.map(|cluster| cluster.name),

@@ -29,6 +29,7 @@ mod guide;
 mod heartbeat;
 mod live;
 mod login;
+mod maintenance;
 mod metrics;
 mod nodes;
 mod notifications;
@@ -139,6 +140,7 @@ fn entrance() -> Vec<Route> {
         post("/tasks/{task}/confirm", Rule::Task(ADMINISTRATOR), tasks::confirm_task),
         post("/tasks/{task}/retry", Rule::Task(ADMINISTRATOR), tasks::retry_task),
         post("/tasks/{task}/give-up", Rule::Task(ADMINISTRATOR), tasks::give_up_task),
+        post("/tasks/{task}/stop", Rule::Task(ADMINISTRATOR), maintenance::stop),
         get("/tasks/{task}/events-stream", Rule::Task(VIEWER), live::task_stream),
         get("/metrics", Rule::Account, metrics::metrics),
         get("/audit", Rule::Account, audit::audit),
@@ -200,6 +202,8 @@ fn cluster_pages() -> Vec<Route> {
         get("/clusters/{cluster}/nodes", Rule::Cluster(VIEWER), nodes::nodes),
         post("/clusters/{cluster}/nodes-order", Rule::Cluster(OPERATOR), nodes::orders::order_nodes),
         post("/clusters/{cluster}/services-request", Rule::Cluster(OPERATOR), services::requests::request_services),
+        get("/clusters/{cluster}/maintenance", Rule::Cluster(ADMINISTRATOR), maintenance::form),
+        post("/clusters/{cluster}/maintenance", Rule::Cluster(ADMINISTRATOR), maintenance::start),
         get("/clusters/{cluster}/add-node", Rule::Cluster(ADMINISTRATOR), nodes::pairing::add_form),
         post("/clusters/{cluster}/add-node", Rule::Cluster(ADMINISTRATOR), nodes::pairing::add),
         get("/clusters/{cluster}/nodes/{node}", Rule::Cluster(VIEWER), nodes::node),

@@ -45,7 +45,8 @@ pub(super) async fn task_panel(app: &App, who: &Who, id: &str) -> Result<TaskPan
         Some(cluster) => app.repo.cluster(cluster).await?.map(|cluster| cluster.name),
         None => None,
     };
-    Ok(TaskPanel::new(&task, &steps, &nodes, cluster.as_deref(), who.csrf(), who.may(Role::Administrator)))
+    let panel = TaskPanel::new(&task, &steps, &nodes, cluster.as_deref(), who.csrf(), who.may(Role::Administrator));
+    Ok(TaskPanel { stopping: app.repo.is_stop_requested(id).await?, ..panel })
 }
 
 pub(super) async fn task(State(app): State<App>, who: Who, Path(id): Path<String>) -> Page {

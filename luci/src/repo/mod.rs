@@ -15,6 +15,7 @@ pub mod drafts;
 pub mod events;
 pub mod factors;
 pub mod fence_tests;
+pub mod maintenance;
 pub mod nodes;
 pub mod notifications;
 pub mod once;

@@ -35,6 +35,7 @@ pub enum TaskKind {
     DeleteNode,
     ProveFencing,
     Storage,
+    Maintenance,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
@@ -104,6 +105,16 @@ pub enum StepKind {
     Storage,
     /// Verify that all nodes see the same storage, and add the new volume to the configuration.
     StorageCompare,
+    /// Put the node in standby for its maintenance, and wait until its services have moved.
+    Standby,
+    /// Update all packages of the node.
+    UpdatePackages,
+    /// Reboot the node, and wait for its new boot ID.
+    Reboot,
+    /// Wait until the node is a member and the cluster is healthy.
+    Healthy,
+    /// End the standby, and wait until the services have returned.
+    EndStandby,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]

@@ -1,6 +1,7 @@
 //! The client for ricci, over TLS pinned to the certificate that an operator confirmed. Called by `app`,
 //! `tasks` and `watcher`. Every call has a deadline; errors say what to do next.
 
+mod packages;
 mod stream;
 
 use std::collections::HashMap;
@@ -244,6 +245,8 @@ fn ability(asked: &str) -> &'static str {
         "store passwords"
     } else if asked == path::FENCE_KEY {
         "store the fence_xvm key"
+    } else if asked == path::PACKAGE_UPDATE {
+        "update packages"
     } else if asked == path::HEARTBEAT {
         "read the files of Heartbeat"
     } else if asked == path::HEALTH {

@@ -5,6 +5,7 @@
 pub mod checks;
 pub mod deliver;
 pub mod fence_tests;
+mod maintenance;
 mod steps;
 mod storage;
 
@@ -49,6 +50,11 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
         // A user must confirm the fingerprints before luci sends credentials to a node.
         if task.confirmed_at.is_none() && now.iter().any(|step| step.step == StepKind::Pair) {
             app.repo.set_task_state(id, TaskState::Confirm).await?;
+            app.watchers.touch(task.cluster_id);
+            return Ok(());
+        }
+        if maintenance::is_stopped(app, &task, &now).await? {
+            app.repo.set_task_state(id, TaskState::GivenUp).await?;
             app.watchers.touch(task.cluster_id);
             return Ok(());
         }

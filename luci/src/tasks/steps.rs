@@ -10,7 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Membership;
 
-use super::{fence_tests, storage};
+use super::{fence_tests, maintenance, storage};
 use crate::app::tasks::{Input, WHOLE_CLUSTER, input};
 use crate::app::{App, AppError, conf};
 use crate::clock;
@@ -62,6 +62,9 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         StepKind::Drain => fence_tests::drain(app, task, &node).await,
         StepKind::PowerCycle => fence_tests::power_cycle(app, task, &node).await,
         StepKind::ComeBack => fence_tests::come_back(app, task, &node).await,
+        StepKind::Standby | StepKind::UpdatePackages | StepKind::Reboot | StepKind::Healthy | StepKind::EndStandby => {
+            Box::pin(maintenance::perform(app, task, step, &node)).await
+        }
         StepKind::Storage | StepKind::StorageCompare => storage::perform(app, task, &node, step.stage).await,
     }
 }

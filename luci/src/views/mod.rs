@@ -30,6 +30,7 @@ pub mod head;
 pub mod heartbeat;
 pub mod incidents;
 pub mod login;
+pub mod maintenance;
 pub mod matrix;
 pub mod named;
 pub mod node_row;

@@ -65,6 +65,7 @@ fn title(task: &Task, cluster: Option<&str>) -> Text {
             }
             _ => sentence!("Testing the fencing of a node in {cluster}", cluster).into(),
         },
+        TaskKind::Maintenance => sentence!("Rolling maintenance of {cluster}", cluster).into(),
         TaskKind::Storage => sentence!("Changing the storage of {cluster}", cluster).into(),
     }
 }
@@ -87,6 +88,11 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::Drain => "Move services away",
         StepKind::PowerCycle => "Power cycle",
         StepKind::ComeBack => "Reboot",
+        StepKind::Standby => "Move services away",
+        StepKind::UpdatePackages => "Update packages",
+        StepKind::Reboot => "Reboot",
+        StepKind::Healthy => "Wait until healthy",
+        StepKind::EndStandby => "End standby",
         StepKind::Storage => "Prepare the storage",
         StepKind::StorageCompare => "Compare the nodes",
     }
@@ -129,6 +135,8 @@ pub struct TaskPanel {
     pub administrator: bool,
     pub done_steps: usize,
     pub all_steps: usize,
+    /// An administrator has asked the task to stop.
+    pub stopping: bool,
 }
 
 impl TaskPanel {
@@ -159,6 +167,7 @@ impl TaskPanel {
             administrator,
             done_steps: steps.iter().filter(|step| step.state == StepState::Done).count(),
             all_steps: steps.len(),
+            stopping: false,
         }
     }
 
@@ -181,6 +190,14 @@ impl TaskPanel {
 
     pub fn tests_fencing(&self) -> bool {
         self.kind == TaskKind::ProveFencing
+    }
+
+    pub fn is_maintenance(&self) -> bool {
+        self.kind == TaskKind::Maintenance
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.state == TaskState::Running
     }
 
     pub fn is_done(&self) -> bool {

@@ -53,6 +53,9 @@ pub enum Command {
         #[arg(long, default_value = "/proc/drbd")]
         states: PathBuf,
     },
+    /// Run the package update that a manager has requested (used by `serve`).
+    #[command(hide = true)]
+    UpdatePackages,
     /// Run a program as a daemon (used by `serve`).
     #[command(hide = true)]
     Detach {

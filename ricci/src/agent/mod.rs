@@ -28,6 +28,7 @@ mod old_certificate;
 mod openapi;
 mod operations;
 pub mod options;
+mod packages;
 mod pairing;
 mod pam;
 mod pins;
@@ -46,5 +47,6 @@ mod tls;
 mod tokens;
 
 pub use log::OwnLines;
+pub use packages::run_package_update;
 #[doc(hidden)]
 pub use {legacy::rewrite_message, log::read_log};

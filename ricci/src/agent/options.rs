@@ -85,6 +85,10 @@ pub struct Options {
     #[arg(long, global = true, env = "RICCI_LEGACY_PROTOCOL", value_enum, default_value = "off")]
     pub legacy_protocol: Switch,
 
+    /// Allow paired managers to update all packages of this node with apt or dnf.
+    #[arg(long, global = true, env = "RICCI_PACKAGE_UPDATES", value_enum, default_value = "off")]
+    pub package_updates: Switch,
+
     /// File that contains the boot ID of this node.
     #[arg(
         long,

@@ -20,6 +20,7 @@ use management::balancer::{KernelTable, NodeNetwork, TestedServer};
 use management::diagnosis::Diagnosis;
 use management::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::diagnosis::repair::{RepairNode, Repaired};
+use management::packages::{NodePackages, UpdatePackages};
 use management::storage::{Inspect, Inspection, NodeStorage, StepDone, StepRequest};
 use schemars::JsonSchema;
 use shared::agents::metadata::AgentSchema;
@@ -32,7 +33,7 @@ use super::metrics;
 use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
-use super::{diagnosis, handlers, repair};
+use super::{diagnosis, handlers, packages, repair};
 use node::fingerprint::Fingerprint;
 
 /// The client; the server adds it to every request.
@@ -321,6 +322,11 @@ pub(super) fn table() -> Vec<Route> {
             .takes::<api::StopCluster>()
             .gives_nothing(202),
         route(Post, path::REBOOT, "Reboot this node.", handlers::reboot).gives_nothing(202),
+        route(Get, path::PACKAGE_UPDATE, "Whether package updates are allowed, and the latest one.", packages::state)
+            .gives::<NodePackages>(200),
+        route(Post, path::PACKAGE_UPDATE, "Update all packages of this node.", packages::update)
+            .takes::<UpdatePackages>()
+            .gives_nothing(202),
         route(Post, path::FENCE_TEST, "Run a fence agent without switching power.", handlers::test_fence)
             .within(70)
             .takes::<api::FenceTest>()

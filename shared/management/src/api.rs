@@ -100,6 +100,8 @@ pub mod path {
     pub const CLUSTER_STOP: &str = "/v1/cluster/stop";
     /// POST → 202: reboot this node.
     pub const REBOOT: &str = "/v1/reboot";
+    /// GET → `NodePackages`. POST `UpdatePackages` → 202: update all packages, if this node allows it.
+    pub const PACKAGE_UPDATE: &str = "/v1/packages/update";
     /// POST `FenceTest` → `FenceTested`.
     pub const FENCE_TEST: &str = "/v1/fence/test";
     /// GET → `Vec<AgentSummary>`: resource agents installed on this node.

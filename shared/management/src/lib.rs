@@ -11,5 +11,6 @@ pub mod checks;
 pub mod diagnosis;
 pub mod health;
 pub mod openmetrics;
+pub mod packages;
 pub mod servers;
 pub mod storage;

@@ -10,6 +10,7 @@ mod clusters;
 mod detection;
 mod diagnosis;
 mod heartbeat;
+mod maintenance;
 mod nodes;
 mod notifications;
 pub(super) mod once;
@@ -70,6 +71,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(diagnosis::routes());
     routes.extend(checks::routes());
     routes.extend(nodes::routes());
+    routes.extend(maintenance::routes());
     routes.extend(versions::routes());
     routes.extend(resources::routes());
     routes.extend(balancers::routes());

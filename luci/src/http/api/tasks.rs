@@ -34,6 +34,8 @@ pub(super) fn routes() -> Vec<Route> {
         ),
         post("/api/v1/tasks/{task}/give-up", Rule::Task(Role::Administrator), give_up)
             .doc(says("Cancel a task", 202).gives_as::<TaskBody>("TaskState")),
+        post("/api/v1/tasks/{task}/stop", Rule::Task(Role::Administrator), stop)
+            .doc(says("Stop a rolling maintenance after its current node", 202).gives_as::<TaskBody>("TaskState")),
     ]
 }
 
@@ -168,6 +170,11 @@ async fn retry(
         });
     }
     app.retry_task(&who, &id, found).await?;
+    after(&app, &id).await
+}
+
+async fn stop(State(app): State<App>, who: Who, Path(id): Path<String>) -> Answer<(StatusCode, Json<TaskBody>)> {
+    app.stop_maintenance(&who, &id).await?;
     after(&app, &id).await
 }
 

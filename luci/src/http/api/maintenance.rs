@@ -1,0 +1,88 @@
+//! Rolling maintenance in the API. Its progress is a task.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::Response;
+use futures_util::future::join_all;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use shared::ids::NodeName;
+
+use super::clusters::{Begun, begun};
+use super::{ADMINISTRATOR, Answer, Body, says};
+use crate::app::maintenance::{Maintenance, failure};
+use crate::app::{App, Who};
+use crate::http::auth::{Route, get, post};
+use crate::repo::clusters::Cluster;
+use crate::repo::nodes::Node;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, readiness)
+            .doc(says("Check whether a rolling maintenance can start", 200).gives::<MaintenanceReadiness>()),
+        post("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, start).doc(
+            says("Update or reboot one node after the other", 202).takes::<NewMaintenance>().gives_as::<Begun>("Task"),
+        ),
+    ]
+}
+
+#[derive(Serialize, JsonSchema)]
+struct MaintenanceReadiness {
+    /// The task of a maintenance that is running or has failed.
+    task: Option<String>,
+    /// The problem of the cluster that prevents a maintenance.
+    problem: Option<String>,
+    nodes: Vec<MaintenanceNode>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct MaintenanceNode {
+    name: String,
+    /// Why the cluster cannot do without this node.
+    obstacle: Option<String>,
+    /// Why this node cannot update its packages.
+    update_obstacle: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct NewMaintenance {
+    /// In the order of their turns. Default: all nodes.
+    nodes: Option<Vec<NodeName>>,
+    /// Update all packages.
+    #[serde(default)]
+    update: bool,
+    #[serde(default)]
+    reboot: bool,
+}
+
+async fn node_readiness(app: &App, cluster: &Cluster, node: &Node) -> MaintenanceNode {
+    let (obstacle, update) = tokio::join!(app.maintenance_obstacle(cluster, &node.name), app.update_obstacle(node));
+    MaintenanceNode {
+        name: node.name.to_string(),
+        obstacle: obstacle.unwrap_or_else(|error| Some(error.text())).map(String::from),
+        update_obstacle: update.map(String::from),
+    }
+}
+
+async fn readiness(State(app): State<App>, cluster: Cluster) -> Answer<Json<MaintenanceReadiness>> {
+    let task = app.open_maintenance(&cluster).await?.map(|task| task.id);
+    let problem = failure(&app.watchers.snapshot_or_unknown(&cluster)).map(|problem| problem.summary.into());
+    let nodes = app.repo.nodes_of(cluster.id).await?;
+    let nodes = join_all(nodes.iter().map(|node| node_readiness(&app, &cluster, node))).await;
+    Ok(Json(MaintenanceReadiness { task, problem, nodes }))
+}
+
+async fn start(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Body(new): Body<NewMaintenance>,
+) -> Answer<Response> {
+    let nodes = match new.nodes {
+        Some(nodes) => nodes,
+        None => app.repo.nodes_of(cluster.id).await?.into_iter().map(|node| node.name).collect(),
+    };
+    let wish = Maintenance { nodes, update: new.update, reboot: new.reboot };
+    Ok(begun(app.begin_maintenance(&who, &cluster, &wish).await?))
+}
