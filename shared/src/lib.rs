@@ -16,6 +16,7 @@ pub mod sentence;
 pub mod socket;
 pub mod spelling;
 pub mod status;
+pub mod survival;
 pub mod text;
 pub mod tree;
 pub mod watch;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
 use crate::status::{Answer, ClusterStatus, FenceAttempt, Outcome, Request, StreamItem, StreamPosition};
+use crate::survival::{Survival, SurvivalQuery};
 use crate::why::{Assumption, Explanation, Prediction};
 
 /// Default path of the control socket.
@@ -49,6 +50,10 @@ pub enum Ask {
     ExplainNode { node: NodeName },
     /// Predict a result without changing anything → `Reply::Prediction`.
     Predict { assumption: Assumption },
+    /// Try failures without changing anything → `Reply::Survival`.
+    Survival { query: SurvivalQuery },
+    /// For a drill: stop one resource of a service that this member owns, without the cluster → `Reply::Answer`.
+    FailService { service: ServiceName, origin: String },
     /// Runs the fence methods of a node from this member, as `fence_node` does → `Reply::Fence`, possibly much later.
     FenceNode { node: NodeName, operation: FenceOperation },
     /// Move services away and leave the cluster (`systemctl stop rgmanager`) → `Reply::Done` afterwards.
@@ -96,6 +101,9 @@ pub enum Reply {
     },
     Prediction {
         prediction: Box<Prediction>,
+    },
+    Survival {
+        survival: Box<Survival>,
     },
     /// `attempts` is empty when the node has no method (or no unfence section).
     Fence {

@@ -425,6 +425,8 @@ pub enum Assumption {
     Request { command: crate::status::Command },
     /// A node loses power.
     NodeLost { node: NodeName },
+    /// The resource of a service that stops first fails, as in a drill.
+    ServiceFails { service: ServiceName },
     /// This new cluster.conf is activated on all members.
     Conf { text: String },
 }

@@ -26,9 +26,19 @@ impl Engine {
     /// The votes of these nodes under a configuration. corosync keeps its current expected votes, which an operator
     /// may have changed, until it reloads. A quorum device that votes now is assumed to vote for these nodes.
     pub(crate) fn count_votes(&self, conf: &Conf, nodes: &[NodeId]) -> Votes {
+        self.count(conf, nodes, self.device_votes_under(conf))
+    }
+
+    /// Whether these nodes would have quorum once the configuration is active. A new quorum device is assumed to work.
+    pub(crate) fn keeps_quorum(&self, conf: &Conf, nodes: &[NodeId], device_works: bool) -> bool {
+        let is_new = self.conf().is_some_and(|active| device_address(active) != device_address(conf));
+        self.count(conf, nodes, device_works && (is_new || self.device_votes_under(conf))).is_quorate()
+    }
+
+    fn count(&self, conf: &Conf, nodes: &[NodeId], device_votes: bool) -> Votes {
         let reported = self.quorum.and_then(|report| report.votes_expected).filter(|_| !self.reloads_corosync(conf));
         let of_nodes = votes_of(conf, nodes);
-        let device = conf.qdevice.as_ref().filter(|_| of_nodes > 0 && self.device_votes_under(conf));
+        let device = conf.qdevice.as_ref().filter(|_| of_nodes > 0 && device_votes);
         let present = of_nodes.saturating_add(device.map_or(0, |device| device.votes_of(conf.nodes.len())));
         if conf.cman.two_node && conf.qdevice.is_none() {
             return Votes { present, needed: 1 };
@@ -48,9 +58,9 @@ impl Engine {
     /// all votes; until it has, the device is assumed to vote.
     fn device_votes_under(&self, conf: &Conf) -> bool {
         let Some(active) = self.conf() else { return false };
-        let address = |conf: &Conf| conf.qdevice.as_ref().map(|device| (device.host.clone(), device.port));
         let total = self.quorum.and_then(|report| report.votes);
-        address(active) == address(conf) && total.is_none_or(|total| total > votes_of(active, &self.ring.members))
+        device_address(active) == device_address(conf)
+            && total.is_none_or(|total| total > votes_of(active, &self.ring.members))
     }
 
     /// If the nodes that are online would lose quorum under a new configuration: the reason, and what to do first.
@@ -78,6 +88,10 @@ impl Engine {
         };
         Some((why, hint))
     }
+}
+
+fn device_address(conf: &Conf) -> Option<(&str, u16)> {
+    conf.qdevice.as_ref().map(|device| (device.host.as_str(), device.port))
 }
 
 fn votes_of(conf: &Conf, nodes: &[NodeId]) -> u32 {

@@ -1,5 +1,7 @@
 //! Reports for users and programs: status, explanations, predictions. Read only.
 
+mod drill;
 mod predict;
 mod status;
+mod survival;
 pub mod why;

@@ -4,14 +4,14 @@
 //!
 //! It uses the same functions as the engine itself. Only the prediction is returned.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use shared::conf::model::Conf;
-use shared::ids::{NodeId, NodeName, RequestId, Time};
+use shared::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{Answer, Fact, FactKind, FactSeverity, Reason, Refusal, Request, Subject};
+use shared::status::{Answer, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject};
 use shared::text::{ResultCode, ServiceState};
 use shared::why::{Assumption, PredictedChange, Prediction};
 
@@ -38,39 +38,56 @@ const HORIZON_MS: u64 = 120_000;
 impl Engine {
     /// Predicts what would happen if `assumption` came true now.
     pub fn predict(&self, now: Time, assumption: &Assumption) -> Prediction {
-        let Some(joined) = &self.joined else {
-            let text = sentence!("this node has not joined the cluster yet; use another node").into();
-            return refused(Refusal { code: ResultCode::TryAgain, text });
+        let mut simulation = match self.simulation(now) {
+            Ok(simulation) => simulation,
+            Err(refusal) => return refused(refusal),
         };
-        if !self.is_quorate() {
-            let text = sentence!("this partition has no quorum; see clustat").into();
-            return refused(Refusal { code: ResultCode::NeedsQuorum, text });
-        }
-        let mut simulation = Simulation::of(joined, self, now);
         let refusal = match assumption {
             Assumption::Request { command } => simulation.request(self.me, command.clone()),
             Assumption::NodeLost { node } => simulation.lose(node),
+            Assumption::ServiceFails { service } => simulation.fail(service).err(),
             Assumption::Conf { text } => simulation.switch(text),
         };
         match refusal {
             Some(refusal) => refused(refusal),
-            None => simulation.go_on(joined),
+            None => simulation.go_on(),
         }
     }
+
+    /// A copy of the state of a quorate member.
+    pub(super) fn simulation(&self, now: Time) -> Result<Simulation<'_>, Refusal> {
+        let Some(joined) = &self.joined else {
+            let text = sentence!("this node has not joined the cluster yet; use another node").into();
+            return Err(Refusal { code: ResultCode::TryAgain, text });
+        };
+        if !self.is_quorate() {
+            let text = sentence!("this partition has no quorum; see clustat").into();
+            return Err(Refusal { code: ResultCode::NeedsQuorum, text });
+        }
+        Ok(Simulation::of(joined, self, now))
+    }
 }
+
+/// Fence methods that fail, by node and position.
+pub(super) type FailingMethods = BTreeSet<(NodeId, u32)>;
+
+/// The OCF exit code of a resource that is not running.
+const NOT_RUNNING: i32 = 7;
 
 pub(crate) fn refused(refusal: Refusal) -> Prediction {
     Prediction { refused: Some(refusal), steps: Vec::new(), changes: Vec::new() }
 }
 
-struct Simulation<'a> {
-    state: Replicated,
-    conf: Arc<Conf>,
+#[derive(Clone)]
+pub(super) struct Simulation<'a> {
+    pub(super) state: Replicated,
+    pub(super) conf: Arc<Conf>,
+    before: &'a Joined,
     engine: &'a Engine,
     now: Time,
     until: Time,
     losses: BTreeMap<NodeId, LossSeen>,
-    ring: Vec<NodeId>,
+    pub(super) ring: Vec<NodeId>,
     steps: Vec<Fact>,
 }
 
@@ -82,6 +99,7 @@ impl<'a> Simulation<'a> {
         Self {
             state,
             conf: Arc::clone(&joined.conf),
+            before: joined,
             engine,
             now,
             until: now.plus_ms(HORIZON_MS),
@@ -115,15 +133,45 @@ impl<'a> Simulation<'a> {
             let text = sentence!("{node} is not a cluster member", node).into();
             return Some(Refusal { code: ResultCode::Failure, text });
         };
-        self.ring.retain(|other| *other != id);
-        self.losses.insert(id, LossSeen { at: self.now, reason: LeftReason::NodeDown, quorum_back: None });
-        let at = self.now;
-        self.change(|state, conf, folded| state.fold_membership(at, conf, ViewTag(0), &[id], folded));
+        self.lose_all(&[id]);
         None
     }
 
+    /// The nodes lose power at the same moment.
+    pub(super) fn lose_all(&mut self, nodes: &[NodeId]) {
+        let at = self.now;
+        self.ring.retain(|other| !nodes.contains(other));
+        let seen = LossSeen { at, reason: LeftReason::NodeDown, quorum_back: None };
+        self.losses.extend(nodes.iter().map(|id| (*id, seen)));
+        self.until = at.plus_ms(HORIZON_MS).plus_ms(self.conf.fence_daemon.post_fail_delay_s.saturating_mul(1000));
+        self.change(|state, conf, folded| state.fold_membership(at, conf, ViewTag(0), nodes, folded));
+    }
+
+    /// The owner reports that the resource of a drill is not running.
+    fn fail(&mut self, service: &ServiceName) -> Result<(), Refusal> {
+        let (at, engine) = (self.now, self.engine);
+        let (owner, resource) = engine.drill_target(service)?;
+        let (Some(member), Some(record)) = (self.state.members.get(&owner), self.state.services.get(service)) else {
+            let text = sentence!("{node} is not a cluster member", node = node_name(&self.conf, owner)).into();
+            return Err(Refusal { code: ResultCode::Failure, text });
+        };
+        let failure = Failure {
+            at,
+            node: node_name(&self.conf, owner),
+            resource: resource.name.clone(),
+            operation: "monitor".into(),
+            code: Some(NOT_RUNNING),
+            output: String::new(),
+        };
+        let outcome = ReportOutcome::CheckFailed { failure };
+        let report =
+            Report { at, incarnation: member.incarnation, service: service.clone(), epoch: record.epoch, outcome };
+        self.change(|state, conf, folded| state.fold_report(conf, owner, &report, folded));
+        Ok(())
+    }
+
     /// A configuration becomes active on all members. It is refused here for the same reasons as in the cluster.
-    fn switch(&mut self, text: &str) -> Option<Refusal> {
+    pub(super) fn switch(&mut self, text: &str) -> Option<Refusal> {
         let refuse = |text: Text| Some(Refusal { code: ResultCode::Failure, text });
         let conf = match self.state.accept(&self.conf, text) {
             Ok(conf) => conf,
@@ -158,10 +206,18 @@ impl<'a> Simulation<'a> {
         None
     }
 
-    fn go_on(mut self, before: &Joined) -> Prediction {
+    fn go_on(mut self) -> Prediction {
+        let before = self.before;
         if self.state.members.is_empty() || !self.engine.count_votes(&self.conf, &self.ring).is_quorate() {
             return self.stop_everything(before);
         }
+        self.settle(&FailingMethods::new());
+        let changes = changes(before, &self.state, &self.conf);
+        Prediction { refused: None, steps: self.steps, changes }
+    }
+
+    /// Runs the policy until nothing changes.
+    pub(super) fn settle(&mut self, failing: &FailingMethods) {
         for _ in 0..ROUNDS_MAX {
             let plan = make_plan(
                 &self.state,
@@ -178,15 +234,13 @@ impl<'a> Simulation<'a> {
                 &mut Agenda::everything(),
             );
             let decided = plan.decisions.into_iter().filter(|(decision, reason)| self.decide(decision, reason)).count();
-            let reported = self.report();
+            let reported = self.report(failing);
             match plan.wake_at.filter(|at| *at <= self.until) {
                 _ if decided > 0 || reported => {}
                 Some(at) => self.now = at,
                 None => break,
             }
         }
-        let changes = changes(before, &self.state, &self.conf);
-        Prediction { refused: None, steps: self.steps, changes }
     }
 
     fn decide(&mut self, decision: &Decision, reason: &Reason) -> bool {
@@ -207,7 +261,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// Completes all pending tasks in the state.
-    fn report(&mut self) -> bool {
+    fn report(&mut self, failing: &FailingMethods) -> bool {
         let at = self.now;
         let due: Vec<(NodeId, Report)> = self
             .state
@@ -228,23 +282,12 @@ impl<'a> Simulation<'a> {
             Some((preparation.on, report))
         });
         let due: Vec<(NodeId, Report)> = prepared.chain(due).collect();
-        let fences: Vec<(NodeId, NodeId, u32)> = self
-            .state
-            .lost
-            .iter()
-            .filter_map(|(&victim, lost)| lost.running.map(|(by, _)| (victim, by, lost.attempt)))
-            .collect();
         let mut reported = false;
         for (owner, report) in due {
             self.change(|state, conf, folded| state.fold_report(conf, owner, &report, folded));
             reported = true;
         }
-        for (victim, by, attempt) in fences {
-            let report =
-                FenceReport { at, victim, attempt, succeeded: true, devices: Vec::new(), witnessed_gone: true };
-            self.change(|state, conf, folded| state.fold_fence_report(conf, by, &report, folded));
-            reported = true;
-        }
+        reported |= self.report_fences(failing);
         reported |= self.report_copies();
         let Replicated { leftovers, services, .. } = &mut self.state;
         let known = leftovers.len();
@@ -252,6 +295,25 @@ impl<'a> Simulation<'a> {
         leftovers.retain(|service, _| services.get(service).is_some_and(stays));
         reported |= leftovers.len() != known;
         reported
+    }
+
+    /// Ends the fencing attempts. If all methods of a node fail, its attempt never ends, because retries change nothing.
+    fn report_fences(&mut self, failing: &FailingMethods) -> bool {
+        let (at, conf) = (self.now, &self.conf);
+        let attempts = self.state.lost.iter().filter_map(|(&victim, lost)| {
+            let (by, method) = lost.running?;
+            let methods = conf.node_by_id(victim).map_or(0, |node| node.methods.len());
+            let succeeded = !failing.contains(&(victim, method));
+            let is_hopeless = !succeeded && failing.iter().filter(|(node, _)| *node == victim).count() == methods;
+            let (attempt, devices) = (lost.attempt, Vec::new());
+            (!is_hopeless)
+                .then_some((by, FenceReport { at, victim, attempt, succeeded, devices, witnessed_gone: true }))
+        });
+        let attempts: Vec<(NodeId, FenceReport)> = attempts.collect();
+        for (by, report) in &attempts {
+            self.change(|state, conf, folded| state.fold_fence_report(conf, *by, report, folded));
+        }
+        !attempts.is_empty()
     }
 
     /// Starts and stops the copies of services with `copies="all"`.

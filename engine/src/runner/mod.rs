@@ -17,7 +17,7 @@ mod probe;
 mod ready;
 mod sequence;
 mod service;
-mod subtree;
+pub(crate) mod subtree;
 mod timetable;
 mod uses;
 

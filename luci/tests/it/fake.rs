@@ -489,6 +489,9 @@ impl World {
                     });
                 }
             }
+            Assumption::ServiceFails { service } => {
+                steps.push(fact_of(Subject::Service(service.clone()), FactKind::ServiceStarted, ""));
+            }
             Assumption::Request { command: Command::Standby { node } | Command::Fence { node } } => {
                 return self.predict(&Assumption::NodeLost { node: node.clone() }, status);
             }

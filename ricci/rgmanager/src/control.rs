@@ -14,6 +14,7 @@ use std::time::Duration;
 use shared::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
 use shared::socket::{Ask, FenceOperation, LINE_MAX_BYTES, PutConf, Reply};
 use shared::status::{Answer, FenceAttempt, Outcome, Request, StreamPosition};
+use shared::survival::{Survival, SurvivalQuery};
 use shared::why::{Assumption, Explanation, Prediction};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -75,6 +76,15 @@ pub enum Question {
     Predict {
         assumption: Assumption,
         reply: oneshot::Sender<Prediction>,
+    },
+    Survival {
+        query: SurvivalQuery,
+        reply: oneshot::Sender<Survival>,
+    },
+    FailService {
+        service: ServiceName,
+        origin: String,
+        reply: oneshot::Sender<Answer>,
     },
     FenceNode {
         node: NodeName,
@@ -297,6 +307,14 @@ impl House {
                 let predicted = self.ask(client, soon, |reply| Question::Predict { assumption, reply }).await?;
                 Ok(or_ended(predicted.map(|prediction| Reply::Prediction { prediction: Box::new(prediction) })))
             }
+            Ask::Survival { query } => {
+                let found = self.ask(client, soon, |reply| Question::Survival { query, reply }).await?;
+                Ok(or_ended(found.map(|survival| Reply::Survival { survival: Box::new(survival) })))
+            }
+            Ask::FailService { service, origin } => {
+                let answer = self.ask(client, soon, |reply| Question::FailService { service, origin, reply }).await?;
+                Ok(or_ended(answer.map(|answer| Reply::Answer { answer })))
+            }
             Ask::FenceNode { node, operation } => {
                 let result = self.ask(client, late, |reply| Question::FenceNode { node, operation, reply }).await?;
                 Ok(match result {
@@ -422,6 +440,8 @@ fn needs_root(ask: &Ask) -> bool {
         Ask::Status | Ask::Watch { .. } | Ask::Await { .. } | Ask::Explain { .. } => false,
         // Predictions and explanations for all services change nothing, but they put load on the loop.
         Ask::Predict { .. }
+        | Ask::Survival { .. }
+        | Ask::FailService { .. }
         | Ask::ExplainNode { .. }
         | Ask::Request { .. }
         | Ask::Conf

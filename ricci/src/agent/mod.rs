@@ -42,6 +42,7 @@ mod server;
 mod socket;
 mod stall;
 mod storage;
+mod survival;
 mod takeover;
 mod tls;
 mod tokens;

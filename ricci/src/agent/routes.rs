@@ -25,6 +25,7 @@ use management::storage::{Inspect, Inspection, NodeStorage, StepDone, StepReques
 use schemars::JsonSchema;
 use shared::agents::metadata::AgentSchema;
 use shared::status::{self, Answer, ClusterStatus, Outcome, StreamItem};
+use shared::survival::{Survival, SurvivalQuery};
 use shared::why::{Assumption, Explanation, Prediction};
 use tokio::time::timeout;
 
@@ -33,6 +34,7 @@ use super::metrics;
 use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
+use super::survival::{fail_service, survival};
 use super::{diagnosis, handlers, packages, repair};
 use node::fingerprint::Fingerprint;
 
@@ -290,6 +292,14 @@ pub(super) fn table() -> Vec<Route> {
         .up_to(CONF)
         .takes::<Assumption>()
         .gives::<Prediction>(200),
+        route(Post, path::SURVIVAL, "Find the failures that stop a service. Nothing is changed.", survival)
+            .up_to(CONF)
+            .within(20)
+            .takes::<SurvivalQuery>()
+            .gives::<Survival>(200),
+        route(Post, path::FAIL_SERVICE, "Make a service of this node fail, for a drill.", fail_service)
+            .takes::<api::FailService>()
+            .gives::<Answer>(200),
         route(Delete, path::CLUSTER, "Remove this node from its cluster.", handlers::leave_cluster)
             .within(30)
             .gives_nothing(204),

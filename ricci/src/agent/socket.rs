@@ -150,6 +150,7 @@ pub(super) fn unexpected(reply: &Reply) -> SocketError {
         Reply::Explanation { .. } => "explanation",
         Reply::Explanations { .. } => "explanations",
         Reply::Prediction { .. } => "prediction",
+        Reply::Survival { .. } => "survival",
         Reply::Fence { .. } => "fence",
         Reply::Done => "done",
         Reply::Error { .. } => "error",

@@ -82,6 +82,10 @@ pub mod path {
     pub const NODE_WHY: &str = "/v1/nodes/{node}/why";
     /// POST `shared::why::Assumption` → `shared::why::Prediction`: the predicted result. Nothing is changed.
     pub const PREDICT: &str = "/v1/predict";
+    /// POST `shared::survival::SurvivalQuery` → `shared::survival::Survival`. Nothing is changed.
+    pub const SURVIVAL: &str = "/v1/survival";
+    /// POST `FailService` → `shared::status::Answer`. Only the owner of the service accepts it.
+    pub const FAIL_SERVICE: &str = "/v1/drills/fail-service";
     /// DELETE: remove the node from its cluster; refused while the cluster is running on it.
     pub const CLUSTER: &str = "/v1/cluster";
     /// GET → `SecretNames`: the secrets of this node, without their values.
@@ -533,4 +537,10 @@ pub enum ProblemCode {
     Timeout,
     TooLarge,
     Internal,
+}
+
+/// Stops one resource of a service without the cluster, which then detects the failure and recovers the service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailService {
+    pub service: shared::ids::ServiceName,
 }

@@ -10,6 +10,7 @@ mod facts;
 mod options;
 mod page;
 mod problems;
+mod survival;
 mod text;
 pub(crate) mod waiting;
 mod what_if;
@@ -62,6 +63,9 @@ usage: clustat [options]
     --what-if-lost MEMBER
                  predict what happens if MEMBER fails; nothing is changed;
                  exit code 0 if all running services recover, 1 if not
+    --survival [--pairs]
+                 try every single failure, and pairs of nodes, in a simulation;
+                 exit code 0 if all running services recover, 1 if not
     --detection  show how soon a failed node is noticed, and which token
                  timeout is safe; exit code 1 if the current one is too short
     -Q           no output; exit code 0 quorate, 1 inquorate
@@ -78,6 +82,7 @@ pub fn main() -> ExitCode {
         Parsed::LocalId => return ExitCode::from(print_local_id()),
         Parsed::Why { service, node, json } => return ExitCode::from(why::show(&service, node.as_deref(), json)),
         Parsed::WhatIfLost { node, json } => return ExitCode::from(what_if::show(&node, json)),
+        Parsed::Survival { pairs, json } => return ExitCode::from(survival::show(pairs, json)),
         Parsed::Problems { json } => return ExitCode::from(problems::show(json)),
         Parsed::Diagnose { service, json } => return ExitCode::from(diagnose::show(service.as_deref(), json)),
         Parsed::Detection { json } => return ExitCode::from(detection::show(json)),

@@ -18,6 +18,8 @@ pub const DEFINITION: Definition = Definition {
         long_value("why", "SERVICE", Completes::Live(Live::Services), "explain the state and placement of SERVICE")
             .then("[NODE]"),
         long_value("what-if-lost", "MEMBER", Completes::Live(Live::Nodes), "predict what happens if MEMBER fails"),
+        long("survival", "try every single failure in a simulation"),
+        long("pairs", "with --survival, also try pairs of nodes"),
         long("problems", "list the problems with their causes and what to do"),
         long("diagnose", "find out why a node has not joined or a service does not run").then("[SERVICE]"),
         long("detection", "show how soon a failed node is noticed, and a safe token timeout"),
@@ -68,6 +70,11 @@ pub(super) enum Parsed {
         node: String,
         json: bool,
     },
+    /// `--survival`.
+    Survival {
+        pairs: bool,
+        json: bool,
+    },
     /// `--problems`.
     Problems {
         json: bool,
@@ -94,6 +101,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let (mut options, mut why, mut lost, mut detection) = (Options::default(), None, None, false);
     let (mut diagnose, mut problems) = (false, false);
+    let (mut survival, mut pairs) = (false, false);
     for item in getopt.by_ref() {
         match item {
             Item::Flag('I') => return Parsed::LocalId,
@@ -108,6 +116,8 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Flag('f') => {}
             Item::Long("why", service) => why = service,
             Item::Long("what-if-lost", node) => lost = node,
+            Item::Long("survival", _) => survival = true,
+            Item::Long("pairs", _) => pairs = true,
             Item::Long("problems", _) => problems = true,
             Item::Long("diagnose", _) => diagnose = true,
             Item::Long("detection", _) => detection = true,
@@ -125,6 +135,14 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
         }
     }
     let mut operands = getopt.into_operands();
+    if survival || pairs {
+        return match operands.first() {
+            Some(word) => {
+                Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --survival [--pairs]"))
+            }
+            None => Parsed::Survival { pairs, json: options.format == Format::Json },
+        };
+    }
     if problems {
         return match operands.first() {
             Some(word) => Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --problems")),

@@ -1,9 +1,11 @@
 //! How the driver runs resource agents for the engine.
 
 use engine::{Event, Run, RunId};
+use shared::ids::ServiceName;
 use shared::status::with_cause;
 
 use super::Driver;
+use super::drill::DRILL_RUN;
 use crate::agents::{OCF_SUCCESS, RunFinished, Runs};
 use crate::cause::{CAUSE_BYTES_MAX, cause};
 use crate::output::telling;
@@ -20,15 +22,17 @@ pub(super) struct Agents {
     pub(super) runs: Runs,
     pub(super) started: Started,
     pub(super) times: Times,
-    /// Runs that wait for the timeouts of their agent.
+    /// Runs that wait for the timeouts of their agent, or for the stop of a drill.
     pub(super) untimed: Vec<(RunId, Box<Run>)>,
     /// The engine has requested to join: agent runs are no longer first checks.
     pub(super) probed: bool,
+    /// The service whose resource is being stopped for a drill.
+    pub(super) drilled: Option<ServiceName>,
 }
 
 impl Agents {
     pub(super) fn new(runs: Runs, started: Started) -> Self {
-        Self { runs, started, times: Times::default(), untimed: Vec::new(), probed: false }
+        Self { runs, started, times: Times::default(), untimed: Vec::new(), probed: false, drilled: None }
     }
 }
 
@@ -36,7 +40,8 @@ impl Driver {
     /// Starts an agent. Its first run waits until its timeouts are known; the checks at the start of the daemon do
     /// not wait.
     pub(super) fn run_agent(&mut self, id: RunId, run: Box<Run>) {
-        if self.agents.probed && self.agents.times.is_pending(&run.resource) {
+        let is_drilled = self.agents.drilled.as_ref() == Some(&run.service);
+        if is_drilled || (self.agents.probed && self.agents.times.is_pending(&run.resource)) {
             self.agents.untimed.push((id, run));
             return;
         }
@@ -76,6 +81,9 @@ impl Driver {
             output = with_cause(&output, &cause(&finished.output, finished.operation));
         }
         tracing::debug!("run {} ended with {code:?} after {duration_ms} ms", id.0);
+        if id == DRILL_RUN {
+            return self.end_drill(&finished);
+        }
         self.happen(Event::RunFinished { id, code, output });
     }
 }

@@ -1,12 +1,14 @@
 //! How the driver answers the clients of the control socket, and publishes the status.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::Event;
 use node::corosync::query;
+use shared::survival::{Survival, SurvivalQuery};
 use shared::why::{Assumption, Prediction};
 use tokio::net::UnixListener;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -19,6 +21,13 @@ use crate::waiting::Waiting;
 /// services) are published once.
 const STATUS_GATHERING: Duration = Duration::from_millis(5);
 
+/// A question whose answer depends on the current votes.
+#[derive(Debug)]
+pub(super) enum Forecast {
+    Prediction(Assumption, oneshot::Sender<Prediction>),
+    Survival(SurvivalQuery, oneshot::Sender<Survival>),
+}
+
 /// The control socket and its clients.
 pub(super) struct Clients {
     pub(super) feed: Feed,
@@ -27,6 +36,8 @@ pub(super) struct Clients {
     pub(super) status_due: Option<Instant>,
     pub(super) stop: CancellationToken,
     pub(super) server: Option<JoinHandle<()>>,
+    /// Allows one search for weak points at a time.
+    searches: Arc<Semaphore>,
 }
 
 impl Clients {
@@ -34,7 +45,14 @@ impl Clients {
     pub(super) fn serve(listener: UnixListener, feed: Feed, ask: mpsc::Sender<Question>) -> Self {
         let stop = CancellationToken::new();
         let server = tokio::spawn(control::serve(listener, feed.clone(), ask, stop.clone()));
-        Self { feed, waiting: Waiting::default(), status_due: None, stop, server: Some(server) }
+        Self {
+            feed,
+            waiting: Waiting::default(),
+            status_due: None,
+            stop,
+            server: Some(server),
+            searches: Arc::new(Semaphore::new(1)),
+        }
     }
 }
 
@@ -70,7 +88,9 @@ impl Driver {
                 let state = self.engine.replicated();
                 drop(reply.send(state.map(|state| state.services.keys().cloned().collect())));
             }
-            Question::Predict { assumption, reply } => self.predict(assumption, reply),
+            Question::Predict { assumption, reply } => self.forecast(Forecast::Prediction(assumption, reply)),
+            Question::Survival { query, reply } => self.forecast(Forecast::Survival(query, reply)),
+            Question::FailService { service, origin, reply } => drop(reply.send(self.fail_service(&service, &origin))),
             Question::FenceNode { node, operation, reply } => self.fence_node(node, operation, reply),
             Question::Leave { reply } => {
                 tracing::info!("leaving the cluster: stop requested");
@@ -81,15 +101,33 @@ impl Driver {
     }
 
     /// Queries the votes again, because `corosync-quorumtool -e` may have changed them since the last quorum event.
-    fn predict(&mut self, assumption: Assumption, reply: oneshot::Sender<Prediction>) {
+    fn forecast(&mut self, forecast: Forecast) {
         let ring_seq = self.connection.ring_seq().unwrap_or(0);
         let done = self.beside.clone();
         self.tasks.spawn(async move {
             // If there is no response, the last report counts.
             let counted = query::votes(COROSYNC_DEADLINE).await.ok();
             let counted = counted.map(|counted| (counted.votes_total, counted.votes_expected));
-            let _ = done.send(Beside::Counted { ring_seq, counted, assumption, reply }).await;
+            let _ = done.send(Beside::Counted { ring_seq, counted, forecast }).await;
         });
+    }
+
+    pub(super) fn answer_forecast(&mut self, forecast: Forecast) {
+        let now = self.clock.now();
+        match forecast {
+            Forecast::Prediction(assumption, reply) => drop(reply.send(self.engine.predict(now, &assumption))),
+            Forecast::Survival(query, reply) => {
+                // Hundreds of predictions would stall the loop, so a thread makes them with a copy of the engine.
+                let (engine, searches) = (self.engine.clone(), Arc::clone(&self.clients.searches));
+                self.tasks.spawn(async move {
+                    let _turn = searches.acquire().await;
+                    if !reply.is_closed() {
+                        let _ =
+                            tokio::task::spawn_blocking(move || drop(reply.send(engine.survival(now, &query)))).await;
+                    }
+                });
+            }
+        }
     }
 
     pub(super) fn status_changes(&mut self) {

@@ -8,6 +8,7 @@ mod agents;
 mod clients;
 mod conf;
 mod connection;
+mod drill;
 mod fencing;
 mod shutdown;
 
@@ -18,14 +19,13 @@ use engine::{Action, ConfText, Engine, Event, ExitReason, Incarnation, Intents, 
 use node::corosync::{self, Handle, SpawnError};
 use shared::conf::model::Service;
 use shared::ids::{BootId, NodeId, ServiceName};
-use shared::why::{Assumption, Prediction};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 use self::agents::Agents;
-use self::clients::Clients;
+use self::clients::{Clients, Forecast};
 use self::conf::{ActiveConf, Validated};
 use self::connection::Connection;
 pub(super) use self::fencing::log_devices;
@@ -122,8 +122,7 @@ enum Beside {
     Counted {
         ring_seq: u64,
         counted: Option<(u32, u32)>,
-        assumption: Assumption,
-        reply: oneshot::Sender<Prediction>,
+        forecast: Forecast,
     },
 }
 
@@ -348,12 +347,12 @@ impl Driver {
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Validated(validated)) => self.take_validated(validated),
-            Woken::Beside(Beside::Counted { ring_seq, counted, assumption, reply }) => {
+            Woken::Beside(Beside::Counted { ring_seq, counted, forecast }) => {
                 if let Some((votes, votes_expected)) = counted {
                     self.take_votes(ring_seq, votes, votes_expected);
                     self.settle();
                 }
-                drop(reply.send(self.engine.predict(self.clock.now(), &assumption)));
+                self.answer_forecast(forecast);
             }
             Woken::Timer => self.happen(Event::TimePassed),
             Woken::StatusDue => self.publish(),

@@ -362,6 +362,8 @@ fn told(ask: &Ask) -> Option<String> {
         | Ask::Await { .. }
         | Ask::Conf
         | Ask::Explain { .. }
+        | Ask::Survival { .. }
+        | Ask::FailService { .. }
         | Ask::ExplainNode { .. }
         | Ask::Predict { .. } => None,
     }
@@ -409,7 +411,8 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
             Ask::Explain { service } => {
                 Reply::Error { text: format!("{service} does not exist, or this node is not a member yet") }
             }
-            Ask::ExplainNode { .. } => Reply::Error { text: "no command asks this".into() },
+            Ask::ExplainNode { .. } | Ask::FailService { .. } => Reply::Error { text: "no command asks this".into() },
+            Ask::Survival { query } => Reply::Survival { survival: Box::new(survival(query.pairs)) },
             Ask::Predict { assumption } => Reply::Prediction { prediction: Box::new(prediction(&status, assumption)) },
             Ask::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
             Ask::Leave => Reply::Done,
@@ -514,6 +517,17 @@ fn explanation(service: &ServiceName) -> Explanation {
     }
 }
 
+fn survival(pairs: bool) -> shared::survival::Survival {
+    use shared::survival::{Fault, Survival, WeakPoint, Weakness};
+    let both = WeakPoint {
+        failure: Fault::Pair { first: "node1".into(), second: "node2".into() },
+        services: vec!["service:web".into(), "vm:guest1".into()],
+        cause: Weakness::NoQuorum { offline: vec!["node3".into()] },
+    };
+    let survived = vec![Fault::Node { node: "node1".into() }, Fault::Link { number: 0 }];
+    Survival { refused: None, services: 2, survived, weak_points: pairs.then_some(both).into_iter().collect() }
+}
+
 fn prediction(status: &ClusterStatus, assumption: &shared::why::Assumption) -> Prediction {
     use shared::why::Assumption;
     let nothing = Prediction { refused: None, steps: Vec::new(), changes: Vec::new() };
@@ -527,7 +541,7 @@ fn prediction(status: &ClusterStatus, assumption: &shared::why::Assumption) -> P
             Answer::Refused(refusal) => Some(refusal),
             Answer::Accepted => None,
         },
-        Assumption::Conf { .. } => None,
+        Assumption::Conf { .. } | Assumption::ServiceFails { .. } => None,
     };
     if refusal.is_some() {
         return Prediction { refused: refusal, ..nothing };

@@ -1,0 +1,74 @@
+//! The failure of a service in a drill: which resource is stopped, and when that is refused. The driver runs the stop
+//! without the engine, which detects the failure like any other.
+
+use shared::conf::model::{Resource, Service};
+use shared::ids::{NodeId, ServiceName};
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::Refusal;
+use shared::text::{ResultCode, ServiceState};
+use shared::tree::stop_order;
+
+use crate::engine::Engine;
+use crate::event::{Operation, Run};
+use crate::runner::subtree::{find, path};
+
+impl Engine {
+    /// The stop that makes a service of this node fail.
+    pub fn drill_stop(&self, service: &ServiceName) -> Result<Run, Refusal> {
+        let (owner, resource) = self.drill_target(service)?;
+        if owner != self.me {
+            return Err(refuse(sentence!("{service} is not running on this node", service = service.bare())));
+        }
+        Ok(Run {
+            service: service.clone(),
+            resource: resource.clone(),
+            operation: Operation::Stop,
+            depth: 0,
+            peer: None,
+            still_used_by: None,
+            is_first: false,
+            hands_over: false,
+        })
+    }
+
+    /// The owner of a service, and its resource that stops first. No other resource depends on that one.
+    pub(crate) fn drill_target(&self, name: &ServiceName) -> Result<(NodeId, &Resource), Refusal> {
+        let service = name.bare();
+        let found = self.joined.as_ref().and_then(|joined| {
+            let record = joined.state.services.get(name)?;
+            let owner = record.owner.filter(|_| record.state == ServiceState::Started && record.order.is_none())?;
+            Some((joined, record, owner, joined.conf.service(name)?))
+        });
+        let Some((joined, record, owner, configured)) = found else {
+            return Err(refuse(sentence!("{service} is not running on exactly one node", service)));
+        };
+        if record.frozen || joined.state.locked {
+            return Err(refuse(sentence!("{service} is frozen or locked and would not be recovered", service)));
+        }
+        let Some(resource) = stop_order(configured).into_iter().next() else {
+            return Err(refuse(sentence!("{service} has no resource that can fail", service)));
+        };
+        let is_other_user = |other: &&Service| other.name != *name && find(other, &resource.name).is_some();
+        if let Some(other) = joined.conf.services.iter().find(is_other_user) {
+            let (resource, other) = (&resource.name, other.name.bare());
+            return Err(refuse(sentence!(
+                "{other} also uses {resource}; choose a node for the drill",
+                other,
+                resource
+            )));
+        }
+        let above = path(&configured.tree, &resource.name).unwrap_or_default();
+        if resource.isolation.max_failures > 0 || above.iter().any(|part| part.isolation.independent_subtree > 0) {
+            return Err(refuse(sentence!(
+                "a failure of {resource} is tolerated or repaired in place; choose a node for the drill",
+                resource = resource.name
+            )));
+        }
+        Ok((owner, resource))
+    }
+}
+
+fn refuse(text: Sentence) -> Refusal {
+    Refusal { code: ResultCode::InvalidOperation, text: text.into() }
+}

@@ -1,0 +1,224 @@
+//! Tries every single failure, and pairs of nodes on request, each on a copy of the state (`predict`), and reports the
+//! services that stay down.
+
+use std::collections::BTreeSet;
+
+use shared::conf::model::{Conf, FenceMethod, Node};
+use shared::ids::{NodeId, ServiceName, Time};
+use shared::sentence;
+use shared::status::{Reason, Refusal};
+use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, Weakness};
+use shared::text::{ResultCode, ServiceState};
+
+use crate::engine::Engine;
+use crate::policy::obstacles::{no_place, obstacle};
+use crate::report::predict::{FailingMethods, Simulation};
+use crate::state::replicated::node_name;
+
+/// Limit for the number of pairs multiplied by the number of services; it stands for a few seconds of work.
+const PAIRS_WORK_MAX: usize = 250_000;
+
+/// Agents whose device does not supply the node's power: storage fencing, watchdogs, and the interfaces of clouds and
+/// virtualization managers. Any other device can fail together with a node.
+const SEPARATE_AGENTS: [&str; 18] = [
+    "fence_aliyun",
+    "fence_aws",
+    "fence_azure_arm",
+    "fence_brocade",
+    "fence_cisco_mds",
+    "fence_gce",
+    "fence_ibm_vpc",
+    "fence_ifmib",
+    "fence_kdump",
+    "fence_kubevirt",
+    "fence_mpath",
+    "fence_openstack",
+    "fence_rhevm",
+    "fence_sanbox2",
+    "fence_sbd",
+    "fence_scsi",
+    "fence_vmware_rest",
+    "fence_vmware_soap",
+];
+
+/// A failure and what it takes away.
+struct Trial {
+    fault: Fault,
+    lost: Vec<NodeId>,
+}
+
+impl Engine {
+    /// Finds the failures after which a service that runs now would stay down. This can take seconds in a large
+    /// cluster, so the daemon calls it on a copy of the engine.
+    pub fn survival(&self, now: Time, query: &SurvivalQuery) -> Survival {
+        self.try_failures(now, query)
+            .unwrap_or_else(|refusal| Survival { refused: Some(refusal), ..Survival::default() })
+    }
+
+    fn try_failures(&self, now: Time, query: &SurvivalQuery) -> Result<Survival, Refusal> {
+        let mut before = self.simulation(now)?;
+        if let Some(refusal) = query.conf.as_ref().and_then(|text| before.switch(text)) {
+            return Err(refusal);
+        }
+        before.settle(&FailingMethods::new());
+        let running: Vec<&ServiceName> = before.state.services.keys().filter(|name| runs(&before, name)).collect();
+        let members: Vec<&Node> =
+            before.conf.nodes.iter().filter(|node| before.state.members.contains_key(&node.id)).collect();
+        let mut trials = self.single_failures(&before, &members);
+        if query.pairs {
+            trials.extend(pairs(&members, running.len())?);
+        }
+        let mut survival = Survival { services: running.len(), ..Survival::default() };
+        for trial in trials {
+            let found = self.try_failure(&before, &trial, &running);
+            if found.is_empty() {
+                survival.survived.push(trial.fault);
+            }
+            survival.weak_points.extend(found);
+        }
+        Ok(survival)
+    }
+
+    fn single_failures(&self, before: &Simulation<'_>, members: &[&Node]) -> Vec<Trial> {
+        let conf = &before.conf;
+        let of_node = |node: &&Node| Trial { fault: Fault::Node { node: node.name.clone() }, lost: vec![node.id] };
+        let mut trials: Vec<Trial> = members.iter().map(of_node).collect();
+        for device in &conf.fence_devices {
+            let fault = |with| Fault::FenceDevice { device: device.name.clone(), with };
+            // With two power supplies, a method has two devices, and the node survives the failure of one.
+            let is_only = |method: &FenceMethod| method.devices.iter().all(|one| one.device == device.name);
+            let powers = |node: &&&Node| {
+                !SEPARATE_AGENTS.contains(&device.agent.as_str())
+                    && node.methods.iter().any(|method| !method.devices.is_empty() && is_only(method))
+            };
+            let count = trials.len();
+            for node in members.iter().filter(powers) {
+                trials.push(Trial { fault: fault(Some(node.name.clone())), lost: vec![node.id] });
+            }
+            if trials.len() == count {
+                trials.push(Trial { fault: fault(None), lost: Vec::new() });
+            }
+        }
+        if let Some(device) = &conf.qdevice {
+            trials.push(Trial { fault: Fault::Witness { host: device.host.clone() }, lost: Vec::new() });
+        }
+        if conf.nodes.len() > 1 && conf.nodes.iter().all(|node| node.altname.is_some()) {
+            trials.extend([0, 1].map(|number| Trial { fault: Fault::Link { number }, lost: Vec::new() }));
+        } else if conf.nodes.len() > 1 {
+            trials.push(Trial { fault: Fault::Link { number: 0 }, lost: self.losers_of_split(before, members) });
+        }
+        trials
+    }
+
+    /// Without a link, every node is alone. Of those that keep quorum, the one with the most services fences the others
+    /// first (`policy::fencing`).
+    fn losers_of_split(&self, before: &Simulation<'_>, members: &[&Node]) -> Vec<NodeId> {
+        let ids = members.iter().map(|node| node.id);
+        let quorate = ids.clone().filter(|id| self.keeps_quorum(&before.conf, &[*id], true));
+        let winner = quorate.min_by_key(|id| (std::cmp::Reverse(before.state.owned_by(*id).count()), *id));
+        ids.filter(|id| Some(*id) != winner).collect()
+    }
+
+    fn try_failure(&self, before: &Simulation<'_>, trial: &Trial, running: &[&ServiceName]) -> Vec<WeakPoint> {
+        let mut after = before.clone();
+        after.lose_all(&trial.lost);
+        let has_witness = !matches!(trial.fault, Fault::Witness { .. });
+        let is_quorate = !after.state.members.is_empty() && self.keeps_quorum(&after.conf, &after.ring, has_witness);
+        if is_quorate {
+            after.settle(&failing_methods(&before.conf, trial));
+        }
+        let mut found: Vec<WeakPoint> = Vec::new();
+        let down: BTreeSet<&ServiceName> =
+            running.iter().copied().filter(|name| !is_quorate || !runs(&after, name)).collect();
+        for &service in &down {
+            let cause = if is_quorate { weakness(&after, service, &down) } else { no_quorum(before) };
+            match found.iter_mut().find(|point| point.cause == cause) {
+                Some(point) => point.services.push(service.clone()),
+                None => found.push(WeakPoint { failure: trial.fault.clone(), services: vec![service.clone()], cause }),
+            }
+        }
+        found
+    }
+}
+
+fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
+    let mut trials = Vec::new();
+    for (index, first) in members.iter().enumerate() {
+        trials.extend(members.iter().skip(index + 1).map(|second| Trial {
+            fault: Fault::Pair { first: first.name.clone(), second: second.name.clone() },
+            lost: vec![first.id, second.id],
+        }));
+    }
+    if trials.len().saturating_mul(services) > PAIRS_WORK_MAX {
+        let text = sentence!(
+            "{pairs} pairs of nodes with {services} services are too many to try; try single failures",
+            pairs = trials.len(),
+            services
+        );
+        return Err(Refusal { code: ResultCode::Failure, text: text.into() });
+    }
+    Ok(trials)
+}
+
+/// The methods that use the failed device. fence_kdump succeeds only after a kernel crash.
+fn failing_methods(conf: &Conf, trial: &Trial) -> FailingMethods {
+    let is_broken = |name: &str| matches!(&trial.fault, Fault::FenceDevice { device, .. } if device == name);
+    let fails =
+        |method: &FenceMethod| method.devices.iter().any(|one| is_broken(&one.device) || one.agent == "fence_kdump");
+    let mut failing = FailingMethods::new();
+    for node in trial.lost.iter().filter_map(|id| conf.node_by_id(*id)) {
+        failing.extend((0..).zip(&node.methods).filter(|(_, method)| fails(method)).map(|(at, _)| (node.id, at)));
+    }
+    failing
+}
+
+/// Whether the service runs on a member: as its owner, or as a copy.
+fn runs(simulation: &Simulation<'_>, name: &ServiceName) -> bool {
+    let Simulation { state, conf, .. } = simulation;
+    state.services.get(name).is_some_and(|record| match record.owner {
+        Some(owner) => record.state == ServiceState::Started && state.members.contains_key(&owner),
+        None => conf.services_with_copies().contains(name) && state.members.keys().any(|id| record.copies.runs_on(*id)),
+    })
+}
+
+fn no_quorum(before: &Simulation<'_>) -> Weakness {
+    if before.conf.nodes.len() == 1 {
+        return Weakness::NoOtherNode { domain: None };
+    }
+    let offline = before.conf.nodes.iter().filter(|node| !before.state.members.contains_key(&node.id));
+    Weakness::NoQuorum { offline: offline.map(|node| node.name.clone()).collect() }
+}
+
+/// Why a service is down in a quorate cluster. A service that waits for another one in `down` shares its cause.
+fn weakness(after: &Simulation<'_>, service: &ServiceName, down: &BTreeSet<&ServiceName>) -> Weakness {
+    let Simulation { state, conf, .. } = after;
+    if let Some((&id, lost)) = state.lost.iter().next() {
+        let node = node_name(conf, id);
+        return match (lost.unfenceable, lost.unwitnessed) {
+            (true, _) => Weakness::NoFenceMethod { node },
+            (false, true) => Weakness::RebootRequired { node },
+            (false, false) => Weakness::FencingFails { node },
+        };
+    }
+    let reason_of = |name: &ServiceName| {
+        let (record, configured) = (state.services.get(name)?, conf.service(name)?);
+        let reason = obstacle(state, conf, name, record).or_else(|| no_place(state, conf, configured, record));
+        // Copies run only in their failover domain, even if it is not restricted.
+        let otherwise = if configured.copies { Reason::NoNodeAllowed } else { record.reason.clone() };
+        Some((name.clone(), reason.unwrap_or(otherwise)))
+    };
+    let needed = |(_, reason): &(ServiceName, Reason)| match reason {
+        Reason::DependencyMissing { service } if down.contains(service) => reason_of(service),
+        _ => None,
+    };
+    match std::iter::successors(reason_of(service), needed).take(down.len()).last() {
+        Some((name, Reason::NoNodeAllowed)) => {
+            let configured = conf.service(&name);
+            let domain = configured.and_then(|service| conf.domain(service.domain.as_ref()?));
+            let domain = domain.filter(|domain| domain.restricted || configured.is_some_and(|it| it.copies));
+            Weakness::NoOtherNode { domain: domain.map(|domain| domain.name.clone()) }
+        }
+        Some((_, reason)) => Weakness::Blocked { reason },
+        None => Weakness::NoOtherNode { domain: None },
+    }
+}

@@ -1,0 +1,57 @@
+//! The routes that forward the search for weak points, and the failure of a service in a drill, to rgmanager.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Extension, State};
+use management::api::FailService;
+use shared::socket::{Ask, Reply};
+use shared::status::Answer;
+use shared::survival::{Survival, SurvivalQuery};
+
+use super::app::App;
+use super::conf;
+use super::problem::ApiError;
+use super::request_body::JsonBody;
+use super::routes::Manager;
+use super::socket::{SocketError, unexpected};
+
+/// Longer than rgmanager's own limit.
+const SURVIVAL_WAIT: Duration = Duration::from_secs(18);
+const FAIL_WAIT: Duration = Duration::from_secs(3);
+
+pub(super) async fn survival(
+    State(app): State<Arc<App>>,
+    JsonBody(query): JsonBody<SurvivalQuery>,
+) -> Result<Json<Box<Survival>>, ApiError> {
+    if let Some(text) = &query.conf {
+        conf::check_length(text)?;
+    }
+    match app.rgmanager.ask(&Ask::Survival { query }, SURVIVAL_WAIT).await.map_err(of_older)? {
+        Reply::Survival { survival } => Ok(Json(survival)),
+        other => Err(unexpected(&other).into()),
+    }
+}
+
+pub(super) async fn fail_service(
+    State(app): State<Arc<App>>,
+    Extension(manager): Extension<Manager>,
+    JsonBody(FailService { service }): JsonBody<FailService>,
+) -> Result<Json<Answer>, ApiError> {
+    let ask = Ask::FailService { service, origin: manager.to_string() };
+    match app.rgmanager.ask(&ask, FAIL_WAIT).await.map_err(of_older)? {
+        Reply::Answer { answer } => Ok(Json(answer)),
+        other => Err(unexpected(&other).into()),
+    }
+}
+
+/// After an upgrade, the old rgmanager may still run and not support the request.
+fn of_older(error: SocketError) -> ApiError {
+    match error {
+        SocketError::Told(text) if text.starts_with("invalid request") => {
+            ApiError::refused("rgmanager on this node is older than ricci; run: systemctl reload rgmanager".to_owned())
+        }
+        other => other.into(),
+    }
+}

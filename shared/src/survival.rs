@@ -1,0 +1,235 @@
+//! Whether the services survive a failure: the failures that the engine tries, and the weak points that it finds. Used
+//! by `clustat --survival`, the API and the console.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{DomainName, NodeName, ServiceName};
+use crate::sentence;
+use crate::sentence::Sentence;
+use crate::status::{Reason, Refusal};
+
+/// Which failures to try, and with which configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SurvivalQuery {
+    /// Also try every pair of nodes.
+    pub pairs: bool,
+    /// A new cluster.conf that is activated before the failures are tried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conf: Option<String>,
+}
+
+/// The result of trying each failure on a copy of the cluster's state.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Survival {
+    /// Set if nothing was tried.
+    pub refused: Option<Refusal>,
+    /// The number of services that run before the failures.
+    pub services: usize,
+    /// The failures after which all of these services run.
+    pub survived: Vec<Fault>,
+    /// In the order in which the failures were tried: nodes first, pairs last.
+    pub weak_points: Vec<WeakPoint>,
+}
+
+/// A failure that the engine tries.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Fault {
+    Node {
+        node: NodeName,
+    },
+    /// A fence device stops responding. If the power of a node depends on it alone, that node fails with it.
+    FenceDevice {
+        device: String,
+        with: Option<NodeName>,
+    },
+    /// The quorum device stops voting.
+    Witness {
+        host: String,
+    },
+    /// The network of a corosync link fails between all nodes. The first link has the number 0.
+    Link {
+        number: u32,
+    },
+    Pair {
+        first: NodeName,
+        second: NodeName,
+    },
+}
+
+/// Services that a failure stops for the same reason, and that do not start again without an operator.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct WeakPoint {
+    pub failure: Fault,
+    pub services: Vec<ServiceName>,
+    pub cause: Weakness,
+}
+
+/// Why services stay down.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Weakness {
+    /// `offline`: the nodes whose votes are missing already.
+    NoQuorum {
+        offline: Vec<NodeName>,
+    },
+    NoFenceMethod {
+        node: NodeName,
+    },
+    /// Every fence method of the node fails.
+    FencingFails {
+        node: NodeName,
+    },
+    /// `require_witness`: the node must reboot, or an operator must confirm that it is off.
+    RebootRequired {
+        node: NodeName,
+    },
+    /// No other node may run the services. `domain` is set if a restricted failover domain excludes a member.
+    NoOtherNode {
+        domain: Option<DomainName>,
+    },
+    /// Something else keeps the services from starting.
+    Blocked {
+        reason: Reason,
+    },
+}
+
+impl Survival {
+    /// The weak points that are single failures.
+    pub fn single(&self) -> impl Iterator<Item = &WeakPoint> {
+        self.weak_points.iter().filter(|point| !matches!(point.failure, Fault::Pair { .. }))
+    }
+
+    /// The result for single failures, in one sentence.
+    pub fn headline(&self) -> Sentence {
+        let mut single = self.single();
+        match (single.next(), single.count()) {
+            (None, _) if self.services == 0 => sentence!("No services are running"),
+            (None, _) => sentence!("No single failure stops a service"),
+            (Some(only), 0) => only.summary(),
+            (Some(first), count) => sentence!("{problem} (and {count} more)", problem = first.summary(), count),
+        }
+    }
+
+    /// The weak points of this result, each with only those services that the same failure does not stop in `other`.
+    pub fn beyond(&self, other: &Self) -> Vec<WeakPoint> {
+        let reduced = self.weak_points.iter().map(|point| {
+            let same = other.weak_points.iter().filter(|known| known.failure == point.failure);
+            let known: std::collections::BTreeSet<&ServiceName> = same.flat_map(|known| &known.services).collect();
+            let services = point.services.iter().filter(|service| !known.contains(service)).cloned().collect();
+            WeakPoint { services, failure: point.failure.clone(), cause: point.cause.clone() }
+        });
+        reduced.filter(|point| !point.services.is_empty()).collect()
+    }
+}
+
+impl Fault {
+    /// The failure, as a clause that can follow "if".
+    pub fn sentence(&self) -> Sentence {
+        match self {
+            Self::Node { node } => sentence!("{node} fails", node),
+            Self::FenceDevice { device, with: None } => sentence!("fence device {device} fails", device),
+            Self::FenceDevice { device, with: Some(node) } => {
+                sentence!("{node} fails together with its fence device {device}", node, device)
+            }
+            Self::Witness { host } => sentence!("the quorum device on {host} fails", host),
+            Self::Link { number } => sentence!("the network of link {number} fails", number),
+            Self::Pair { first, second } => sentence!("{first} and {second} fail", first, second),
+        }
+    }
+}
+
+impl WeakPoint {
+    /// The failure and its effect, as a heading.
+    pub fn summary(&self) -> Sentence {
+        let failure = self.failure.sentence();
+        match self.services.as_slice() {
+            [only] => sentence!("If {failure}, {service} stays down", failure, service = only.bare()),
+            all => sentence!("If {failure}, {count} services stay down", failure, count = all.len()),
+        }
+    }
+
+    /// The cause, as a sentence.
+    pub fn why(&self) -> Sentence {
+        match &self.cause {
+            Weakness::NoQuorum { .. } => sentence!("The remaining nodes have no quorum."),
+            Weakness::NoFenceMethod { node } => sentence!("{node} has no fence method.", node),
+            Weakness::FencingFails { node } => sentence!("No remaining fence method can fence {node}.", node),
+            Weakness::RebootRequired { node } => {
+                sentence!("Recovery waits until {node} has rebooted or is confirmed off.", node)
+            }
+            Weakness::NoOtherNode { domain: Some(domain) } => {
+                sentence!("No other node of the restricted failover domain {domain} is available.", domain)
+            }
+            Weakness::NoOtherNode { domain: None } => sentence!("No other node is available."),
+            Weakness::Blocked { reason } => sentence!("Recovery is blocked: {reason}.", reason = reason.sentence()),
+        }
+    }
+
+    /// What removes the weak point.
+    pub fn remedy(&self) -> Sentence {
+        match (&self.cause, &self.failure) {
+            (Weakness::NoQuorum { .. }, Fault::Link { .. }) => {
+                sentence!("Add a second link, unless this network is already redundant (bonding over two switches).")
+            }
+            (Weakness::NoQuorum { offline }, _) if !offline.is_empty() => {
+                let nodes: Vec<&str> = offline.iter().map(NodeName::as_str).collect();
+                sentence!("Start {nodes}.", nodes = nodes.join(", "))
+            }
+            (Weakness::NoQuorum { .. }, _) => sentence!("Add a node or a working quorum device."),
+            (Weakness::NoFenceMethod { node }, _) => sentence!("Add a fence method for {node}.", node),
+            (Weakness::FencingFails { node }, _) => {
+                sentence!("Add a second fence method for {node} that uses another device.", node)
+            }
+            (Weakness::RebootRequired { .. }, _) => {
+                sentence!("Turn off `require_witness` if fencing is proven, or keep an operator on call.")
+            }
+            (Weakness::NoOtherNode { domain: Some(domain) }, _) => {
+                sentence!("Add a node to failover domain {domain}, or bring its other nodes back.", domain)
+            }
+            (Weakness::Blocked { reason: Reason::Frozen }, _) => sentence!("Unfreeze the service after maintenance."),
+            (Weakness::Blocked { reason: Reason::Locked }, _) => sentence!("Unlock the services after maintenance."),
+            (Weakness::Blocked { reason: Reason::DependencyMissing { service } }, _) => {
+                sentence!("Let {service} run on another node, too.", service = service.bare())
+            }
+            (Weakness::NoOtherNode { domain: None } | Weakness::Blocked { .. }, _) => {
+                sentence!("Add a node, or bring back the nodes that are offline or in standby.")
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn result(points: &[(&str, &[&str])]) -> Survival {
+        let point = |(node, services): &(&str, &[&str])| WeakPoint {
+            failure: Fault::Node { node: (*node).into() },
+            services: services.iter().map(|name| ServiceName::parse(name)).collect(),
+            cause: Weakness::NoOtherNode { domain: None },
+        };
+        Survival { services: 3, weak_points: points.iter().map(point).collect(), ..Survival::default() }
+    }
+
+    #[test]
+    fn headline_names_the_first_weak_point_and_ignores_pairs() {
+        assert_eq!(Survival::default().headline().text(), "No services are running");
+        let mut two = result(&[("n1", &["web"]), ("n2", &["db", "mail"])]);
+        assert_eq!(two.headline().text(), "If n1 fails, web stays down (and 1 more)");
+        two.weak_points[0].failure = Fault::Pair { first: "n1".into(), second: "n2".into() };
+        assert_eq!(two.headline().text(), "If n2 fails, 2 services stay down");
+        two.weak_points.pop();
+        assert_eq!(two.headline().text(), "No single failure stops a service");
+    }
+
+    #[test]
+    fn only_services_that_survived_the_failure_before_are_new() {
+        let before = result(&[("n1", &["web"]), ("n3", &["db"])]);
+        let after = result(&[("n1", &["web", "mail"]), ("n2", &["web"])]);
+        assert_eq!(after.beyond(&before), result(&[("n1", &["mail"]), ("n2", &["web"])]).weak_points);
+        assert_eq!(before.beyond(&after), result(&[("n3", &["db"])]).weak_points);
+    }
+}
