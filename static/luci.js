@@ -92,6 +92,19 @@
   showLocalTimes(document.body);
   setInterval(() => document.querySelectorAll("time[data-age]").forEach(showAge), 30000);
 
+  // A countdown starts from the seconds that luci sent, so the clock of the browser does not matter.
+  const deadlines = new WeakMap();
+  const countDown = () => {
+    for (const seconds of document.querySelectorAll("[data-countdown] strong")) {
+      if (!deadlines.has(seconds)) deadlines.set(seconds, performance.now() + seconds.textContent * 1000);
+      const left = String(Math.max(0, Math.round((deadlines.get(seconds) - performance.now()) / 1000)));
+      if (seconds.textContent !== left) seconds.textContent = left;
+    }
+  };
+  countDown();
+  document.addEventListener("redrawn", countDown);
+  setInterval(countDown, 500);
+
   // Selectors for an element and its ancestors. The ancestors distinguish equal buttons in different rows.
   const pathOf = (element) => {
     const path = [];

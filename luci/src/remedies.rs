@@ -24,7 +24,7 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
     let of_node =
         |role, node: &shared::ids::NodeName, rest| page(role, format!("/nodes/{}{rest}", part(node.as_str())));
     let request = |service: &shared::ids::ServiceName, verb| Destination {
-        form: Some(vec![("verb", verb), ("from", "overview")]),
+        form: Some(vec![("verb", verb), ("from", "overview"), ("preview", "on")]),
         ..page(Role::Operator, format!("/services/{}/request", part(service.as_str())))
     };
     match remedy {

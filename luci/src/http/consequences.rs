@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use shared::ids::ServiceName;
+use shared::ids::{NodeId, ServiceName};
+use shared::placement::{Situation, level};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{Command, FactKind};
+use shared::status::{Command, FactKind, Membership, NodeStatus, ServiceStatus};
+use shared::text::ServiceState;
 use shared::why::{Assumption, PredictedChange};
 
 use crate::app::{App, AppError};
 use crate::clock::seconds;
 use crate::repo::clusters::Cluster;
 use crate::repo::events::Event;
+use crate::views::moves::costs;
 
 /// A confirmation must also open while the cluster does not respond.
 const WAIT: Duration = Duration::from_secs(2);
@@ -23,6 +26,8 @@ pub(super) async fn consequences(app: &App, cluster: &Cluster, node: &str, order
     let standby = Assumption::Request { command: Command::Standby { node: node.into() } };
     let prediction = match order {
         "standby" | "delete" => predict(standby).await,
+        "unstandby" => predict(Assumption::Request { command: Command::Unstandby { node: node.into() } }).await,
+        "join" => return of_joining(app, cluster, &[node.to_owned()]).await,
         "fence" => predict(Assumption::Request { command: Command::Fence { node: node.into() } }).await,
         // Services move as for standby, but the node also takes its vote with it.
         "leave" | "reboot" => {
@@ -33,8 +38,7 @@ pub(super) async fn consequences(app: &App, cluster: &Cluster, node: &str, order
     };
     // The downtime of a fencing depends on the device, so earlier moves give no estimate.
     let events = if order == "fence" { Default::default() } else { app.latest_events(cluster).await? };
-    let changes = prediction.iter().flat_map(|prediction| &prediction.changes);
-    Ok(changes.filter_map(|change| describe(change, last_move_ms(&events, &change.service))).collect())
+    Ok(describe_all(prediction.as_ref().map_or(&[][..], |prediction| prediction.changes.as_slice()), &events))
 }
 
 /// As `consequences`, for a request about a service. A request that the cluster would refuse gives the reason.
@@ -50,8 +54,26 @@ pub(super) async fn of_request(app: &App, cluster: &Cluster, command: &Command) 
     // A virtual machine does not stop while it migrates.
     let migrates = matches!(command, Command::Migrate { .. });
     let events = if migrates { Default::default() } else { app.latest_events(cluster).await? };
-    let changes = told.what.changes.iter();
-    Ok(changes.filter_map(|change| describe(change, last_move_ms(&events, &change.service))).collect())
+    Ok(describe_all(&told.what.changes, &events))
+}
+
+/// What to make sure of before a failed service is disabled: the cluster then takes it as stopped.
+pub(super) fn caution(app: &App, cluster: &Cluster, commands: &[Command]) -> Option<Text> {
+    let snapshot = app.watchers.snapshot_or_unknown(cluster);
+    let status = snapshot.live()?;
+    let has_failed = |name: &ServiceName| status.service(name).is_some_and(|it| it.state == ServiceState::Failed);
+    let resets = |command: &Command| matches!(command, Command::Disable { service } if has_failed(service));
+    commands.iter().any(resets).then(|| {
+        "This service failed to stop. Make sure that it is no longer running on its last owner, then disable it. You \
+            can start it again afterwards."
+            .into()
+    })
+}
+
+fn describe_all(changes: &[PredictedChange], events: &[Event]) -> Vec<Text> {
+    let costs = costs(events);
+    let downtime_ms = |change: &PredictedChange| costs.get(change.service.as_str())?.total_ms();
+    changes.iter().filter_map(|change| describe(change, downtime_ms(change))).collect()
 }
 
 fn describe(change: &PredictedChange, downtime_ms: Option<i64>) -> Option<Text> {
@@ -66,14 +88,21 @@ fn describe(change: &PredictedChange, downtime_ms: Option<i64>) -> Option<Text> 
     }
 }
 
-/// The duration of the service's last stop plus that of its last start. `events` are sorted newest first.
-fn last_move_ms(events: &[Event], service: &ServiceName) -> Option<i64> {
-    let own: Vec<&Event> =
-        events.iter().filter(|event| event.subject == service.as_str() && event.kind.starts_with("service-")).collect();
-    let took = |begin: &str, ends: &[&str]| {
-        let pair = own.windows(2).find(|pair| pair[1].kind == begin && ends.contains(&pair[0].kind.as_str()))?;
-        Some(pair[0].at - pair[1].at)
+/// The services that their failover domain would move to these nodes when they join.
+pub(super) async fn of_joining(app: &App, cluster: &Cluster, nodes: &[String]) -> Result<Vec<Text>, AppError> {
+    let (snapshot, conf) = (app.watchers.snapshot_or_unknown(cluster), app.known_conf(cluster.id).await?);
+    let (Some(status), Some(conf)) = (snapshot.live(), conf) else { return Ok(Vec::new()) };
+    let joins = |node: &NodeStatus| !node.standby && nodes.iter().any(|name| name == node.name.as_str());
+    let is_online = |node: &&NodeStatus| joins(node) || (node.member == Membership::Member && !node.standby);
+    let online: Vec<NodeId> = status.nodes.iter().filter(is_online).map(|node| node.id).collect();
+    let failback = |service: &ServiceStatus| {
+        let (own, owner) = (conf.service(&service.name)?, status.node(service.owner.as_ref()?)?.id);
+        let rating =
+            |node: NodeId| level(&conf, own, node, Situation { online: &online, owner: Some(owner), running: true });
+        let best = status.nodes.iter().filter(|node| joins(node)).max_by_key(|node| rating(node.id))?;
+        let (service, node) = (service.name.bare(), &best.name);
+        (rating(best.id) > rating(owner))
+            .then(|| Text::from(sentence!("{service} will move to {node}.", service, node)))
     };
-    let stop = took("service-stopping", &["service-stopped", "service-disabled", "service-starting"])?;
-    Some(stop + took("service-starting", &["service-started"])?)
+    Ok(status.services.iter().filter(|service| !service.frozen && !status.locked).filter_map(failback).collect())
 }

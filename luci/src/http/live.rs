@@ -32,7 +32,7 @@ use super::{clusters, nodes, services, tasks};
 use crate::app::{App, AppError, Who};
 use crate::language;
 use crate::repo::clusters::Cluster;
-use crate::repo::events::EventFilter;
+use crate::repo::events::{self, EventFilter};
 use crate::repo::users::Role;
 use crate::views::FlashPanel;
 use crate::views::drafts::RolloutPanel;
@@ -87,7 +87,7 @@ enum Part {
     /// HTML of an element, by element ID.
     Drawn { id: String, html: String },
     /// The data of the matrix. It is built last, so that pages that wait for the database do not each hold a copy.
-    Matrix { cluster: String, snapshot: Snapshot, conf: Option<Arc<Conf>> },
+    Matrix { cluster: String, snapshot: Snapshot, conf: Option<Arc<Conf>>, events: Arc<Vec<events::Event>> },
 }
 
 type Parts = Vec<Part>;
@@ -181,7 +181,8 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             "head" => HeadPanel::new(&cluster.name, &snapshot, who).render()?,
             "matrix" => {
                 let conf = known_conf(app, cluster).await?;
-                parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf });
+                let events = app.latest_events(cluster).await?;
+                parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf, events });
                 continue;
             }
             "standings" => standings_panel(app, cluster, wanted.node.as_deref()).await?.render()?,
@@ -358,8 +359,8 @@ impl<T> Reader<T> {
                         news.push((id, html));
                     }
                 }
-                Part::Matrix { cluster, snapshot, conf } => {
-                    let matrix = MatrixPanel::new(&cluster, &snapshot, conf.as_deref(), &self.who);
+                Part::Matrix { cluster, snapshot, conf, events } => {
+                    let matrix = MatrixPanel::new(&cluster, &snapshot, conf.as_deref(), &self.who).with_costs(&events);
                     self.news_of_matrix(&matrix, &mut news)?;
                 }
             }

@@ -14,7 +14,7 @@ use crate::views::events::EventsPanel;
 use crate::views::head::HeadPanel;
 use crate::views::incidents::IncidentsPanel;
 use crate::views::matrix::MatrixPanel;
-use crate::views::overview::OverviewPage;
+use crate::views::overview::{LastChange, OverviewPage};
 use crate::views::requests::RequestsPanel;
 use crate::views::tasks::TaskLine;
 use crate::views::trouble::TroublePanel;
@@ -57,6 +57,7 @@ pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster)
     let tasks = app.repo.open_tasks().await?;
     let guide = guide_of(&app, &cluster).await?;
     let matrix = MatrixPanel::new(&cluster.name, &snapshot, conf.as_deref(), &who);
+    let matrix = matrix.with_costs(&app.latest_events(&cluster).await?);
     let panels = format!("head,trouble,incidents,matrix,requests,events&matrix={}", matrix.digest());
     let now = clock::now_ms();
     let record = app.availability(&cluster, days_since(now, 30)).await?;
@@ -69,6 +70,7 @@ pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster)
         requests: requests_panel(&app, &cluster).await?,
         events: events_panel(&app, &cluster, &EventFilter::default()).await?,
         token_advice: conf.map(|conf| detection(&conf, &snapshot)).filter(|it| it.advised_token_ms.is_some()),
+        last_change: LastChange::new(&app.repo.confs(cluster.id).await?, now),
         set_up: (!guide.is_complete()).then(|| (guide.done(), guide.steps.len())),
         tasks: tasks
             .iter()

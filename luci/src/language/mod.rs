@@ -10,6 +10,7 @@ pub mod filters;
 mod finished;
 mod html;
 mod pattern;
+mod wording;
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -21,6 +22,7 @@ use shared::sentence::Text;
 pub use catalogue::{Catalogue, Entry, catalogue};
 use finished::Source;
 pub use html::Html;
+pub use wording::without_lines;
 
 macro_rules! languages {
     ($($name:ident: $tag:literal, $folder:literal, $own_name:literal, $ranges:expr;)*) => {
@@ -129,7 +131,7 @@ pub fn plain(english: &str) -> String {
 
 /// A text in the language of the request, without markup; in English if it is not in the catalogue.
 pub fn plain_told(text: &(impl Speech + ?Sized)) -> String {
-    text.translated(spoken()).unwrap_or_else(|| text.english().to_owned())
+    wording::with_bare_names(text.translated(spoken()).as_deref().unwrap_or(text.english())).into_owned()
 }
 
 /// A text that is displayed in the user's language.
@@ -172,8 +174,11 @@ impl Speech for Cow<'_, str> {
 
 impl Speech for Text {
     fn translated(&self, language: Language) -> Option<String> {
-        match self.sentence() {
-            Some(sentence) if language != Language::English => catalogue().tell(sentence, language),
+        let reworded = self.sentence().and_then(wording::without_codes);
+        match reworded.as_ref().or(self.sentence()) {
+            Some(sentence) if language != Language::English || reworded.is_some() => {
+                catalogue().tell(sentence, language)
+            }
             _ => self.as_str().translated(language).or_else(|| finished::translate(self, Source::Nodes, language)),
         }
     }
@@ -203,10 +208,10 @@ impl Speech for Audited<'_> {
 /// The message of a version: translated if luci generated it, unchanged if a user typed it.
 pub fn message(text: &Text, language: Language) -> String {
     let translated = match text.sentence() {
-        Some(_) => text.translated(language),
+        Some(_) => text.translated(language).or_else(|| Some(text.to_string())),
         None => finished::message(text, language),
     };
-    translated.unwrap_or_else(|| text.to_string())
+    translated.map_or_else(|| text.to_string(), |text| wording::with_bare_names(&text).into_owned())
 }
 
 impl<T: Speech + ?Sized> Speech for &T {

@@ -9,6 +9,7 @@ use super::csv::cell;
 use super::event_filter::{Choice, GROUPS};
 use super::head::HeadPanel;
 use super::incidents::IncidentView;
+use super::moves::moves;
 use crate::clock;
 use crate::incidents::Incident;
 use crate::language::filters;
@@ -28,6 +29,8 @@ pub struct EventLine {
     pub after: Option<String>,
     /// The incident, above the newest of its events.
     pub incident: Option<IncidentView>,
+    /// The events of a move that this row stands for, oldest first.
+    pub steps: Vec<EventLine>,
 }
 
 impl EventLine {
@@ -42,6 +45,7 @@ impl EventLine {
             reason: event.because(),
             after: None,
             incident: None,
+            steps: Vec::new(),
         }
     }
 }
@@ -70,8 +74,22 @@ impl EventsPanel {
                 lines[pair[0]].after = Some(format!("+{}.{:03} s", gap / 1000, gap % 1000));
             }
         }
-        Self { events: lines, chosen: false }
+        Self { events: fold_moves(lines, events), chosen: false }
     }
+}
+
+/// Replaces the rows of each move with one. The rows of an incident stay apart, because they show its course.
+fn fold_moves(lines: Vec<EventLine>, events: &[Event]) -> Vec<EventLine> {
+    let mut lines: Vec<Option<EventLine>> = lines.into_iter().map(Some).collect();
+    for one in moves(events) {
+        let is_plain = |line: &EventLine| line.after.is_none() && line.incident.is_none();
+        if one.events.iter().all(|&index| lines[index].as_ref().is_some_and(is_plain)) {
+            let steps = one.events.iter().rev().filter_map(|&index| lines[index].take()).collect();
+            let last = one.events[0];
+            lines[last] = Some(EventLine { text: one.text, steps, ..EventLine::new(&events[last]) });
+        }
+    }
+    lines.into_iter().flatten().collect()
 }
 
 /// The events page.

@@ -37,5 +37,5 @@ impl FormErrors {
 /// Describes why a submitted value is invalid and how to fix it. Omits the location in cluster.conf, which the form
 /// does not show.
 pub fn explain(finding: &Finding) -> Text {
-    sentence!("{text}. {^hint}", text = finding.text, hint = finding.hint).into()
+    sentence!("{text}. {^hint}", text = crate::language::without_lines(&finding.text), hint = finding.hint).into()
 }

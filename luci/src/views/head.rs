@@ -2,8 +2,9 @@
 
 use askama::Template;
 use management::health::{Kind as ProblemKind, Problem, Severity};
+use shared::ids::{NodeName, Time};
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
 use shared::status::{FencingStep, Membership, NodeStatus};
 
 use super::badge::{self, Badge, Kind};
@@ -11,6 +12,7 @@ use super::nodes::fencing_note;
 use super::time;
 use super::trouble::Trouble;
 use crate::app::Who;
+use crate::clock;
 use crate::language::filters;
 use crate::repo::users::Role;
 use crate::watcher::{Link, Snapshot};
@@ -115,12 +117,42 @@ pub struct Step {
     pub kind: Kind,
     pub title: Text,
     pub note: Text,
+    /// Seconds until the step begins or is repeated; replaces the note.
+    pub countdown: Option<i64>,
+    /// The node whose page has the output of the failed fence agent.
+    pub output_of: Option<NodeName>,
 }
 
-/// What has happened and what comes next; empty unless the problem is a node that must be fenced.
+impl Step {
+    fn new(kind: Kind, title: Sentence, note: impl Into<Text>) -> Self {
+        Self { kind, title: title.into(), note: note.into(), countdown: None, output_of: None }
+    }
+}
+
+/// Whole seconds until a time of the cluster, rounded up.
+fn seconds_until(at: Time) -> i64 {
+    ((clock::ms(at) - clock::now_ms()).max(0) + 999) / 1000
+}
+
+/// What has happened and what comes next; empty unless the cluster works on the problem.
 fn steps(problem: &Problem, snapshot: &Snapshot) -> Vec<Step> {
-    let node = problem.nodes.first().filter(|_| problem.kind == ProblemKind::NodeFailed);
-    let node = node.and_then(|name| snapshot.live()?.node(name));
+    match problem.kind {
+        ProblemKind::NodeFailed => fencing_steps(problem, snapshot),
+        ProblemKind::ServiceDown => Vec::from_iter(next_start(problem, snapshot)),
+        _ => Vec::new(),
+    }
+}
+
+fn next_start(problem: &Problem, snapshot: &Snapshot) -> Option<Step> {
+    let status = snapshot.live()?;
+    let retries = problem.services.iter().filter_map(|name| Some((status.service(name)?.next_attempt?, name.bare())));
+    let (at, service) = retries.min()?;
+    let step = Step::new(Kind::Bad, sentence!("{service} could not be started", service), Text::default());
+    Some(Step { countdown: Some(seconds_until(at)), ..step })
+}
+
+fn fencing_steps(problem: &Problem, snapshot: &Snapshot) -> Vec<Step> {
+    let node = problem.nodes.first().and_then(|name| snapshot.live()?.node(name));
     let Some((node, fencing)) = node.and_then(|node| Some((node, node.fencing.as_ref()?))) else { return Vec::new() };
     let name = &node.name;
     let is_tried = matches!(fencing.step, FencingStep::Waiting | FencingStep::Running);
@@ -128,18 +160,18 @@ fn steps(problem: &Problem, snapshot: &Snapshot) -> Vec<Step> {
         true => (Kind::Busy, sentence!("Fencing {name}", name)),
         false => (Kind::Bad, sentence!("{name} cannot be fenced", name)),
     };
+    let since = sentence!("since {time}", time = time(clock::ms(fencing.since)));
     let mut steps = vec![
+        Step::new(Kind::Ok, sentence!("{name} stopped responding", name), since),
         Step {
-            kind: Kind::Ok,
-            title: sentence!("{name} stopped responding", name).into(),
-            note: sentence!("since {time}", time = time(crate::clock::ms(fencing.since))).into(),
+            countdown: fencing.next_attempt_at.map(seconds_until),
+            output_of: fencing.last.as_ref().filter(|last| !last.succeeded).map(|_| name.clone()),
+            ..Step::new(kind, title, fencing_note(node))
         },
-        Step { kind, title: title.into(), note: fencing_note(node).into() },
     ];
-    steps.extend((!problem.services.is_empty()).then(|| Step {
-        kind: Kind::Off,
-        title: sentence!("Services start on other nodes").into(),
-        note: sentence!("As soon as {name} is known to be off", name).into(),
+    steps.extend((!problem.services.is_empty()).then(|| {
+        let when = sentence!("As soon as {name} is known to be off", name);
+        Step::new(Kind::Off, sentence!("Services start on other nodes"), when)
     }));
     steps
 }

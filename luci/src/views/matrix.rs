@@ -16,6 +16,7 @@ use shared::status::{ClusterStatus, Membership, NodeStatus, ReadyState, ServiceS
 use shared::text::ServiceState;
 
 use super::badge::{self, Badge};
+use super::moves::costs;
 use super::named::Named;
 use super::nodes::{fencing_note, node_badge};
 use super::services::offers::{Occupancy, Offers};
@@ -23,6 +24,7 @@ use super::services::owner_text;
 use super::time;
 use crate::app::Who;
 use crate::language::filters;
+use crate::repo::events::Event;
 use crate::repo::users::Role;
 use crate::url::part;
 use crate::watcher::{Link, Snapshot};
@@ -47,6 +49,14 @@ pub struct Nodes {
     cluster: Arc<str>,
     columns: Vec<Column>,
     as_cards: bool,
+    /// The nodes that this user can put in standby.
+    drainable: Vec<NodeName>,
+}
+
+impl Nodes {
+    fn can_drain(&self, column: &Column) -> bool {
+        self.drainable.contains(&column.name)
+    }
 }
 
 /// The filter, with the number of services behind each choice.
@@ -93,6 +103,8 @@ pub struct Row {
     pub request: Option<String>,
     pub failure: Option<Text>,
     pub cells: Vec<Cell>,
+    /// The downtime of a move, as far as it was measured.
+    pub cost: Option<Text>,
     /// Whether the service is running on a node.
     pub runs: bool,
     /// Reasons for disabled buttons.
@@ -165,8 +177,21 @@ impl MatrixPanel {
             problems: groups.iter().filter(|group| group.cause.is_some()).map(|group| group.rows.len()).sum(),
             stopped: services.iter().filter(|service| service.state != ServiceState::Started).count(),
         };
-        let nodes = Nodes { cluster: Arc::clone(&cluster), columns, as_cards };
+        let active = snapshot.live().filter(|_| who.may(Role::Operator)).into_iter().flat_map(|status| &status.nodes);
+        let active = active.filter(|node| node.member == Membership::Member && !node.standby);
+        let drainable = active.map(|node| node.name.clone()).collect();
+        let nodes = Nodes { cluster: Arc::clone(&cluster), columns, as_cards, drainable };
         Self { cluster, nodes, totals, groups, stale: !live, administrator: who.may(Role::Administrator) }
+    }
+
+    /// Adds the cost to each row that offers a move. `events` are sorted newest first.
+    pub fn with_costs(mut self, events: &[Event]) -> Self {
+        let costs = costs(events);
+        let rows = self.groups.iter_mut().flat_map(|group| &mut group.rows);
+        for row in rows.filter(|row| row.runs && row.cells.iter().any(|cell| cell.button.is_some())) {
+            row.cost = costs.get(row.name.as_str()).map(|cost| cost.text());
+        }
+        self
     }
 
     pub fn rows(&self) -> impl Iterator<Item = &Row> {
@@ -310,6 +335,7 @@ fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &A
             .as_ref()
             .map(|failure| sentence!("{failure} on {node}", failure = failure.sentence(), node = failure.node).into()),
         cells: around.columns.iter().map(|node| cell(service, node, around, &offers)).collect(),
+        cost: None,
         runs,
         offers,
     }

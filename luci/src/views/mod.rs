@@ -32,6 +32,7 @@ pub mod incidents;
 pub mod login;
 pub mod maintenance;
 pub mod matrix;
+pub mod moves;
 pub mod named;
 pub mod node_row;
 pub mod nodes;

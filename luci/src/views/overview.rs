@@ -1,7 +1,9 @@
 //! The overview page of a cluster.
 
 use askama::Template;
+use shared::ids::ConfVersion;
 use shared::pauses::Detection;
+use shared::sentence::Text;
 
 use super::Shell;
 use super::events::EventsPanel;
@@ -11,6 +13,7 @@ use super::matrix::MatrixPanel;
 use super::requests::RequestsPanel;
 use super::trouble::TroublePanel;
 use crate::language::filters;
+use crate::repo::versions::ConfEntry;
 
 /// The overview page of a cluster.
 #[derive(Debug, Template)]
@@ -29,6 +32,31 @@ pub struct OverviewPage {
     pub set_up: Option<(usize, usize)>,
     /// `None` unless another token timeout is advised.
     pub token_advice: Option<Detection>,
+    pub last_change: Option<LastChange>,
     /// Open tasks of this cluster.
     pub tasks: Vec<super::tasks::TaskLine>,
+}
+
+/// A recent change of the configuration: the first suspect when something goes wrong.
+#[derive(Debug)]
+pub struct LastChange {
+    message: Text,
+    author: Option<String>,
+    at: String,
+    version: ConfVersion,
+    /// The version that undoes it.
+    before: ConfVersion,
+}
+
+impl LastChange {
+    const RECENT_MS: i64 = 24 * 3600 * 1000;
+
+    /// `versions` are sorted newest first.
+    pub fn new(versions: &[ConfEntry], now: i64) -> Option<Self> {
+        let mut accepted = versions.iter().filter(|version| version.accepted);
+        let last = accepted.next().filter(|last| now - last.at < Self::RECENT_MS)?;
+        let before = accepted.find(|before| before.version < last.version)?.version;
+        let (message, author) = (last.message.clone(), last.author.clone());
+        Some(Self { message, author, at: super::time(last.at), version: last.version, before })
+    }
 }

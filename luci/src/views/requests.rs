@@ -26,7 +26,7 @@ impl RequestsPanel {
                 at: time(request.at),
                 user: request.user.clone(),
                 verb: request.command.verb(),
-                object: requests::object(&request.command),
+                object: super::named::bare(&requests::object(&request.command)).to_owned(),
                 badge: badge::request(request.state),
                 text: match (request.text.clone(), request.ended_at) {
                     (Some(text), Some(ended)) => {

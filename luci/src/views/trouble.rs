@@ -87,7 +87,12 @@ impl Trouble {
             let to = destination(cluster, remedy);
             let manages = || who.access.everywhere() == Some(Role::Administrator);
             let is_allowed = to.role.map_or_else(manages, |role| who.may(role));
-            (is_possible && is_allowed).then(|| Remedy { label: remedy.label().into(), to: to.path, form: to.form })
+            // Its effect is shown first.
+            let label = match remedy {
+                health::Remedy::Disable { service } => shared::sentence!("Disable {name}…", name = service.bare()),
+                _ => remedy.label(),
+            };
+            (is_possible && is_allowed).then(|| Remedy { label: label.into(), to: to.path, form: to.form })
         };
         let mut remedies: Vec<Remedy> = problem.remedies.iter().filter_map(button).collect();
         if problem.kind.can_be_accepted() && who.may(Role::Administrator) {

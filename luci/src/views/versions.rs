@@ -70,6 +70,9 @@ pub struct FindingLine {
     pub badge: super::badge::Badge,
     pub place: Text,
     pub text: Text,
+    /// The place and the text without line numbers, for pages that do not show the file.
+    pub path: String,
+    pub brief: Text,
     pub hint: Text,
 }
 
@@ -79,6 +82,8 @@ impl FindingLine {
             badge: super::badge::finding(finding.severity),
             place: sentence!("line {line}, {path}", line = finding.place.line, path = finding.place.path).into(),
             text: finding.text.clone(),
+            path: finding.place.path.clone(),
+            brief: crate::language::without_lines(&finding.text),
             hint: finding.hint.clone(),
         }
     }

@@ -12,7 +12,7 @@ use super::node_address;
 use crate::app::nodes::NodeOrder;
 use crate::app::{App, Who};
 use crate::http::bulk::{Tally, chosen};
-use crate::http::consequences::consequences;
+use crate::http::consequences::{consequences, of_joining};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, follow, go, render, render_refused, shell};
 use crate::http::session::Posted;
@@ -42,6 +42,16 @@ fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
                 "Services that cannot run on another node are stopped.",
             ],
             sentence!("Put {node} in standby", node),
+        ),
+        "unstandby" => say(
+            sentence!("End standby of {node}", node),
+            &["The node can run services again. Services that moved away for standby return."],
+            sentence!("End standby of {node}", node),
+        ),
+        "join" => say(
+            sentence!("Join {name}", name = node),
+            &[question(NodeOrder::Join)],
+            sentence!("Join {name}", name = node),
         ),
         "reboot" => say(
             sentence!("Reboot {node}", node),
@@ -94,7 +104,7 @@ async fn order_page(
         paragraphs,
         action: format!("{back}/{order}"),
         button,
-        danger: true,
+        danger: !matches!(order, "join" | "unstandby"),
         type_name: matches!(order, "acknowledge-fence" | "delete").then(|| node.to_owned()),
         base: None,
         hidden: Vec::new(),
@@ -119,7 +129,8 @@ pub(crate) async fn order(
     Posted { who, fields }: Posted,
 ) -> Page {
     let back = node_address(&cluster, &node);
-    if !matches!(order.as_str(), "join" | "unstandby") && !fields.checked("confirmed") {
+    let is_harmless = order == "join" && of_joining(&app, &cluster, std::slice::from_ref(&node)).await?.is_empty();
+    if !is_harmless && !fields.checked("confirmed") {
         return Ok(Redirect::to(&format!("{back}/{order}")).into_response());
     }
     if order == "acknowledge-fence"
@@ -189,9 +200,13 @@ async fn ask(
     nodes: &[String],
 ) -> Result<ConfirmPage, PageError> {
     let heading = Text::from(sentence!("{what} {name}", what = order.title(), name = nodes.join(", ")));
+    let mut paragraphs = vec![Text::from(question(order))];
+    if order == NodeOrder::Join {
+        paragraphs.extend(of_joining(app, cluster, nodes).await?);
+    }
     Ok(ConfirmPage {
         shell: shell(app, who, &heading, "nodes").await?,
-        paragraphs: vec![question(order).into()],
+        paragraphs,
         action: at(cluster, "/nodes-order"),
         button: heading.clone(),
         heading,
@@ -209,7 +224,8 @@ async fn ask(
 pub(crate) async fn order_nodes(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     let nodes = chosen(&fields, "node")?;
     let order = NodeOrder::parse(fields.text("order")).ok_or(PageError::NoSuchPage)?;
-    if order != NodeOrder::Join && !fields.checked("confirmed") {
+    let is_harmless = order == NodeOrder::Join && of_joining(&app, &cluster, &nodes).await?.is_empty();
+    if !is_harmless && !fields.checked("confirmed") {
         return render(&ask(&app, who, &cluster, order, &nodes).await?);
     }
     let orders = nodes.iter().map(|node| app.order_node(&who, &cluster, node, order));

@@ -8,7 +8,7 @@ use shared::status::Command;
 use super::service_address;
 use crate::app::{App, AppError, Who};
 use crate::http::bulk::{Tally, chosen};
-use crate::http::consequences::of_request;
+use crate::http::consequences::{caution, of_request};
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, cluster_shell, follow, go, render};
 use crate::http::session::Posted;
@@ -56,10 +56,11 @@ async fn confirm(app: &App, who: Who, cluster: &Cluster, asked: Asked<'_>) -> Pa
     let Asked { effect, commands, fields, action, back } = asked;
     let repeated = ["ask", "verb", "node", "service", "from"];
     let hidden = repeated.into_iter().flat_map(|name| fields.all(name).into_iter().map(move |value| (name, value)));
-    let changes = match commands {
+    let mut changes = match commands {
         [command] => of_request(app, cluster, command).await?,
         _ => Vec::new(),
     };
+    changes.extend(caution(app, cluster, commands));
     let shell = cluster_shell(app, who, cluster, "services", "").await?;
     render(&EffectPage { shell, effect, changes, action, hidden: hidden.collect(), back })
 }
@@ -99,7 +100,8 @@ pub(crate) async fn lock(State(app): State<App>, cluster: Cluster, Posted { who,
     let command = if fields.text("verb") == "unlock" { Command::Unlock } else { Command::Lock };
     if let Some(effect) = effect(&fields, std::slice::from_ref(&command)) {
         let (action, back) = (at(&cluster, "/lock"), at(&cluster, ""));
-        return confirm(&app, who, &cluster, Asked { effect, commands: &[], fields: &fields, action, back }).await;
+        let commands = &[command];
+        return confirm(&app, who, &cluster, Asked { effect, commands, fields: &fields, action, back }).await;
     }
     let request = app.request(&who, &cluster, command).await?;
     follow(&app, &who, &at(&cluster, ""), &request).await

@@ -39,7 +39,7 @@ pub struct CheckedPanel {
     /// Nodes with this result.
     pub nodes: String,
     /// Meaning of the result.
-    pub meaning: String,
+    pub meaning: Text,
     pub output: String,
     pub duration_ms: Option<u64>,
     /// Nodes that did not respond, unless that is the result.
@@ -51,19 +51,23 @@ impl CheckedPanel {
     pub fn new(words: &AgentWords) -> Option<Self> {
         let worst = words.words.first()?;
         let code = worst.said.as_ref().and_then(|said| said.code).unwrap_or_default();
-        let (kind, word, meaning) = match worst.verdict {
-            Verdict::Fine => (Kind::Ok, "valid", "The agent found no problems.".to_owned()),
-            Verdict::NotOffered => (Kind::Off, "not checked", "This agent does not support validation.".to_owned()),
+        let (kind, word, meaning): (_, _, Text) = match worst.verdict {
+            Verdict::Fine => (Kind::Ok, "valid", "The agent found no problems.".into()),
+            Verdict::NotOffered => (Kind::Off, "not checked", "This agent does not support validation.".into()),
             Verdict::Silent => (
                 Kind::Unknown,
                 "not responding",
-                "These nodes did not respond. The settings may be invalid there.".to_owned(),
+                "These nodes did not respond. The settings may be invalid there.".into(),
             ),
             Verdict::Doubtful => {
-                (Kind::Warn, "warning", "The agent accepts these settings but reports a problem.".to_owned())
+                (Kind::Warn, "warning", "The agent accepts these settings but reports a problem.".into())
             }
-            Verdict::NotInstalled => (Kind::Bad, "not installed", "The agent is not installed there.".to_owned()),
-            Verdict::Refused => (Kind::Bad, "refused", format!("The agent returned {code}: {}", ocf_meaning(code))),
+            Verdict::NotInstalled => (Kind::Bad, "not installed", "The agent is not installed there.".into()),
+            Verdict::Refused => (
+                Kind::Bad,
+                "refused",
+                shared::sentence!("The agent rejects these settings: {meaning}.", meaning = ocf_meaning(code)).into(),
+            ),
         };
         let silent = words.nodes(Verdict::Silent).join(", ");
         Some(Self {

@@ -48,6 +48,10 @@ impl Effect {
                 let text = "Until you unlock them, no service starts or moves, even after a failure.";
                 (sentence!("Lock services"), text, "-l", None)
             }
+            Command::Unlock => {
+                let text = "Services start and move again. Those that were held back by the lock do so at once.";
+                (sentence!("Unlock services"), text, "-u", None)
+            }
             _ => return None,
         };
         let line = |command: &Command| {

@@ -1,0 +1,148 @@
+//! The console's wording of texts from the nodes. Logs, commands and the API keep the words of RHEL 6 and the exit
+//! codes of agents; pages name services as people do, and say what a code means.
+
+use std::borrow::Cow;
+
+use shared::sentence;
+use shared::sentence::{Sentence, Text, Value};
+
+/// `web is running` for `Service service:web is running`. It works on finished text, because members of earlier
+/// releases send no sentences. A name in quotes is part of a file and stays as it is.
+pub(super) fn with_bare_names(text: &str) -> Cow<'_, str> {
+    const PREFIX: &str = "service:";
+    if !text.contains(PREFIX) {
+        return text.into();
+    }
+    let mut plain = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once(PREFIX) {
+        plain.push_str(before);
+        rest = after;
+        let begins_word = plain.chars().next_back().is_none_or(|last| matches!(last, ' ' | '(') || !last.is_ascii());
+        if !begins_word || !after.starts_with(|first: char| first.is_alphanumeric() || first == '_') {
+            plain.push_str(PREFIX);
+        } else if plain == "Service " || plain.ends_with(" Service ") || plain.ends_with(" service ") {
+            plain.truncate(plain.len() - "service ".len());
+        }
+    }
+    plain.push_str(rest);
+    plain.into()
+}
+
+/// The sentence without the exit codes of agents; `None` if it has none.
+pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
+    let value = |name: &str| sentence.args.get(name);
+    match sentence.id.as_ref() {
+        "{operation} on {kind} \"{name}\" returned {code} ({meaning})" => {
+            let (name, operation, meaning) = (value("name")?, value("operation")?, value("meaning")?);
+            Some(sentence!("{name}: {operation} failed ({meaning})", name, operation, meaning))
+        }
+        "{agent} {verb} {resource} of {service} (validate-all returned {code}, {meaning}): {words}; {parameters}" => {
+            let (agent, verb, resource) = (value("agent")?, value("verb")?, value("resource")?);
+            let (words, parameters) = (value("words")?, value("parameters")?);
+            Some(sentence!(
+                "{agent} {verb} {resource}: {words}; {parameters}",
+                agent,
+                verb,
+                resource,
+                words,
+                parameters
+            ))
+        }
+        _ => {
+            let mut changed = None;
+            for (name, part) in &sentence.args {
+                if let Value::Sentence(part) = part
+                    && let Some(part) = without_codes(part)
+                {
+                    changed.get_or_insert_with(|| sentence.clone()).args.insert(name.clone(), Value::Sentence(part));
+                }
+            }
+            changed
+        }
+    }
+}
+
+/// The text of a finding for pages that do not show cluster.conf, where a line number means nothing.
+pub fn without_lines(text: &Text) -> Text {
+    let reworded = |sentence: &Sentence| {
+        let value = |name: &str| sentence.args.get(name);
+        Some(match sentence.id.as_ref() {
+            "{what} {name} is already defined in line {line}" => {
+                sentence!("{what} {name} is defined twice", what = value("what")?, name = value("name")?)
+            }
+            "{kind} {name} is already defined in line {line}" => {
+                sentence!("{what} {name} is defined twice", what = value("kind")?, name = value("name")?)
+            }
+            "{kind} {name} is defined inside a service (line {line}), not in <resources>" => {
+                let (kind, name) = (value("kind")?, value("name")?);
+                sentence!("{kind} {name} belongs to one service and is not shared", kind, name)
+            }
+            "{attribute}=\"{value}\" is also used in line {line}" => {
+                let (attribute, value) = (value("attribute")?, value("value")?);
+                sentence!("another resource also has {attribute}=\"{value}\"", attribute, value)
+            }
+            "address {address} already belongs to another machine (line {line})" => {
+                sentence!("address {address} already belongs to another machine", address = value("address")?)
+            }
+            _ => return None,
+        })
+    };
+    text.sentence().and_then(reworded).map_or_else(|| text.clone(), Text::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use shared::ids::Time;
+    use shared::status::Failure;
+
+    use super::*;
+    use crate::language::plain_told;
+
+    #[test]
+    fn services_lose_their_prefix_outside_of_quotes_and_other_words() {
+        for (text, shown) in [
+            ("Service service:web is now running on node1", "web is now running on node1"),
+            ("Starting service service:web on node1", "Starting web on node1"),
+            ("relocate web: Service service:web is stopped", "relocate web: web is stopped"),
+            ("service:a, service:b (service:c)", "a, b (c)"),
+            ("服务 service:web 已停止：service:db", "服务 web 已停止：db"),
+            ("add needs=\"service:web\"", "add needs=\"service:web\""),
+            ("nginx.service:failed; the service: none", "nginx.service:failed; the service: none"),
+            ("vm:guest is stopped", "vm:guest is stopped"),
+        ] {
+            assert_eq!(with_bare_names(text), shown);
+        }
+    }
+
+    #[test]
+    fn failure_is_shown_by_its_meaning_at_any_depth() {
+        let failure = Failure {
+            at: Time(0),
+            node: "node1".into(),
+            resource: "fs:data".into(),
+            operation: "start".into(),
+            code: Some(5),
+            output: String::new(),
+        };
+        let failure = failure.sentence();
+        let text = Text::from(sentence!("Service {service} is failed: {failure}", service = "service:web", failure));
+        assert!(text.contains("returned 5"), "{text}");
+        assert_eq!(plain_told(&text), "web is failed: data: start failed (program not installed)");
+    }
+
+    #[test]
+    fn findings_of_forms_cite_no_line() {
+        let conf = "<cluster name='c' config_version='1'>
+            <clusternodes><clusternode name='10.0.0.1' nodeid='1'/></clusternodes>
+            <fencedevices><fencedevice name='a' agent='fence_apc'/><fencedevice name='a' agent='fence_apc'/></fencedevices>
+            <rm><service name='one'><ip address='10.0.0.1'/><script name='s' file='/a'/></service>
+            <service name='two'><script name='s' file='/a'/><ip ref='10.0.0.1'/></service></rm></cluster>";
+        let findings = shared::conf::load(conf).findings;
+        let citing: Vec<&Text> = findings.iter().map(|it| &it.text).filter(|text| text.contains("line ")).collect();
+        assert!(citing.len() >= 4, "{findings:#?}");
+        for text in citing {
+            assert!(!without_lines(text).contains("line "), "{text}");
+        }
+    }
+}
