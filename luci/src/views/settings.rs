@@ -102,6 +102,7 @@ pub const SUBSYSTEMS: &[&str] =
 pub const RM: &[Setting] = &[
     setting(OF_RM, "watchdog", "Watchdog device"),
     setting(OF_RM, "quorum_loss_reboot", "Reboot after quorum loss (seconds)"),
+    setting(OF_RM, "retry_starts", "Retry failed starts"),
     setting(OF_RM, "central_processing", "Central processing"),
     setting(OF_RM, "disabled", "Disable rgmanager"),
 ];
@@ -121,6 +122,8 @@ fn spoken(name: &str, word: &'static str) -> &'static str {
     match (name, word) {
         ("to_syslog" | "to_logfile", "yes") => "on",
         ("to_syslog" | "to_logfile", "no") => "off",
+        ("retry_starts", "1") => "on",
+        ("retry_starts", "0") => "off",
         ("rrp_mode", "rr") => "round-robin",
         ("heuristics", "sync") => "on membership changes",
         ("heuristics", "on") => "always",

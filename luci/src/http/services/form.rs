@@ -30,6 +30,8 @@ const SHARED_PLACES: usize = 5;
 fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
     let max_restarts: Option<u32> = fields.number("max_restarts", "the number of restarts")?;
     let recovery = fields.optional("recovery").filter(|recovery| recovery != "restart");
+    let needs: Vec<String> =
+        fields.all("needs").iter().map(|name| ServiceName::parse(name).bare().to_owned()).collect();
     let mut changes = AttributeChanges::from([
         ("autostart".to_owned(), (!fields.checked("autostart")).then(|| "0".to_owned())),
         ("exclusive".to_owned(), fields.checked("exclusive").then(|| "1".to_owned())),
@@ -38,6 +40,8 @@ fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
         ("max_restarts".to_owned(), max_restarts.map(|max| max.to_string())),
         ("restart_expire_time".to_owned(), fields.optional("restart_expire_time")),
         ("depend".to_owned(), fields.optional("depend")),
+        ("copies".to_owned(), fields.checked("copies").then(|| "all".to_owned())),
+        ("needs".to_owned(), (!needs.is_empty()).then(|| needs.join(", "))),
     ]);
     // The field exists only in clusters with connectivity targets.
     if fields.checked("targets") {
@@ -58,6 +62,8 @@ fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
         max_restarts: text("max_restarts"),
         restart_expire_time: text("restart_expire_time"),
         depend: text("depend"),
+        copies: fields.checked("copies"),
+        needs: fields.all("needs"),
         targets: text("targets"),
         ..ServiceForm::empty(&known.conf)
     }

@@ -21,6 +21,14 @@ pub struct ServiceForm {
     pub max_restarts: String,
     pub restart_expire_time: String,
     pub depend: String,
+    /// Whether it runs on every node of its domain.
+    pub copies: bool,
+    /// A virtual machine cannot have copies.
+    pub is_vm: bool,
+    /// The services with copies that must run on its node, by their full names.
+    pub needs: Vec<String>,
+    /// The other services with copies.
+    pub needable: Vec<String>,
     pub targets: String,
     /// The cluster has connectivity targets.
     pub has_targets: bool,
@@ -43,6 +51,8 @@ impl ServiceForm {
             ("max_restarts", self.max_restarts.clone(), other.max_restarts.clone()),
             ("restart_expire_time", self.restart_expire_time.clone(), other.restart_expire_time.clone()),
             ("depend", self.depend.clone(), other.depend.clone()),
+            ("copies", flag(self.copies), flag(other.copies)),
+            ("needs", self.needs.join(", "), other.needs.join(", ")),
             ("targets", self.targets.clone(), other.targets.clone()),
         ];
         rows.into_iter().filter(|(_, own, theirs)| own != theirs).map(|(name, _, theirs)| (name, theirs)).collect()
@@ -59,6 +69,10 @@ impl ServiceForm {
             max_restarts: String::new(),
             restart_expire_time: String::new(),
             depend: String::new(),
+            copies: false,
+            is_vm: false,
+            needs: Vec::new(),
+            needable: conf.services.iter().filter(|other| other.copies).map(|other| other.name.to_string()).collect(),
             targets: String::new(),
             has_targets: !conf.connectivity.targets.is_empty(),
             domains: conf.domains.iter().map(|domain| domain.name.to_string()).collect(),
@@ -71,6 +85,7 @@ impl ServiceForm {
         let text = |name: &str| attributes.get(name).cloned().unwrap_or_default();
         let mut form = Self::empty(conf);
         form.others.retain(|other| *other != service.name.as_str());
+        form.needable.retain(|other| *other != service.name.as_str());
         Self {
             name: service.name.bare().to_owned(),
             autostart: service.autostart,
@@ -80,6 +95,9 @@ impl ServiceForm {
             max_restarts: text("max_restarts"),
             restart_expire_time: text("restart_expire_time"),
             depend: text("depend"),
+            copies: service.copies,
+            is_vm: service.name.as_str().starts_with("vm:"),
+            needs: service.needs.iter().map(ToString::to_string).collect(),
             targets: text("targets"),
             ..form
         }
@@ -87,6 +105,10 @@ impl ServiceForm {
 
     pub fn is_other(&self, name: &str) -> bool {
         self.depend == name
+    }
+
+    pub fn is_needed(&self, name: &str) -> bool {
+        self.needs.iter().any(|needed| needed == name)
     }
 
     pub fn recoveries(&self) -> Vec<(&'static str, &'static str, bool)> {
