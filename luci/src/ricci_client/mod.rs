@@ -535,7 +535,7 @@ impl Ricci {
     }
 
     pub async fn reboot(&self) -> Result<()> {
-        self.send(Method::POST, path::REBOOT, None::<&()>, QUICK).await.map(|_| ())
+        self.patient()?.send(Method::POST, path::REBOOT, None::<&()>, SLOW).await.map(|_| ())
     }
 
     async fn call<T: DeserializeOwned>(

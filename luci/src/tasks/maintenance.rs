@@ -8,7 +8,7 @@ use management::packages::{PackageUpdate, PackageUpdateState, UpdatePackages};
 use shared::ids::{BootId, NodeName};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ReadyState, ServiceStatus};
+use shared::status::{ClientCheckState, ClusterStatus, Command, Membership, NodeStatus, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 use tokio::time::{Instant, sleep};
 
@@ -303,6 +303,9 @@ fn examine(
     if let Some(moving) = status.services.iter().find(|service| is_moving(service)) {
         return Err(sentence!("{service} is starting or stopping", service = moving.name.bare()).into());
     }
+    if let Some(unproven) = status.services.iter().find(|service| awaits_client_check(service)) {
+        return Err(sentence!("{service} has not answered a client yet", service = unproven.name.bare()).into());
+    }
     wish(status, own).map_or_else(|| Ok(own.clone()), Err)
 }
 
@@ -310,6 +313,11 @@ fn is_moving(service: &ServiceStatus) -> bool {
     use ServiceState::{Migrating, Recovering, Starting, Stopping};
     matches!(service.state, Starting | Stopping | Recovering | Migrating)
         || service.ready.iter().any(|copy| service.copies && copy.state == ReadyState::Starting)
+}
+
+fn awaits_client_check(service: &ServiceStatus) -> bool {
+    let is_checked = service.state == ServiceState::Started && !service.frozen;
+    is_checked && service.checks.iter().any(|check| check.state == ClientCheckState::Waiting)
 }
 
 /// Waiting does not help a service that failed to stop, or failed to start on every node.

@@ -991,6 +991,22 @@ impl Play {
         assert!(self.comes_true(&Check::Unseen("/clusters", "data-test=\"cluster-delta\""), 0).await);
     }
 
+    /// Starts a rolling reboot, and stops it while it waits for the first node.
+    async fn maintain(&mut self) {
+        let reboot = crate::fake::Hold { call: "POST /v1/reboot", after: true, reached: false };
+        self.fake.change(|world| world.hold = Some(reboot));
+        let page = alpha!("/maintenance");
+        let rebooted = Check::World(|world| world.boots.contains_key("node1"));
+        self.tell(story(of_cluster!("/maintenance"), page, page, &[], rebooted)).await;
+        let task = self.led_to("/tasks/").await.expect("a task");
+        self.pressed.insert("/tasks/{task}/stop");
+        self.press(&format!("{task}/stop"), &[], None).await.expect("stop");
+        self.judge.wait_for(&task, "task-stopping").await;
+        self.fake.change(|world| world.hold = None);
+        self.judge.wait_for(&task, "canceled").await;
+        assert!(self.holds(&Check::World(|world| world.boots.len() == 1 && world.standby.is_empty()), 0).await);
+    }
+
     /// Adds and removes nodes and clusters.
     async fn come_and_go(&mut self) {
         let node4 = new_node(&self.fake, "node4").await;
@@ -1150,6 +1166,7 @@ async fn every_action(seat: Seat) {
     if play.holds(&Check::LoggedIn(false), 0).await {
         play.tell_all(farewell().into_iter().take(1).collect()).await;
     }
+    play.maintain().await;
     play.tell_all(operations()).await;
     play.tell_all(settings()).await;
     play.tell_all(notifications()).await;

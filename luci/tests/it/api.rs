@@ -14,14 +14,14 @@ use luci::tokens;
 use serde_json::{Value, json};
 
 /// An API client with its own token.
-struct Script {
+pub(crate) struct Script {
     browser: Browser,
     token: String,
     document: Value,
 }
 
 impl Script {
-    async fn new(luci: &TestApp, role: Role) -> Self {
+    pub(crate) async fn new(luci: &TestApp, role: Role) -> Self {
         let name = format!("script-{}", role.name());
         let mut browser = luci.login_with(&name, Some(role)).await;
         let token = tokens::random();
@@ -34,13 +34,13 @@ impl Script {
     }
 
     /// Sends a request; the response is checked against the document.
-    async fn ask(&mut self, method: &str, path: &str, body: Value) -> (StatusCode, Value) {
+    pub(crate) async fn ask(&mut self, method: &str, path: &str, body: Value) -> (StatusCode, Value) {
         let answer = self.browser.json(method, path, &self.token, &[], &body).await;
         let parsed = self.checked(method, path, &answer);
         (answer.status, parsed)
     }
 
-    async fn get(&mut self, path: &str) -> Value {
+    pub(crate) async fn get(&mut self, path: &str) -> Value {
         let (status, body) = self.ask("GET", path, Value::Null).await;
         assert_eq!(status, StatusCode::OK, "{path}: {body}");
         body

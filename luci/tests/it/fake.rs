@@ -29,6 +29,7 @@ use management::api::{
 };
 use management::balancer::{KernelTable, NodeNetwork, TestedServer, read_table, trial_results};
 use management::diagnosis::{Diagnosis, Facts, diagnose};
+use management::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
 use management::storage::{
     Disk, Inspect, Inspection, Lockspace, MountPoint, NodeStorage, Session, Step, StepDone, StepRequest, Volume,
     VolumeGroup, drbd,
@@ -94,6 +95,8 @@ pub struct NodeState {
     pub is_old: bool,
     /// Overrides the default version.
     pub corosync_version: Option<String>,
+    pub allows_updates: bool,
+    pub update: Option<PackageUpdate>,
 }
 
 /// A simulated service.
@@ -153,6 +156,10 @@ pub struct World {
     pub storage_steps: Vec<(String, Step)>,
     /// The fencing progress of failed nodes.
     pub fencing: BTreeMap<String, FencingStatus>,
+    /// The output with which package updates fail.
+    pub update_error: Option<String>,
+    /// Standbys, updates and reboots in their order, such as `reboot node1`.
+    pub maintenance: Vec<String>,
 }
 
 /// The shared state and the nodes' servers.
@@ -236,7 +243,8 @@ impl Fake {
             .route(path::CLUSTER_START, post(start))
             .route(path::CLUSTER_STOP, post(stop))
             .route(path::CLUSTER, delete(forget))
-            .route(path::REBOOT, post(|| async { StatusCode::ACCEPTED }))
+            .route(path::REBOOT, post(reboot))
+            .route(path::PACKAGE_UPDATE, get(packages).post(update_packages))
             .layer(middleware::from_fn_with_state(server.clone(), only_paired));
         Router::new()
             .route(path::ALIVE, get(alive))
@@ -530,12 +538,23 @@ impl World {
                 Command::Fence { node } => self.fence(node.as_str()),
                 Command::Standby { node } => {
                     self.standby.insert(node.to_string());
+                    self.maintenance.push(format!("standby {node}"));
+                    let mut others =
+                        self.nodes.iter().filter(|(name, one)| one.running && !self.standby.contains(*name));
+                    let to = others.next().map(|(name, _)| NodeName(name.clone()));
                     for service in self.services.values_mut().filter(|one| one.owner.as_ref() == Some(node)) {
-                        service.owner = None;
+                        service.last = std::mem::replace(&mut service.owner, to.clone());
+                        service.reason = Reason::Standby { node: node.clone() };
                     }
                 }
                 Command::Unstandby { node } => {
                     self.standby.remove(node.as_str());
+                    self.maintenance.push(format!("unstandby {node}"));
+                    let away = Reason::Standby { node: node.clone() };
+                    for service in self.services.values_mut().filter(|one| one.reason == away) {
+                        service.last = service.owner.replace(node.clone());
+                        service.reason = Reason::HomeAgain { node: node.clone() };
+                    }
                 }
                 _ => {}
             }
@@ -1193,6 +1212,34 @@ async fn start(State(server): State<Server>) -> Response {
         Some(text) => problem(StatusCode::INTERNAL_SERVER_ERROR, ProblemCode::Internal, &text),
         None => StatusCode::ACCEPTED.into_response(),
     }
+}
+
+/// The node is back at once.
+async fn reboot(State(server): State<Server>) -> StatusCode {
+    server.fake.change(|world| {
+        *world.boots.entry(server.name.clone()).or_insert(1) += 1;
+        world.maintenance.push(format!("reboot {}", server.name));
+    });
+    StatusCode::ACCEPTED
+}
+
+async fn packages(State(server): State<Server>) -> Response {
+    let node = server.fake.world.lock().expect("lock").nodes[&server.name].clone();
+    if node.is_old {
+        return no_path(path::PACKAGE_UPDATE);
+    }
+    Json(NodePackages { allowed: node.allows_updates, manager: Some("apt".into()), update: node.update })
+        .into_response()
+}
+
+async fn update_packages(State(server): State<Server>, Json(wish): Json<UpdatePackages>) -> StatusCode {
+    server.fake.change(|world| {
+        let state = if world.update_error.is_some() { PackageUpdateState::Failed } else { PackageUpdateState::Done };
+        let output = world.update_error.clone().unwrap_or_default();
+        world.nodes.get_mut(&server.name).expect("node").update = Some(PackageUpdate { id: wish.id, state, output });
+        world.maintenance.push(format!("update {}", server.name));
+    });
+    StatusCode::ACCEPTED
 }
 
 async fn stop(State(server): State<Server>) -> StatusCode {

@@ -30,6 +30,7 @@ mod link;
 mod live;
 mod load;
 mod login;
+mod maintenance;
 mod manual;
 mod metrics;
 mod notifications;

@@ -2,6 +2,7 @@
 
 mod fencing;
 mod fencing_xvm;
+mod maintenance;
 mod monitoring;
 mod outages;
 mod story;

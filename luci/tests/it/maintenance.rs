@@ -1,0 +1,140 @@
+//! Rolling maintenance on fake nodes: the order of its steps, its refusals, and how it continues after a failure, a
+//! restart of luci and a request to stop.
+
+use axum::http::StatusCode;
+use luci::repo::users::Role;
+use serde_json::json;
+
+use crate::api::Script;
+use crate::fake::{Fake, Hold, World};
+use crate::support::{Browser, PATIENCE, TestApp};
+
+const FORM: &str = "/clusters/alpha/maintenance";
+const API: &str = "/api/v1/clusters/alpha/maintenance";
+
+/// Three nodes that allow updates; `web` runs on node1.
+async fn cluster() -> (TestApp, Fake, Browser) {
+    let (luci, fake) = (TestApp::new().await, Fake::new());
+    let (browser, _) = crate::scene::cluster(&luci, &fake).await;
+    fake.change(|world| world.nodes.values_mut().for_each(|node| node.allows_updates = true));
+    (luci, fake, browser)
+}
+
+/// Starts a maintenance; returns the path of its task.
+async fn start(browser: &mut Browser, nodes: &[&str], work: &[&str]) -> String {
+    let fields = nodes.iter().map(|node| ("node", *node)).chain(work.iter().map(|name| (*name, "on")));
+    let answer = browser.submit(FORM, FORM, &fields.collect::<Vec<_>>()).await;
+    assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text());
+    answer.location.expect("task")
+}
+
+async fn until(fake: &Fake, wish: impl Fn(&World) -> bool) {
+    let mut changes = fake.changed.subscribe();
+    let wait = changes.wait_for(|_| wish(&fake.world.lock().expect("lock")));
+    assert!(tokio::time::timeout(PATIENCE, wait).await.is_ok(), "done so far: {:?}", done(fake));
+}
+
+/// Holds the response to the next reboot.
+fn hold_reboot(fake: &Fake) {
+    fake.change(|world| world.hold = Some(Hold { call: "POST /v1/reboot", after: true, reached: false }));
+}
+
+fn done(fake: &Fake) -> Vec<String> {
+    fake.world.lock().expect("lock").maintenance.clone()
+}
+
+#[tokio::test]
+async fn nodes_take_turns_and_a_restart_of_luci_repeats_nothing() {
+    let (luci, fake, mut browser) = cluster().await;
+    fake.change(|world| world.standby.insert("node3".into()));
+    let form = browser.wait_for(FORM, "web will").await;
+    assert!(form.text().contains("node2"), "{}", form.text());
+    hold_reboot(&fake);
+    let task = start(&mut browser, &["node1", "node2", "node3"], &["update", "reboot"]).await;
+    until(&fake, |world| world.boots.contains_key("node1")).await;
+    assert!(browser.get(FORM).await.body.contains("maintenance-open"));
+    let luci = luci.restart().await;
+    fake.change(|world| world.hold = None);
+    luci.browser_with(&browser).wait_for(&task, "task-done").await;
+    let turn = |node| ["standby", "update", "reboot", "unstandby"].map(|what| format!("{what} {node}"));
+    let in_standby_before = ["update node3".to_owned(), "reboot node3".to_owned()];
+    assert_eq!(done(&fake), [&turn("node1")[..], &turn("node2"), &in_standby_before].concat());
+    assert_eq!(fake.change(|world| world.services["service:web"].owner.clone()), Some("node1".into()));
+}
+
+#[tokio::test]
+async fn failed_update_stops_the_maintenance_until_it_is_retried() {
+    let (_luci, fake, mut browser) = cluster().await;
+    fake.change(|world| world.update_error = Some("E: No space left on device".into()));
+    let task = start(&mut browser, &["node1", "node2"], &["update"]).await;
+    let page = browser.wait_for(&task, "task-failed").await.text();
+    assert!(page.contains("the package update on node1 failed: E: No space left on device"), "{page}");
+    assert_eq!(done(&fake), ["standby node1", "update node1"]);
+    fake.change(|world| world.update_error = None);
+    browser.submit(&task, &format!("{task}/retry"), &[]).await;
+    browser.wait_for(&task, "task-done").await;
+    let rest = ["update node1", "unstandby node1", "standby node2", "update node2", "unstandby node2"];
+    assert_eq!(done(&fake)[2..], rest);
+}
+
+#[tokio::test]
+async fn next_node_waits_while_the_cluster_has_a_problem() {
+    let (_luci, fake, mut browser) = cluster().await;
+    hold_reboot(&fake);
+    let task = start(&mut browser, &["node1", "node2"], &["reboot"]).await;
+    until(&fake, |world| world.boots.contains_key("node1")).await;
+    fake.change(|world| world.nodes.get_mut("node3").expect("node3").running = false);
+    browser.wait_for(FORM, "not running on node3").await;
+    fake.change(|world| world.hold = None);
+    browser.wait_for(&task, "Waiting: The cluster software is not running on node3").await;
+    assert_eq!(done(&fake), ["standby node1", "reboot node1"]);
+    fake.change(|world| world.nodes.get_mut("node3").expect("node3").running = true);
+    browser.wait_for(&task, "task-done").await;
+}
+
+#[tokio::test]
+async fn stopped_maintenance_returns_its_node_and_leaves_the_others_alone() {
+    let (luci, fake, mut browser) = cluster().await;
+    let mut script = Script::new(&luci, Role::Administrator).await;
+    hold_reboot(&fake);
+    let (status, begun) = script.ask("POST", API, json!({"reboot": true})).await;
+    assert_eq!(status, StatusCode::ACCEPTED, "{begun}");
+    let task = format!("/tasks/{}", begun["id"].as_str().expect("id"));
+    until(&fake, |world| world.boots.contains_key("node1")).await;
+    assert_eq!(script.get(API).await["task"], begun["id"]);
+    assert_eq!(script.ask("POST", API, json!({"reboot": true})).await.0, StatusCode::CONFLICT);
+    assert_eq!(script.ask("POST", &format!("/api/v1{task}/stop"), json!({})).await.0, StatusCode::ACCEPTED);
+    fake.change(|world| world.hold = None);
+    browser.wait_for(&task, "canceled").await;
+    assert_eq!(done(&fake), ["standby node1", "reboot node1", "unstandby node1"]);
+    assert_eq!(script.ask("POST", &format!("/api/v1{task}/stop"), json!({})).await.0, StatusCode::CONFLICT);
+}
+
+#[tokio::test]
+async fn maintenance_that_cannot_succeed_is_refused_with_the_cause() {
+    let (luci, fake, mut browser) = cluster().await;
+    let mut script = Script::new(&luci, Role::Administrator).await;
+    fake.change(|world| {
+        world.nodes.get_mut("node2").expect("node2").allows_updates = false;
+        world.nodes.get_mut("node3").expect("node3").is_old = true;
+        world.services.get_mut("service:web").expect("web").frozen = true;
+    });
+    browser.wait_for(FORM, "web is frozen on node1").await;
+    for (wish, cause) in [
+        (json!({}), "select a package update, a reboot, or both"),
+        (json!({"reboot": true, "nodes": []}), "select at least one node"),
+        (json!({"reboot": true, "nodes": ["node9"]}), "node9 not found"),
+        (json!({"reboot": true, "nodes": ["node2", "node2"]}), "node2 is listed twice"),
+        (json!({"reboot": true}), "web is frozen on node1"),
+        (json!({"update": true, "nodes": ["node2"]}), "set RICCI_PACKAGE_UPDATES=on in /etc/default/ricci"),
+        (json!({"update": true, "nodes": ["node3"]}), "ricci on node3 is too old"),
+    ] {
+        let (status, problem) = script.ask("POST", API, wish).await;
+        assert!(status.is_client_error() && problem.to_string().contains(cause), "{cause}: {problem}");
+    }
+    fake.change(|world| world.locked = true);
+    browser.wait_for(FORM, "maintenance-problem").await;
+    let (_, problem) = script.ask("POST", API, json!({"reboot": true, "nodes": ["node2"]})).await;
+    assert!(problem.to_string().contains("Services are locked"), "{problem}");
+    assert_eq!(done(&fake), [""; 0]);
+}

@@ -1,0 +1,151 @@
+//! Rolling maintenance of three hosts while a client requests a page every 10 ms.
+
+#![expect(clippy::print_stderr, reason = "the outages are worth reading")]
+
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Result, ensure};
+use browser::person::until;
+use browser::stage::{FAILOVER, Stage, tell};
+use lab::{Place, host_name, longest_gap};
+
+/// A stop and a start of Apache on a busy machine. A boot or a fencing in between would take longer.
+const MOVE_MAX: Duration = Duration::from_secs(15);
+const WHOLE: Duration = Duration::from_secs(300);
+
+/// Installs version 1 of a package and offers version 2 as the only repository. Like the package of ricci, version 2
+/// restarts ricci and replaces the file of rgmanager. It cannot be configured while /etc/probe-fails exists.
+const OFFER_UPDATE: &str = r#"
+set -eu
+mkdir -p /srv/repository /tmp/probe/DEBIAN
+cd /srv/repository
+for version in 1 2; do
+    printf 'Package: probe\nVersion: %s\nArchitecture: all\nMaintainer: lab\nDescription: probe\n' $version \
+        >/tmp/probe/DEBIAN/control
+    dpkg-deb --build /tmp/probe probe_$version.deb
+    cat >/tmp/probe/DEBIAN/postinst <<END
+#!/bin/sh -e
+systemctl restart ricci
+test ! -e /etc/probe-fails
+cp -p /usr/sbin/rgmanager /usr/sbin/rgmanager.new
+mv /usr/sbin/rgmanager.new /usr/sbin/rgmanager
+touch /etc/probe-configured
+END
+    chmod 755 /tmp/probe/DEBIAN/postinst
+done
+dpkg --install probe_1.deb
+{
+    dpkg-deb --field probe_2.deb
+    echo "Filename: ./probe_2.deb"
+    echo "Size: $(stat -c %s probe_2.deb)"
+    echo "SHA256: $(sha256sum <probe_2.deb | cut -d' ' -f1)"
+} >Packages
+rm -f /etc/apt/sources.list.d/*
+echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list
+"#;
+const ALLOW_UPDATES: &str = "echo RICCI_PACKAGE_UPDATES=on >>/etc/default/ricci && systemctl restart ricci";
+
+/// Opens the form once the cluster is healthy, and submits it.
+async fn start(stage: &Stage, update: bool, reboot: bool) -> Result<()> {
+    let window = &stage.browser;
+    until("the form of a maintenance", FAILOVER, async || {
+        window.visit(&stage.cluster_url("/maintenance")).await.ok()?;
+        window.has("[data-test=start-maintenance]").await.then_some(())
+    })
+    .await?;
+    window.tick("#update", update).await?;
+    window.tick("#reboot", reboot).await?;
+    for host in 1..=3 {
+        window.tick(&format!("[name=node][value={}]", host_name(host)), true).await?;
+    }
+    window.pictures("maintenance-form").await?;
+    window.go("[data-test=start-maintenance]").await
+}
+
+/// Waits until the task has ended; returns whether it succeeded.
+async fn succeeds(stage: &Stage) -> Result<bool> {
+    let window = &stage.browser;
+    ensure!(window.path().await?.starts_with("/tasks/"), "the maintenance was refused");
+    window.wait_within("[data-test=task-done], [data-test=task-failed]", WHOLE).await?;
+    Ok(window.has("[data-test=task-done]").await)
+}
+
+fn ensure_no_fencing(stage: &Stage) -> Result<()> {
+    let events = stage.suite.lab.events()?;
+    ensure!(!events.contains("bmc: set power"), "a host was fenced:\n{events}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_nodes_reboot_in_turn_without_fencing_while_a_client_is_served() -> Result<()> {
+    tell(Stage::with_service(|_| ()), async |stage| {
+        let lab = &stage.suite.lab;
+        let owner = stage.clustat_x(1)?.owner;
+        let boots = || (1..=3).map(|host| lab.boot_id(host)).collect::<Result<Vec<_>>>();
+        let before = boots()?;
+        let (watch, client) = (stage.watch_address(), stage.poll_service()?);
+        client.wait_page(SystemTime::UNIX_EPOCH, FAILOVER, |page| page == owner)?;
+        let begun = Instant::now();
+        start(stage, false, true).await?;
+        ensure!(succeeds(stage).await?, "the maintenance failed");
+        stage.browser.pictures("maintenance-done").await?;
+        client.wait_page(SystemTime::now(), FAILOVER, |page| page == owner)?;
+        let answers = client.finish();
+        let gap = longest_gap(&answers);
+        eprintln!("{:.1?} for three nodes; {} requests; longest outage {gap:.2?}", begun.elapsed(), answers.len());
+        ensure!(gap < MOVE_MAX, "the client had no answer for {gap:?}");
+        ensure!(answers.iter().filter_map(|answer| answer.page()).any(|page| page != owner), "web never moved");
+        ensure!(boots()?.iter().zip(&before).all(|(now, before)| now != before), "a host has not rebooted");
+        ensure!(watch.overlaps().is_empty(), "{:?}", watch.overlaps());
+        ensure_no_fencing(stage)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn apt_updates_each_node_although_the_update_restarts_ricci() -> Result<()> {
+    tell(Stage::with_service(|_| ()), async |stage| {
+        let (lab, window) = (&stage.suite.lab, &stage.browser);
+        let on = |host: usize, script: &str| lab.sh_ok(Place::Host(host), script).map(|said| said.trim().to_owned());
+        let version = |host| on(host, "dpkg-query --show --showformat='${Version} ${db:Status-Status}' probe");
+        for host in 1..=3 {
+            on(host, OFFER_UPDATE)?;
+        }
+        start(stage, true, false).await?;
+        let refusal = window.read("[data-test=form-error]").await?;
+        ensure!(refusal.contains("package updates are not allowed on node1"), "{refusal}");
+        for host in 1..=3 {
+            on(host, ALLOW_UPDATES)?;
+        }
+        on(2, "touch /etc/probe-fails")?;
+        until("every node to allow updates", FAILOVER, async || {
+            window.visit(&stage.cluster_url("/maintenance")).await.ok()?;
+            window.has("#update[checked]").await.then_some(())
+        })
+        .await?;
+        let client = stage.poll_service()?;
+        start(stage, true, false).await?;
+        ensure!(!succeeds(stage).await?, "the failure on node2 was not noticed");
+        window.pictures("maintenance-failed").await?;
+        let told = window.read("[data-test=task-node-node2]").await?;
+        ensure!(told.contains("apt-get exited with status 100") && told.contains("probe"), "{told}");
+        ensure!((version(1)?, version(3)?) == ("2 installed".into(), "1 installed".into()));
+
+        on(2, "rm /etc/probe-fails")?;
+        window.go("[data-test=retry]").await?;
+        window.wait("[data-test=stop-task]").await?;
+        stage.suite.kill_luci()?;
+        window.wait_within("[data-test=task-done]", WHOLE).await?;
+        for host in 1..=3 {
+            ensure!(version(host)? == "2 installed");
+            ensure!(on(host, "stat -c %a /etc/probe-configured")? == "644", "the update had the umask of ricci");
+            let running = on(host, "readlink /proc/$(systemctl show --value -p MainPID rgmanager)/exe")?;
+            ensure!(running == "/usr/sbin/rgmanager", "node{host} runs {running}");
+        }
+        let gap = longest_gap(&client.finish());
+        ensure!(gap < MOVE_MAX, "the client had no answer for {gap:?}");
+        ensure_no_fencing(stage)
+    })
+    .await
+}
