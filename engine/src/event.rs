@@ -146,6 +146,8 @@ impl Operation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Run {
     pub service: ServiceName,
+    /// The name of the service for the agent and its cgroup; a rename does not change it.
+    pub instance: ServiceName,
     pub resource: Resource,
     pub operation: Operation,
     /// `OCF_CHECK_LEVEL`; 0 unless a deeper check is due.

@@ -103,6 +103,9 @@ pub struct Hello {
     pub state: Option<StateTag>,
     /// The services on the sender, as reported by their agents.
     pub claims: BTreeMap<ServiceName, Claim>,
+    /// The instances of those services that have been renamed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub instances: BTreeMap<ServiceName, ServiceName>,
     /// Only if the sender has no state: the cluster.conf on its disk.
     pub conf: Option<ConfText>,
     /// The text of `conf`, if released members would misread it. `conf` then has an empty text, so that they cannot

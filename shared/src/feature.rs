@@ -39,6 +39,8 @@ pub enum Feature {
     StartRetry,
     /// The result of a request is remembered if its service is removed.
     RemovedOutcome,
+    /// `instance`: a service keeps running when it is renamed.
+    Renaming,
     /// A node whose release lacks a feature of cluster.conf is not admitted.
     UpgradeRequired,
     /// `<clientcheck>`.
@@ -62,6 +64,7 @@ impl Feature {
             | Self::AllRulesAtDelivery
             | Self::StartRetry
             | Self::RemovedOutcome
+            | Self::Renaming
             | Self::UpgradeRequired => 8,
         }
     }
@@ -83,6 +86,10 @@ pub struct Requirement {
 pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     let copies = Requirement { attribute: "copies", feature: Feature::Copies };
     let checks = Requirement { attribute: client_check::ELEMENT, feature: Feature::ClientChecks };
+    let renamed = Requirement { attribute: "instance", feature: Feature::Renaming };
+    if conf.services.iter().any(|service| service.instance.is_some()) && !renamed.feature.is_in(protocol) {
+        return Some(renamed);
+    }
     let mut used = conf.services.iter().flat_map(|service| {
         let own = [service.copies.then_some(copies), (!service.checks.is_empty()).then_some(checks)];
         own.into_iter().flatten().chain(rules::requirements(service))

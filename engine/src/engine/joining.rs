@@ -13,6 +13,7 @@ use shared::status::{FactKind, Subject};
 use shared::text::ResultCode;
 
 use crate::engine::progress::{Departure, Stage};
+use crate::engine::renames::update_hello;
 use crate::engine::requests::{refused, refused_conf};
 use crate::engine::{Engine, HELLO_AGAIN_MS, Joined, Out, SILENT_FOUNDER_MS};
 use crate::event::Action;
@@ -47,6 +48,7 @@ impl Engine {
             protocol: self.protocol,
             state,
             claims: self.runner.claims(),
+            instances: self.runner.instances(),
             conf,
             withheld_conf,
             intents: if stateless { self.intents.clone() } else { None },
@@ -180,6 +182,9 @@ impl Engine {
         if older.iter().any(has_text) || !hellos.contains_key(&self.me) {
             return;
         }
+        if hellos.values().all(|hello| Feature::Renaming.is_in(hello.protocol)) {
+            hellos.values_mut().for_each(|hello| update_hello(&conf, hello));
+        }
         let mut folded = Folded::default();
         let state = Replicated::found(at, &conf, conf_text, view, &hellos, &mut folded);
         self.enter_state(state, conf, out);
@@ -243,14 +248,17 @@ impl Engine {
         }
         // Also kept here: if this member discards its state later, its hello contains these intents, not the ones it
         // once read from disk.
-        self.intents = Some(state.intents());
-        out.actions.push(Action::SaveIntents(state.intents()));
+        self.intents = Some(state.intents(&conf));
+        out.actions.push(Action::SaveIntents(state.intents(&conf)));
+        if state.supports(Feature::Renaming) {
+            self.runner.take_names(&conf);
+        }
         self.disk = Some(self.newer.clone().unwrap_or_else(|| state.conf.clone()));
         self.disk_conf = Some(Arc::clone(&conf));
         self.joined = Some(Joined { state, conf });
     }
 
-    pub(crate) fn handle_hello(&mut self, now: Time, from: NodeId, hello: Hello, out: &mut Out) {
+    pub(crate) fn handle_hello(&mut self, now: Time, from: NodeId, mut hello: Hello, out: &mut Out) {
         if hello.view != self.view_tag {
             return;
         }
@@ -260,6 +268,9 @@ impl Engine {
                 self.compare_histories(now, theirs, out);
             }
             return;
+        }
+        if let Some(joined) = self.joined.as_ref().filter(|joined| joined.state.supports(Feature::Renaming)) {
+            update_hello(&joined.conf, &mut hello);
         }
         let mut admitted = false;
         self.fold(out, |state, conf, folded| admitted = state.fold_hello(hello.at, conf, from, &hello, folded));

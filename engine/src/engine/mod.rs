@@ -14,6 +14,7 @@ mod leaving;
 pub(crate) mod progress;
 mod quorum;
 mod releases;
+mod renames;
 mod requests;
 pub(crate) mod ring;
 mod votes;
@@ -379,10 +380,15 @@ impl Engine {
         change(state, conf, &mut folded);
         state.note_steps(conf, &mut folded);
         self.dirty = true;
-        let intents = (state.intents_changed != intents_before).then(|| state.intents());
-        if let Some(compiled) = folded.switched.then(|| shared::conf::load_view(&state.conf.text)).flatten() {
+        let switched = folded.switched.and_then(|at| Some((at, shared::conf::load_view(&state.conf.text)?)));
+        let has_switched = switched.is_some();
+        if let Some((at, compiled)) = switched {
             let before = std::mem::replace(conf, Arc::new(compiled));
-            state.fold_conf_in_force(&before, conf, &mut folded);
+            state.fold_conf_in_force(at, &before, conf, &mut folded);
+            self.runner.rename(&state.renamed);
+        }
+        let intents = (state.intents_changed != intents_before).then(|| state.intents(conf));
+        if has_switched {
             let reload_corosync = state.coordinator() == Some(self.me);
             let (text, conf) = (state.conf.clone(), Arc::clone(conf));
             self.bring_conf_into_force(text, conf, reload_corosync, out);
@@ -432,7 +438,10 @@ impl Engine {
         }
     }
 
-    fn handle_with_state(&mut self, now: Time, from: NodeId, message: Message, out: &mut Out) {
+    fn handle_with_state(&mut self, now: Time, from: NodeId, mut message: Message, out: &mut Out) {
+        if let Some(state) = self.replicated() {
+            renames::update_report(&state.renamed, &mut message);
+        }
         match message {
             Message::Hello(hello) => self.handle_hello(now, from, *hello, out),
             Message::Decide(decide) => self.handle_decide(now, from, &decide, out),

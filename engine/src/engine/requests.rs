@@ -70,8 +70,11 @@ impl Engine {
         let needed = loaded.conf.as_ref().and_then(|conf| joined.state.still_needed(conf, &joined.conf));
         findings.extend(needed.map(|refusal| about_nodes("node-taken-out-too-early", refusal)));
         if let Some(next) = &loaded.conf {
-            let refusals =
-                [("release-too-old", joined.state.too_old_member(next)), ("quorum-lost", self.costs_quorum(next))];
+            let refusals = [
+                ("release-too-old", joined.state.too_old_member(next)),
+                ("quorum-lost", self.costs_quorum(next)),
+                ("name-in-use", joined.state.blocked_rename(next, &joined.conf)),
+            ];
             findings.extend(refusals.into_iter().filter_map(|(rule, refusal)| Some(about_nodes(rule, refusal?))));
         }
         findings.retain(|finding| finding.severity == Severity::Error);
@@ -104,7 +107,7 @@ impl Engine {
             let Some(compiled) = compiled.filter(|_| state.members.contains_key(&from)) else { return };
             lacking = state.too_old_member(&compiled);
             // A node may have joined or failed before the offer was delivered.
-            match state.still_needed(&compiled, now) {
+            match state.still_needed(&compiled, now).or_else(|| state.blocked_rename(&compiled, now)) {
                 Some((why, hint)) => folded.offer_dropped = Some((conf.clone(), format!("{why}; {hint}"))),
                 None => taken = state.fold_offer(at, conf.clone(), origin, folded),
             }

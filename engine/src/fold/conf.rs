@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use shared::conf::model::Conf;
+use shared::conf::renames;
 use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
 use shared::sentence;
@@ -60,7 +61,12 @@ impl Replicated {
     }
 
     /// Updates the services after a configuration was activated.
-    pub(crate) fn fold_conf_in_force(&mut self, before: &Conf, conf: &Conf, folded: &mut Folded) {
+    pub(crate) fn fold_conf_in_force(&mut self, at: Time, before: &Conf, conf: &Conf, folded: &mut Folded) {
+        let renames = renames::between(before, conf);
+        let renamed = (!renames.is_empty()).then(|| before.renamed(&renames));
+        let before = renamed.as_ref().unwrap_or(before);
+        self.fold_renames(at, renames, folded);
+        self.note_instances(before, conf);
         self.note_leftovers(before, conf);
         self.end_copies(before, conf);
         for service in &conf.services {

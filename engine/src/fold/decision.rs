@@ -78,7 +78,7 @@ impl Replicated {
                         None,
                     );
                     self.conf = offer.conf;
-                    folded.switched = true;
+                    folded.switched = Some(at);
                 }
             }
         }

@@ -53,6 +53,7 @@ impl Replicated {
             standby: intents.standby.iter().copied().filter(|id| conf.node_by_id(*id).is_some()).collect(),
             offer: None,
             leftovers: BTreeMap::new(),
+            renamed: BTreeMap::new(),
             joins: 0,
             last_fenced: BTreeMap::new(),
             by_hand: BTreeMap::new(),
@@ -266,6 +267,9 @@ impl Replicated {
         }
         if !self.supports(Feature::StartRetry) {
             self.forget_retries();
+        }
+        if !self.supports(Feature::Renaming) {
+            self.renamed.clear();
         }
         true
     }

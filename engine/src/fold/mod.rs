@@ -13,6 +13,7 @@ mod migration;
 mod parts;
 mod preparation;
 mod proof;
+mod renames;
 mod requests;
 mod retry;
 mod service;

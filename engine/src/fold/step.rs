@@ -16,7 +16,8 @@ pub(crate) struct Folded {
     pub(crate) facts: Vec<Fact>,
     pub(crate) answers: Vec<(RequestId, Answer)>,
     pub(crate) finished: Vec<(RequestId, Outcome)>,
-    pub(crate) switched: bool,
+    /// When a new configuration became active.
+    pub(crate) switched: Option<Time>,
     pub(crate) offer_dropped: Option<(ConfText, String)>,
     /// Requests that have finished, until `note_steps` has recorded them.
     pub(crate) ended: Vec<(RequestId, Outcome)>,

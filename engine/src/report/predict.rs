@@ -202,7 +202,8 @@ impl<'a> Simulation<'a> {
         let digest = shared::conf::digest(text);
         self.state.conf = ConfText { version: conf.version, digest, text: text.to_owned() };
         let before = std::mem::replace(&mut self.conf, Arc::new(conf));
-        self.change(|state, conf, folded| state.fold_conf_in_force(&before, conf, folded));
+        let now = self.now;
+        self.change(|state, conf, folded| state.fold_conf_in_force(now, &before, conf, folded));
         None
     }
 
@@ -377,7 +378,7 @@ pub(crate) fn outcome(state: ServiceState, leaves: bool) -> Option<ReportOutcome
 fn changes(before: &Joined, after: &Replicated, conf: &Conf) -> Vec<PredictedChange> {
     let old = &before.state.services;
     let known = old.iter().filter_map(|(name, record)| {
-        let from = shown(&before.conf, record);
+        let (name, from) = (after.renamed.get(name).unwrap_or(name), shown(&before.conf, record));
         let change = |to, reason| PredictedChange { service: name.clone(), from: from.clone(), to, reason };
         match after.services.get(name) {
             Some(record) => {
@@ -387,7 +388,9 @@ fn changes(before: &Joined, after: &Replicated, conf: &Conf) -> Vec<PredictedCha
             None => Some(change((ServiceState::Uninitialized, None), Reason::Removed)),
         }
     });
-    let added = after.services.iter().filter(|(name, _)| !old.contains_key(*name)).map(|(name, record)| {
+    let is_known =
+        |name: &shared::ids::ServiceName| old.contains_key(name) || after.renamed.values().any(|new| new == name);
+    let added = after.services.iter().filter(|&(name, _)| !is_known(name)).map(|(name, record)| {
         let from = (ServiceState::Uninitialized, None);
         PredictedChange { service: name.clone(), from, to: shown(conf, record), reason: record.reason.clone() }
     });

@@ -73,7 +73,7 @@ impl Local {
         };
         self.mark(&resource.name, state, now);
         let operation = if sequence.doubt.is_some() { Operation::Monitor } else { sequence.operation };
-        let id = agents.run(&self.service.name, &resource, operation, 0, sequence.peer.as_ref());
+        let id = agents.run(&self.service, &resource, operation, 0, sequence.peer.as_ref());
         if let Some(run) = agents.last_run() {
             run.is_first = starts && self.is_untried;
             run.hands_over = sequence.overlapping.is_some();

@@ -15,6 +15,7 @@ mod migration;
 mod preparation;
 mod probe;
 mod ready;
+mod renames;
 mod sequence;
 mod service;
 pub(crate) mod subtree;
@@ -68,9 +69,13 @@ impl Runner {
     ) {
         let kept = |trees: &Vec<Service>| trees.iter().cloned().map(Arc::new).collect();
         self.kept = started.iter().map(|(name, trees)| (name.clone(), kept(trees))).collect();
+        let started = renames::started_as_in(conf, started);
+        let trees = conf.services.iter().chain(started.values().filter_map(|trees| trees.first()));
+        let instances: BTreeMap<_, _> = trees.map(|tree| (tree.name.clone(), tree.instance().clone())).collect();
         self.probing = Probing::new(conf, started);
         for (id, service, resource) in self.probing.ask(|| self.runs.new_id()) {
-            actions.push(run_agent(id, &service, &resource, Operation::Monitor, 0, None));
+            let names = (&service, instances.get(&service).unwrap_or(&service));
+            actions.push(run_agent(id, names, &resource, Operation::Monitor, 0, None));
         }
     }
 
@@ -430,7 +435,7 @@ impl Runner {
                     check.pass_over(now);
                     continue;
                 }
-                let id = agents.run(name, &check.resource, Operation::Monitor, depth, None);
+                let id = agents.run(&entry.local.service, &check.resource, Operation::Monitor, depth, None);
                 check.begin(id, depth);
             }
         }

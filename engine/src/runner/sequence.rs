@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use shared::conf::model::{Resource, Service};
+use shared::conf::renames::{self, Renames};
 use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::status::{Failure, ResourceState, ResourceStatus};
 
@@ -128,6 +129,12 @@ impl Runs {
         RunId(self.next - 1)
     }
 
+    /// The results of running agents count for the new names.
+    pub(crate) fn rename(&mut self, renames: &Renames) {
+        self.services.values_mut().for_each(|name| renames::follow(renames, name));
+        self.uses.rename(renames);
+    }
+
     /// The agent run has finished. Returns its service; `None`: the result is no longer needed.
     pub(crate) fn end(&mut self, id: RunId) -> Option<ServiceName> {
         self.uses.end(id);
@@ -145,13 +152,13 @@ impl Agents<'_> {
     /// Starts an agent and returns its run ID.
     pub(crate) fn run(
         &mut self,
-        service: &ServiceName,
+        service: &Service,
         resource: &Resource,
         operation: Operation,
         depth: u32,
         peer: Option<&NodeName>,
     ) -> RunId {
-        let id = self.runs.new_id();
+        let (id, instance, service) = (self.runs.new_id(), service.instance(), &service.name);
         self.runs.services.insert(id, service.clone());
         let still_used_by = match operation {
             Operation::Stop => self.runs.uses.release(id, service, resource),
@@ -161,7 +168,7 @@ impl Agents<'_> {
             }
             Operation::Monitor | Operation::MigrateTo | Operation::MigrateFrom => None,
         };
-        self.actions.push(run_agent(id, service, resource, operation, depth, peer));
+        self.actions.push(run_agent(id, (service, instance), resource, operation, depth, peer));
         if let Some(run) = self.last_run() {
             run.still_used_by = still_used_by;
         }
@@ -187,7 +194,7 @@ impl Agents<'_> {
 
 pub(crate) fn run_agent(
     id: RunId,
-    service: &ServiceName,
+    (service, instance): (&ServiceName, &ServiceName),
     resource: &Resource,
     operation: Operation,
     depth: u32,
@@ -197,6 +204,7 @@ pub(crate) fn run_agent(
     let resource = without_children(resource);
     let run = Run {
         service: service.clone(),
+        instance: instance.clone(),
         resource,
         operation,
         depth,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use shared::agents::footprint::{Thing, things};
 use shared::conf::model::{Conf, Resource, Service};
+use shared::conf::renames::{self, Renames};
 use shared::ids::{ResourceName, ServiceName};
 use shared::tree::start_order;
 
@@ -94,6 +95,14 @@ impl Uses {
         if let Some(known) = self.by.get_mut(&(service.clone(), resource.clone())) {
             known.is_failed = true;
         }
+    }
+
+    pub(crate) fn rename(&mut self, renames: &Renames) {
+        for (mut key, known) in std::mem::take(&mut self.by) {
+            renames::follow(renames, &mut key.0);
+            self.by.insert(key, known);
+        }
+        self.stopping.values_mut().for_each(|(service, _)| renames::follow(renames, service));
     }
 
     /// A run has ended.

@@ -12,6 +12,7 @@ pub(crate) mod migration;
 pub mod placement;
 pub(crate) mod reachability;
 pub(crate) mod record;
+mod renames;
 pub(crate) mod replicated;
 pub(crate) mod rivals;
 pub(crate) mod services;

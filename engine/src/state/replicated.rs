@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use shared::conf::finding::Severity;
 use shared::conf::model::Conf;
+use shared::conf::renames::Renames;
 use shared::feature::Feature;
 use shared::ids::{BootId, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
 use shared::sentence;
@@ -46,6 +47,9 @@ pub struct Replicated {
     /// Resources of earlier configurations that services may still use.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub leftovers: Leftovers,
+    /// The services that the active configuration has renamed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: Renames,
     /// Counts members that became clean; a service remembers the count at its last placement.
     pub joins: u64,
     pub last_fenced: BTreeMap<NodeId, Fenced>,
@@ -145,8 +149,9 @@ impl Replicated {
 }
 
 impl Replicated {
-    /// The administrators' intents, to be saved.
-    pub fn intents(&self) -> Intents {
+    /// The administrators' intents, to be saved. Services are saved by instance, because the newest intents and the
+    /// newest configuration may come from different nodes.
+    pub fn intents(&self, conf: &Conf) -> Intents {
         Intents {
             history: self.history,
             change: self.intents_changed,
@@ -157,7 +162,7 @@ impl Replicated {
                 .iter()
                 .map(|(name, record)| (name, record.intent()))
                 .filter(|(_, intent)| *intent != Intent::default())
-                .map(|(name, intent)| (name.clone(), intent))
+                .map(|(name, intent)| (conf.service(name).map_or(name, |service| service.instance()).clone(), intent))
                 .collect(),
             proofs: self.proofs.clone(),
         }
@@ -191,7 +196,8 @@ impl Replicated {
             let errors: Vec<String> = errors.map(|finding| finding.text.into()).collect();
             format!("the configuration has errors: {}", errors.join("; "))
         })?;
-        match self.still_needed(&next, now).or_else(|| self.too_old_member(&next)) {
+        let refusal = self.still_needed(&next, now).or_else(|| self.too_old_member(&next));
+        match refusal.or_else(|| self.blocked_rename(&next, now)) {
             Some((why, hint)) => Err(format!("{why}; {hint}")),
             None => Ok(next),
         }

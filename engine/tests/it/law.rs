@@ -62,6 +62,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
         standby: BTreeSet::new(),
         offer: None,
         leftovers: BTreeMap::new(),
+        renamed: BTreeMap::new(),
         joins: 0,
         last_fenced: BTreeMap::new(),
         by_hand: BTreeMap::new(),

@@ -95,6 +95,8 @@ pub enum Runner {
 pub struct RunSpec {
     pub id: RunId,
     pub service: ServiceName,
+    /// The name of the service for the agent and its cgroup.
+    pub instance: ServiceName,
     pub resource: ResourceName,
     pub operation: Operation,
     pub runner: Runner,
@@ -377,7 +379,7 @@ impl Inner {
     /// example workers whose master was killed.
     fn living(&self, spec: &RunSpec) -> BTreeMap<u32, String> {
         let cgroups = self.cgroups.as_ref().filter(|_| spec.operation == Operation::Start);
-        cgroups.map(|cgroups| cgroups.living(&spec.service, &spec.resource)).unwrap_or_default()
+        cgroups.map(|cgroups| cgroups.living(&spec.instance, &spec.resource)).unwrap_or_default()
     }
 
     /// Replaces references with their secrets, and returns the secrets.
@@ -423,7 +425,7 @@ impl Inner {
 
     /// Performs a grouping's operation, which needs no process. Returns the exit code.
     fn grouping(&self, spec: &RunSpec) -> i32 {
-        let path = self.places.groupings.join(instance(&spec.service, &spec.resource));
+        let path = self.places.groupings.join(instance(&spec.instance, &spec.resource));
         let done = match spec.operation {
             Operation::Monitor => return if path.exists() { 0 } else { OCF_NOT_RUNNING },
             Operation::Start => {
@@ -442,7 +444,7 @@ impl Inner {
     fn place(&self, spec: &RunSpec, mut invocation: Invocation) -> Invocation {
         let cgroup = self.cgroups.as_ref().map(|cgroups| {
             let stays = spec.operation == Operation::Start;
-            cgroups.of_run(&spec.service, &spec.resource, stays).inspect_err(|error| {
+            cgroups.of_run(&spec.instance, &spec.resource, stays).inspect_err(|error| {
                 tracing::warn!("{} {}: running without a cgroup: {error}", spec.service, spec.resource);
             })
         });
@@ -469,7 +471,7 @@ impl Inner {
             ("OCF_ROOT", self.places.ocf_root.to_string_lossy().into_owned()),
             ("OCF_RA_VERSION_MAJOR", "1".into()),
             ("OCF_RA_VERSION_MINOR", "1".into()),
-            ("OCF_RESOURCE_INSTANCE", instance(&spec.service, &spec.resource)),
+            ("OCF_RESOURCE_INSTANCE", instance(&spec.instance, &spec.resource)),
             ("OCF_RESOURCE_TYPE", kind.to_owned()),
             ("OCF_RESOURCE_PROVIDER", provider.to_owned()),
             ("OCF_CHECK_LEVEL", spec.depth.to_string()),

@@ -62,6 +62,7 @@ pub async fn run(
         };
         let run = Run {
             service: service.clone(),
+            instance: conf.service(service).map_or(service, |known| known.instance()).clone(),
             resource: (*resource).clone(),
             operation,
             depth: 0,

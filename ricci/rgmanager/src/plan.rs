@@ -39,6 +39,7 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
     Ok(RunSpec {
         id,
         service: run.service.clone(),
+        instance: run.instance.clone(),
         resource: resource.name.clone(),
         operation: run.operation,
         runner,
@@ -136,6 +137,7 @@ mod tests {
             attributes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         Run {
             service: ServiceName::parse("web"),
+            instance: ServiceName::parse("web"),
             resource: Resource {
                 name: ResourceName(format!("{kind}:x")),
                 kind: kind.into(),

@@ -78,6 +78,7 @@ fn spec(operation: Operation) -> RunSpec {
     RunSpec {
         id: RunId(7),
         service: ServiceName::parse("web"),
+        instance: ServiceName::parse("web"),
         resource: ResourceName::from("ocf:a"),
         operation,
         runner: Runner::Ocf { provider: "test".into(), kind: "Agent".into() },

@@ -8,6 +8,7 @@ pub mod agent_differences;
 pub mod api;
 pub mod balancer;
 pub mod checks;
+pub mod commands;
 pub mod diagnosis;
 pub mod health;
 pub mod openmetrics;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::diff::by_key;
 use super::model::{Conf, Resource, Service};
+use super::renames::{self, Renames};
 use crate::agents::mapping;
 use crate::ids::{DomainName, ResourceName, ServiceName};
 use crate::tree::{start_order, stop_order};
@@ -79,7 +80,12 @@ impl TreeDelta {
     /// ancestors.
     pub fn between(old: &Service, new: &Service) -> Self {
         let mut marks = Marks::default();
-        marks.compare(&old.tree, &new.tree);
+        if old.instance() == new.instance() {
+            marks.compare(&old.tree, &new.tree);
+        } else {
+            marks.compare(&old.tree, &[]);
+            marks.compare(&[], &new.tree);
+        }
         let pick = |order: Vec<&Resource>, wanted: &BTreeSet<ResourceName>| {
             order.into_iter().map(|resource| resource.name.clone()).filter(|name| wanted.contains(name)).collect()
         };
@@ -174,15 +180,17 @@ fn take_subtree(resource: &Resource, names: &mut BTreeSet<ResourceName>) {
 impl Delta {
     /// Compares two configurations.
     pub fn between(old: &Conf, new: &Conf) -> Self {
+        let renames = renames::between(old, new);
         let mut services: Vec<ServiceDelta> = new
             .services
             .iter()
-            .filter_map(|after| match old.service(&after.name) {
-                Some(before) => changed(before, after),
+            .filter_map(|after| match old.service_by_instance(after.instance()).or(old.service(&after.name)) {
+                Some(before) => changed(before, after, &renames),
                 None => Some(added(after)),
             })
             .collect();
-        services.extend(old.services.iter().filter(|before| new.service(&before.name).is_none()).map(removed));
+        let is_gone = |before: &&Service| new.service(&before.name).is_none() && !renames.contains_key(&before.name);
+        services.extend(old.services.iter().filter(is_gone).map(removed));
         let (mut domains, mut seen) = (Vec::new(), BTreeSet::new());
         for domain in new.domains.iter().chain(&old.domains) {
             if seen.insert(&domain.name) && old.domain(&domain.name) != new.domain(&domain.name) {
@@ -198,9 +206,11 @@ impl Delta {
     }
 }
 
-fn changed(old: &Service, new: &Service) -> Option<ServiceDelta> {
+fn changed(old: &Service, new: &Service, renames: &Renames) -> Option<ServiceDelta> {
     let tree = TreeDelta::between(old, new);
-    let attributes = attribute_deltas(&service_attributes(old), &service_attributes(new));
+    // A reference that follows a rename is no change.
+    let same_references = Service { name: old.name.clone(), ..old.renamed(renames) };
+    let attributes = attribute_deltas(&service_attributes(&same_references), &service_attributes(new));
     let quiet = tree.is_quiet() && tree.reconfigure.is_empty() && attributes.is_empty();
     (!quiet).then(|| ServiceDelta { name: new.name.clone(), change: ServiceChange::Changed, attributes, tree })
 }
@@ -230,6 +240,8 @@ type Attributes = Vec<(&'static str, Option<String>)>;
 /// The attributes of a service in cluster.conf syntax, with defaults filled in.
 fn service_attributes(service: &Service) -> Attributes {
     vec![
+        ("name", Some(service.name.bare().to_owned())),
+        ("tags", Some(super::tags::write(&service.tags)).filter(|tags| !tags.is_empty())),
         ("domain", service.domain.as_ref().map(|domain| domain.0.clone())),
         ("autostart", Some(u8::from(service.autostart).to_string())),
         ("exclusive", Some(service.exclusive.to_string())),

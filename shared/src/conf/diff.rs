@@ -53,7 +53,12 @@ pub fn diff(old: &Conf, new: &Conf) -> Vec<Change> {
     changes.list("fence device", &old.fence_devices, &new.fence_devices, |device| device.name.clone(), diff_device);
     changes.list("failover domain", &old.domains, &new.domains, |domain| domain.name.0.to_lowercase(), diff_domain);
     changes.list("resource", &old.resources, &new.resources, |one| format!("{}:{}", one.kind, one.name), diff_resource);
-    changes.list("", &old.services, &new.services, |service| service.name.to_string(), diff_service);
+    let renames = super::renames::between(old, new);
+    for (from, to) in &renames {
+        let subject = sentence!("{what} {name}", what = "service", name = to.bare());
+        changes.compare(subject, "name", &from.bare(), &to.bare());
+    }
+    changes.list("", &old.renamed(&renames).services, &new.services, |service| service.name.to_string(), diff_service);
     changes.0
 }
 
@@ -297,6 +302,9 @@ fn diff_client_checks(changes: &mut Changes, subject: &Value, old: &[ClientCheck
 }
 
 fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Service) {
+    changes.compare(subject, "instance", &old.instance().bare(), &new.instance().bare());
+    let tags = |service: &Service| Some(super::tags::write(&service.tags)).filter(|tags| !tags.is_empty());
+    changes.compare_option(subject, "tags", &tags(old), &tags(new));
     changes.compare_option(subject, "failover domain", &old.domain, &new.domain);
     changes.compare_switch(subject, "autostart", old.autostart, new.autostart);
     changes.compare(subject, "exclusive", &old.exclusive, &new.exclusive);

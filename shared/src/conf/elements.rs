@@ -257,6 +257,8 @@ const SERVICE: &[Attribute] = &[
     attribute("copies", Values::Words(&["one", "all"]), "all: the service runs on every node of its failover domain.")
         .default("one"),
     text("needs", "The service runs only on nodes where these services with copies=\"all\" run. Separated by commas."),
+    text("tags", "Words for filters and for operators who manage only some services. Separated by commas."),
+    text("instance", "The name that agents see. A rename sets it to the first name; changing it restarts the service."),
 ];
 
 /// Attributes that every resource can have.

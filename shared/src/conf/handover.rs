@@ -16,6 +16,7 @@ const HINT: &str = "disable the other service first, or remove the resource ther
 pub fn refused(present: &str, next: &str, runs: impl Fn(&ServiceName) -> bool) -> Vec<Finding> {
     let (present, next) = (load(present), load(next));
     let Some(conf) = &present.conf else { return Vec::new() };
+    let renames = next.conf.as_ref().map(|next| super::renames::between(conf, next)).unwrap_or_default();
     let running = conf.services.iter().filter(|service| runs(&service.name));
     let before: Vec<(&ServiceName, &Resource)> = running
         .flat_map(|service| tree::start_order(service).into_iter().map(|resource| (&service.name, resource)))
@@ -29,8 +30,10 @@ pub fn refused(present: &str, next: &str, runs: impl Fn(&ServiceName) -> bool) -
             continue;
         };
         // If both services had it before, nothing is handed over: the engine starts only one of them.
-        let mut had = conf.service(&to.service).into_iter().flat_map(tree::start_order).flat_map(things);
-        if !thing.is_for_one_node() || **from == to.service || had.any(|had| had == thing) {
+        let earlier = renames.iter().find(|(_, new)| **new == to.service).map_or(&to.service, |(old, _)| old);
+        let mut had = conf.service(earlier).into_iter().flat_map(tree::start_order).flat_map(things);
+        if !thing.is_for_one_node() || *renames.get(*from).unwrap_or(*from) == to.service || had.any(|had| had == thing)
+        {
             continue;
         }
         let text = Text::from(sentence!(

@@ -20,6 +20,8 @@ pub(super) struct Positions {
     pub(super) node_ids: BTreeMap<NodeId, usize>,
     domains: BTreeMap<String, usize>,
     pub(super) services: BTreeMap<ServiceName, usize>,
+    /// The renamed services, by instance.
+    pub(super) instances: BTreeMap<ServiceName, usize>,
     /// Keyed by the service that they depend on.
     pub(super) dependents: BTreeMap<ServiceName, Vec<ServiceName>>,
     pub(super) exclusive: Vec<ServiceName>,
@@ -66,6 +68,9 @@ impl Positions {
         }
         for (at, service) in conf.services.iter().enumerate() {
             positions.services.entry(service.name.clone()).or_insert(at);
+            if let Some(instance) = &service.instance {
+                positions.instances.entry(instance.clone()).or_insert(at);
+            }
             for needs in service.depend.iter().chain(&service.needs) {
                 positions.dependents.entry(needs.clone()).or_default().push(service.name.clone());
             }

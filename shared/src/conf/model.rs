@@ -256,6 +256,12 @@ impl Recovery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
     pub name: ServiceName,
+    /// `instance`, if it differs from the name (`conf::renames`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance: Option<ServiceName>,
+    /// `tags`; the cluster does not use them.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeSet::is_empty")]
+    pub tags: std::collections::BTreeSet<String>,
     pub domain: Option<DomainName>,
     pub autostart: bool,
     /// 0 = not exclusive; ≥ 1 = exclusive, the number being a priority in central mode.
@@ -358,6 +364,8 @@ impl Service {
     pub fn empty(name: ServiceName) -> Self {
         Self {
             name,
+            instance: None,
+            tags: std::collections::BTreeSet::new(),
             domain: None,
             autostart: true,
             exclusive: 0,

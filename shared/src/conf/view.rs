@@ -372,10 +372,14 @@ impl Reader<'_> {
             _ => 0,
         };
         let copies = kind == "service" && attribute("copies").is_some_and(|text| text.eq_ignore_ascii_case("all"));
+        let instance = attribute("instance").filter(|instance| kind == "service" && *instance != name.bare());
         let mut tree = if kind == "vm" {
             vec![self.read_guest(element, &name, &attributes)]
         } else {
-            let service = Ancestor { kind: "service", attributes: &attributes, above: None };
+            // Resources that inherit the name must not change with it.
+            let mut inherited = attributes.clone();
+            inherited.extend(instance.map(|instance| ("name".to_owned(), instance.to_owned())));
+            let service = Ancestor { kind: "service", attributes: &inherited, above: None };
             let mut names = Names::new();
             self.read_children(element, &name, &service, &mut names)
         };
@@ -383,6 +387,8 @@ impl Reader<'_> {
             super::overlap::mark_all(&mut tree);
         }
         Some(Service {
+            instance: instance.map(|instance| ServiceName::from(format!("service:{instance}"))),
+            tags: super::tags::read(attribute("tags").unwrap_or_default()),
             domain: attribute("domain").map(DomainName::from),
             autostart: attribute("autostart")
                 .is_none_or(|text| !matches!(text.to_ascii_lowercase().as_str(), "0" | "no")),

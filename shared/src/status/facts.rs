@@ -227,6 +227,22 @@ pub enum Placement {
 }
 
 impl Reason {
+    /// The other service that the reason names.
+    pub fn service(&self) -> Option<&ServiceName> {
+        match self {
+            Self::Evicted { by: service } | Self::DependencyMissing { service } => Some(service),
+            _ => None,
+        }
+    }
+
+    /// Like `service`, to change it.
+    pub fn service_mut(&mut self) -> Option<&mut ServiceName> {
+        match self {
+            Self::Evicted { by: service } | Self::DependencyMissing { service } => Some(service),
+            _ => None,
+        }
+    }
+
     /// The reason as an English clause that can follow "because".
     pub fn text(&self) -> String {
         self.sentence().text()

@@ -71,6 +71,22 @@ impl Command {
         }
     }
 
+    /// Like `service`, to change it.
+    pub fn service_mut(&mut self) -> Option<&mut ServiceName> {
+        match self {
+            Self::Enable { service, .. }
+            | Self::Disable { service }
+            | Self::Stop { service }
+            | Self::Restart { service }
+            | Self::Relocate { service, .. }
+            | Self::Migrate { service, .. }
+            | Self::Freeze { service }
+            | Self::Unfreeze { service }
+            | Self::Convalesce { service } => Some(service),
+            _ => None,
+        }
+    }
+
     /// The verb of `clusvcadm`.
     pub fn verb(&self) -> &'static str {
         match self {

@@ -79,7 +79,7 @@ impl Sim {
                 self.check_stop(id, run);
             }
             Operation::Start if self.overlaps(id, &run.service, &run.resource.name) => self.check_overlap(id, run),
-            Operation::Start => self.check_start(id, &run.service),
+            Operation::Start => self.check_start(id, run),
             Operation::Stop => self.check_stop(id, run),
             _ => {}
         }
@@ -94,7 +94,7 @@ impl Sim {
     fn check_stop(&mut self, id: NodeId, run: &Run) {
         let pid = self.daemon(id).map(|daemon| daemon.pid);
         let beside = self.nodes.get(&id).into_iter().flat_map(|node| node.runs.values()).any(|other| {
-            let same = other.service == run.service && other.resource == run.resource.name;
+            let same = other.service == run.instance && other.resource == run.resource.name;
             // An aborted run has no result.
             same && other.operation == Operation::Monitor
                 && other.code.is_some()
@@ -114,7 +114,7 @@ impl Sim {
         let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated().filter(|_| daemon.quorate_told));
         let record = state.and_then(|state| state.services.get(service));
         match record {
-            Some(record) if record.owner == Some(id) => self.check_start(id, service),
+            Some(record) if record.owner == Some(id) => self.check_start(id, run),
             Some(record) if record.copies.next.is_some_and(|it| it.on == id) && !record.frozen => {}
             Some(record)
                 if record.is_in_use() && state.zip(conf).is_some_and(|it| keeps_ready(it.0, &it.1, service, id)) => {}
@@ -122,9 +122,10 @@ impl Sim {
         }
     }
 
-    fn check_start(&mut self, id: NodeId, service: &ServiceName) {
+    fn check_start(&mut self, id: NodeId, run: &Run) {
+        let service = &run.service;
         let others: Vec<NodeId> = self.nodes.keys().copied().filter(|other| *other != id).collect();
-        if let Some(other) = others.into_iter().find(|other| self.is_busy_alone(*other, service)) {
+        if let Some(other) = others.into_iter().find(|other| self.is_busy_alone(*other, &run.instance)) {
             self.violate(|| format!("{service} is being started on n{id} while it runs on n{other}"));
         }
         let Some(daemon) = self.daemon(id) else { return };

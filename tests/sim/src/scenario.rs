@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use engine::{ConfText, Event, Operation, law};
+use shared::conf::{Document, Edit, apply};
 use shared::ids::{NodeId, NodeName, ResourceName, ServiceName};
 use shared::status::Command;
 use shared::why::Assumption;
@@ -161,6 +162,15 @@ impl Stage<'_> {
                 let ["set", tag, name, attribute] = change else { bail!("conf NODE set TAG NAME attribute=value ...") };
                 self.set(tag, name, attribute)?;
             }
+            let (node, conf) = (parse_node(node)?, self.conf()?);
+            self.sim()?.offer(node, &conf);
+            return Ok(());
+        }
+        if let ["rename", node, name, to] = *words {
+            self.next_version()?;
+            let mut document = Document::parse(&self.text).0;
+            apply(&mut document, &Edit::RenameService { name: ServiceName::parse(name), to: to.to_owned() })?;
+            self.text = document.print();
             let (node, conf) = (parse_node(node)?, self.conf()?);
             self.sim()?.offer(node, &conf);
             return Ok(());

@@ -445,6 +445,8 @@ impl Sim {
             Task::Notice { node, pid, service, resource } => {
                 if self.lives(node, pid) {
                     let evidence = self.evidence(node, &service, &resource);
+                    let named = |conf: Arc<Conf>| Some(conf.service_by_instance(&service)?.name.clone());
+                    let service = self.conf_in_force(node).and_then(named).unwrap_or(service);
                     self.happen(node, Event::Noticed { service, resource, evidence });
                 }
             }

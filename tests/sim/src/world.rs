@@ -34,7 +34,7 @@ impl Sim {
         let pid = self.daemon(id).map_or(0, |daemon| daemon.pid);
         let hang_has_effect = self.rng.chance(500);
         AgentRun {
-            service: run.service.clone(),
+            service: run.instance.clone(),
             resource: run.resource.name.clone(),
             operation: run.operation,
             peer: run.peer.clone(),
@@ -169,7 +169,9 @@ impl Sim {
 
     /// Whether the resource can run on two nodes, as the daemon of the node has started it.
     pub(crate) fn overlaps(&self, id: NodeId, service: &ServiceName, resource: &ResourceName) -> bool {
-        let trees = self.nodes.get(&id).and_then(|node| node.started.get(service)).into_iter().flatten();
+        let Some(started) = self.nodes.get(&id).map(|node| &node.started) else { return false };
+        let renamed = || started.values().find(|trees| trees.iter().any(|tree| tree.instance() == service));
+        let trees = started.get(service).or_else(renamed).into_iter().flatten();
         let has = |tree: &Service| shared::tree::start_order(tree).iter().any(|one| one.name == *resource);
         let mut trees = trees.filter(|tree| has(tree)).peekable();
         trees.peek().is_some() && trees.all(|tree| has(&overlapping(tree)))

@@ -91,6 +91,11 @@ fn one(command: &str, words: &[String], options: &Options, edited: &mut Edited) 
         ("rmresource", [kind, rest @ ..]) => remove_resource(document, kind, rest)?,
         ("addservice" | "addvm", [name, rest @ ..]) => add_service(document, kind_of(command), name, rest)?,
         ("rmservice" | "rmvm", [name]) => remove_service(document, kind_of(command), name)?,
+        ("renameservice", [name, to]) => {
+            let to = to.strip_prefix("service:").unwrap_or(to).to_owned();
+            apply(document, &Edit::RenameService { name: ServiceName::parse(name), to })?;
+        }
+        ("setservice", [name, first, rest @ ..]) => set_service(document, name, &[&[*first][..], rest].concat())?,
         ("addsubservice", [service, path, rest @ ..]) => *document = section::add_below(document, service, path, rest)?,
         ("rmsubservice", [service, path]) => *document = section::remove_below(document, service, path)?,
         ("addaction", [service, action, rest @ ..]) => {
@@ -433,6 +438,14 @@ fn add_service(document: &mut Document, kind: &str, name: &str, words: &[&str]) 
         document,
         &Edit::AddService { service: ServiceSpec { name, attributes: map(words)?, resources: Vec::new() } },
     )?)
+}
+
+fn set_service(document: &mut Document, name: &str, words: &[&str]) -> Result<(), Fault> {
+    let attributes: AttributeChanges = pairs(words)?.into_iter().map(|(name, value)| (name, Some(value))).collect();
+    if attributes.contains_key("name") {
+        return Err(Fault::usage("--setservice does not change the name; use --renameservice"));
+    }
+    Ok(apply(document, &Edit::SetService { name: ServiceName::parse(name), attributes, resources: None })?)
 }
 
 fn remove_service(document: &mut Document, kind: &str, name: &str) -> Result<(), Fault> {

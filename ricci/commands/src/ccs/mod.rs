@@ -122,7 +122,7 @@ fn activate(options: &Options) -> Result<bool, Fault> {
 /// Whether a command edits the configuration and takes arguments, so that extra words are a typo rather than another
 /// command.
 fn is_edit_of_words(command: &str) -> bool {
-    ["add", "rm", "exp"].iter().any(|beginning| command.starts_with(beginning))
+    ["add", "rm", "exp", "renameservice", "setservice"].iter().any(|beginning| command.starts_with(beginning))
 }
 
 fn credentials(options: &Options) -> Credentials {

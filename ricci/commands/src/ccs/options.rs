@@ -90,6 +90,7 @@ Services:
   --lsserviceopts [TYPE]  --lsresourceopts [TYPE]  --lsservices
   --addresource TYPE [OPTIONS]  --rmresource TYPE OPTIONS
   --addservice NAME [OPTIONS]  --rmservice NAME
+  --setservice NAME OPTIONS  --renameservice NAME NEWNAME
   --addvm NAME [OPTIONS]  --rmvm NAME
   --addsubservice SERVICE PATH [OPTIONS]  --rmsubservice SERVICE PATH
   --addaction NAME ACTION [OPTIONS]  --rmaction NAME [ACTION [OPTIONS]]
@@ -109,7 +110,7 @@ Quorum disk and other sections:
   --addlogging OPTIONS  --rmlogging OPTIONS
   --setmulticast [ADDRESS]  --setaltmulticast [ADDRESS]
   --setuidgid OPTIONS  --rmuidgid OPTIONS
-  --exp TAG [PATH] [OPTIONS]  --exprm PATH
+  --exp TAG [PATH] [OPTIONS]  --expset PATH OPTIONS  --exprm PATH
 OPTIONS have the form name=value; PATH has the form type[index]:type[index].
 ";
 
@@ -187,6 +188,8 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("rmresource", "TYPE", NOTHING, "remove a shared resource").then("OPTIONS"),
     long_value("addservice", "NAME", NOTHING, "add a service").then("[OPTIONS]"),
     long_value("rmservice", "SERVICE", SERVICE, "remove a service"),
+    long_value("setservice", "SERVICE", SERVICE, "change options of a service").then("OPTIONS"),
+    long_value("renameservice", "SERVICE", SERVICE, "rename a service without stopping it").then("NEWNAME"),
     long_value("addvm", "NAME", NOTHING, "add a virtual machine").then("[OPTIONS]"),
     long_value("rmvm", "NAME", NOTHING, "remove a virtual machine"),
     long_value("addsubservice", "SERVICE", SERVICE, "add a resource to a service").then("PATH [OPTIONS]"),
@@ -221,6 +224,7 @@ const OPTIONS: &[OptionDefinition] = &[
     long("addlogging", "add logging options for a daemon").then("OPTIONS"),
     long("rmlogging", "remove logging options of a daemon").then("OPTIONS"),
     long_value("exp", "TAG", NOTHING, "add any element").then("[PATH] [OPTIONS]"),
+    long_value("expset", "PATH", NOTHING, "change options of any element").then("OPTIONS"),
     long_value("exprm", "PATH", NOTHING, "remove any element"),
     long("getschema", "not supported").hidden(),
 ];

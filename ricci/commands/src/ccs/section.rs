@@ -40,6 +40,7 @@ pub(super) fn edit(command: &str, words: &[&str], document: &Document) -> Result
         ("setuidgid", _) => set_uidgid(document, words)?,
         ("rmuidgid", _) => remove_matching(document, "/cluster/uidgid", "uidgid", words)?,
         ("exp", [tag, rest @ ..]) => add_anything(document, tag, rest)?,
+        ("expset", [location, rest @ ..]) if !rest.is_empty() => set_anything(document, location, rest)?,
         ("exprm", [location]) => {
             let element = locate(document, root(document)?, location)
                 .ok_or_else(|| Fault::new(format!("Unable to find {location}")))?;
@@ -158,6 +159,23 @@ fn add_anything(document: &Document, tag: &str, words: &[&str]) -> Result<Docume
         _ => (top, words),
     };
     with_child(document, parent, tag, &pairs(rest)?)
+}
+
+/// Sets some attributes of an element; an empty value removes one.
+fn set_anything(document: &Document, location: &str, words: &[&str]) -> Result<Document, Fault> {
+    let element =
+        locate(document, root(document)?, location).ok_or_else(|| Fault::new(format!("Unable to find {location}")))?;
+    let mut attributes = document.attributes(element).to_vec();
+    for (name, value) in pairs(words)? {
+        match attributes.iter().position(|(known, _)| *known == name) {
+            _ if value.is_empty() => attributes.retain(|(known, _)| *known != name),
+            Some(at) => attributes[at].1 = value,
+            None => attributes.push((name, value)),
+        }
+    }
+    let mut changed = document.clone();
+    changed.replace_attributes(element, &attributes)?;
+    Ok(changed)
 }
 
 fn check_name(name: &str) -> Result<(), Fault> {

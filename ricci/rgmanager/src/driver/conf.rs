@@ -46,7 +46,7 @@ impl Driver {
         self.alarms.follow(&conf);
         self.targets.follow(&conf.connectivity);
         if let Ok(cgroups) = &self.options.cgroups {
-            cgroups.tidy(conf.services.iter().map(|service| &service.name));
+            cgroups.tidy(conf.services.iter().map(|service| service.instance()));
         }
         crate::log::follow(conf.log_level());
         self.conf.model = Some(Arc::clone(&conf));

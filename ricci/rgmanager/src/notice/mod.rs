@@ -175,7 +175,7 @@ impl Watched {
                 let group = self.cgroups.as_ref().and_then(|cgroups| match &mapped.runner {
                     Runner::Systemd { unit } => Some(Group::OfUnit(cgroups.clone(), unit.clone())),
                     Runner::Ocf { .. } | Runner::Lsb { .. } => {
-                        Some(Group::Own(cgroups.of_resource(&service.name, &resource.name)))
+                        Some(Group::Own(cgroups.of_resource(service.instance(), &resource.name)))
                     }
                     Runner::Builtin => None,
                 });

@@ -630,6 +630,7 @@ pub const KINDS: &[Kind] = &[
             known("depend"),
             known("depend_mode"),
             known("needs"),
+            known("tags"),
             known("max_restarts"),
             known("restart_expire_time"),
             known("priority"),

@@ -16,6 +16,7 @@ pub(super) const RULES: &[Rule] = &[
     check_domain_nodes,
     check_domain_priorities,
     check_service_names,
+    check_instances,
     check_service_references,
     check_service_domains,
     check_dependencies,
@@ -101,6 +102,28 @@ fn check_service_names(ctx: &mut Context<'_>) {
             .filter(|id| ctx.document.name(*id) == kind && ctx.document.attribute(*id, "ref").is_none())
             .collect();
         ctx.check_names(if kind == "vm" { "virtual machine" } else { "service" }, &own, "name", as_written);
+    }
+}
+
+/// Services with the same instance would share the files and processes of their agents.
+fn check_instances(ctx: &mut Context<'_>) {
+    let Some(conf) = &ctx.reading.conf else { return };
+    for element in services(ctx) {
+        let (Some(name), Some(instance)) = (ctx.text(element, "name"), ctx.text(element, "instance")) else { continue };
+        ctx.check_name("service", element, "instance", instance);
+        let Some(service) = conf.service(&ServiceName::from(format!("service:{name}"))) else { continue };
+        let users = conf.service_by_instance(service.instance()).into_iter().chain(conf.service(service.instance()));
+        let mut others = users.filter(|other| other.name != service.name && other.instance() == service.instance());
+        if let Some(other) = others.next() {
+            let text = sentence!(
+                "{name} and {other} have the same instance {instance}",
+                name,
+                other = other.name.bare(),
+                instance
+            );
+            let hint = sentence!("give the newer service another name, or another value for instance");
+            ctx.error("instance-duplicate", ctx.document.attribute_place(element, "instance"), text, hint);
+        }
     }
 }
 

@@ -43,6 +43,7 @@ impl Editor {
             Edit::SetService { name, attributes, resources } => {
                 self.set_service(name, attributes, resources.as_deref())
             }
+            Edit::RenameService { name, to } => self.rename_service(name, to),
             Edit::RemoveService { name } => self.remove_service(name),
             Edit::SetCman { attributes } => self.set_section("cman", attributes),
             Edit::SetTotem { attributes } => self.set_section("totem", attributes),
@@ -495,10 +496,37 @@ impl Editor {
         }
         let mut attributes = vec![("name".to_owned(), name.bare().to_owned())];
         attributes.extend(ordered(&spec.attributes, "").into_iter().filter(|(key, _)| key != "name"));
+        if kind == "service" && !spec.attributes.contains_key("instance") {
+            attributes.extend(self.own_instance(name.bare()).map(|instance| ("instance".to_owned(), instance)));
+        }
         let children = spec.resources.iter().map(ResourceSpec::to_element).collect();
         let parent = self.ensure(&["rm"])?;
         self.append(parent, &NewElement { name: kind, attributes, children })?;
         Ok(())
+    }
+
+    /// An unused instance for a new service, if a renamed service still runs under its name.
+    fn own_instance(&self, name: &str) -> Option<String> {
+        let services = self.document.select("/cluster/rm/service");
+        let is_taken = |name: &str| {
+            let instance = |id| self.document.attribute(id, "instance").or(self.document.attribute(id, "name"));
+            services.iter().any(|id| instance(*id) == Some(name))
+        };
+        let mut numbered = (2..=services.len() + 2).map(|number| format!("{name}-{number}"));
+        is_taken(name).then(|| numbered.find(|instance| !is_taken(instance))).flatten()
+    }
+
+    fn rename_service(&mut self, name: &ServiceName, to: &str) -> Result<(), EditError> {
+        let name = ServiceName::parse(name.as_str());
+        let service = self.service(&name)?;
+        if self.document.name(service) == "vm" {
+            // It is the name of the guest.
+            return Err(EditError::NotChangeable { what: "name", of: "virtual machine" });
+        }
+        let instance = self.document.attribute(service, "instance").unwrap_or(name.bare()).to_owned();
+        let instance = Some(instance).filter(|instance| instance != to);
+        let changes = [("name".to_owned(), Some(to.to_owned())), ("instance".to_owned(), instance)];
+        self.set_service(&name, &changes.into(), None)
     }
 
     fn set_service(

@@ -136,6 +136,12 @@ pub enum Edit {
         #[serde(default)]
         resources: Option<Vec<ResourceSpec>>,
     },
+    /// Renames a service without stopping it; services that depend on it follow. Not for virtual machines.
+    RenameService {
+        name: ServiceName,
+        /// Without `service:`.
+        to: String,
+    },
     RemoveService {
         name: ServiceName,
     },

@@ -1,0 +1,28 @@
+//! Names of renamed services (`shared::conf::renames`): which renames are possible, and what an old name means.
+
+use shared::conf::model::Conf;
+use shared::conf::renames;
+use shared::feature::Feature;
+use shared::ids::ServiceName;
+use shared::sentence;
+use shared::sentence::Sentence;
+
+use crate::state::replicated::Replicated;
+
+impl Replicated {
+    /// A name must not pass from one service to another in one version: a report that is on its way could mean either
+    /// of them. Returns the reason and what to do.
+    pub(crate) fn blocked_rename(&self, next: &Conf, now: &Conf) -> Option<(Sentence, Sentence)> {
+        let renames = Some(renames::between(now, next)).filter(|_| self.supports(Feature::Renaming))?;
+        renames.iter().find_map(|(old, new)| {
+            let why = |name: &ServiceName| {
+                sentence!("cannot rename {old} to {new}: another service has the name {name}", old, new, name)
+            };
+            if next.service(old).is_some() {
+                return Some((why(old), sentence!("apply the rename first, then use the name again")));
+            }
+            let hint = sentence!("remove or rename that service first, and wait until it has stopped");
+            self.services.contains_key(new).then(|| (why(new), hint))
+        })
+    }
+}
