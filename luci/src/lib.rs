@@ -21,7 +21,6 @@ pub mod history;
 pub mod http;
 pub mod ids;
 pub mod incidents;
-pub mod journal;
 pub mod language;
 pub mod machine;
 pub mod metrics;

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Parser as _;
+use journal::JournalLine;
 use luci::app::login::{check_password, check_user_name, hash_password};
 use luci::backup;
-use luci::journal::{self, Journal};
 use luci::repo::users::Role;
 use luci::server;
 use luci::settings::{Cli, Store, UserVerb, Verb};
@@ -52,7 +52,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
     if cli.common.log_json {
         log.json().with_ansi(false).init();
     } else if journal::is_connected() {
-        log.without_time().with_writer(Journal).init();
+        log.event_format(JournalLine).init();
     } else {
         log.init();
     }

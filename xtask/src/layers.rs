@@ -37,7 +37,7 @@ const ENGINE: Layered = Layered {
 const LUCI: Layered = Layered {
     name: "luci",
     layers: &[
-        &["clock", "ids", "journal", "language", "machine", "proxies", "secrets", "spawn", "tokens", "url"],
+        &["clock", "ids", "language", "machine", "proxies", "secrets", "spawn", "tokens", "url"],
         &["connections", "tls"],
         &["repo"],
         &["incidents", "remedies", "ricci_client"],

@@ -18,8 +18,9 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
     ("engine", &["shared"], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
     ("pam", &[], &["axum", "sqlx", "askama", "reqwest", "rustls"]),
     ("pinning", &[], &["tokio", "axum", "sqlx", "reqwest"]),
+    ("journal", &[], &["tokio", "axum", "sqlx", "reqwest"]),
     ("release", &[], &[]),
-    ("node", &["shared", "management", "pinning"], &["axum", "sqlx", "askama"]),
+    ("node", &["shared", "journal", "management", "pinning"], &["axum", "sqlx", "askama"]),
     ("rgmanager", &["shared", "engine", "node"], &["axum", "sqlx", "askama", "reqwest"]),
     (
         "commands",
@@ -31,7 +32,7 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
         &["shared", "imports", "management", "pinning", "release", "engine", "pam", "node", "rgmanager", "commands"],
         &["sqlx", "askama"],
     ),
-    ("luci", &["shared", "imports", "management", "pinning", "release", "pam"], &[]),
+    ("luci", &["shared", "journal", "imports", "management", "pinning", "release", "pam"], &[]),
 ];
 
 pub(crate) fn everything() -> Result<()> {

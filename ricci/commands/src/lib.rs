@@ -25,6 +25,7 @@ pub mod getopt;
 pub mod heartbeat;
 pub mod likeness;
 mod live;
+pub mod logs;
 mod members;
 mod prediction;
 mod request;

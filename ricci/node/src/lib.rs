@@ -10,11 +10,12 @@ pub mod distribution;
 pub mod fence_addresses;
 pub mod files;
 pub mod guests;
-pub mod journal;
 pub mod lock_managers;
 pub mod managers;
 pub mod process;
 pub mod refusal;
 pub mod secrets;
 
+pub use journal;
+pub use management::masking;
 pub use pinning::fingerprint;

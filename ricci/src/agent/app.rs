@@ -16,6 +16,7 @@ use super::pam::{self, PasswordChecks};
 use super::pins::{PinError, Pins};
 use super::socket::Rgmanager;
 use super::tokens::Tokens;
+use super::usage::Meter;
 use node::catalogue::Catalogue;
 use node::files::FileError;
 use node::secrets::Secrets;
@@ -24,6 +25,8 @@ use node::secrets::Secrets;
 const STREAMS_MAX: usize = 32;
 /// Maximum concurrent fence tests; some devices accept one session only.
 const FENCE_TESTS_MAX: usize = 4;
+/// Maximum concurrent runs of `journalctl`; further requests wait until their timeout.
+const LOG_READERS_MAX: usize = 4;
 
 /// The parts of a running ricci.
 #[derive(Debug)]
@@ -45,6 +48,8 @@ pub(super) struct App {
     pub(super) legacy: Legacy,
     pub(super) streams: Arc<Semaphore>,
     pub(super) fence_tests: Semaphore,
+    pub(super) log_readers: Semaphore,
+    pub(super) meter: Meter,
     /// Held while a step changes the storage of this node.
     pub(super) storage: Mutex<()>,
     /// Held while ldirectord checks real servers on request.
@@ -98,6 +103,8 @@ impl App {
             versions: Versions::default(),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             fence_tests: Semaphore::new(FENCE_TESTS_MAX),
+            log_readers: Semaphore::new(LOG_READERS_MAX),
+            meter: Meter::default(),
             storage: Mutex::new(()),
             balancer_tests: Mutex::new(()),
             changing_files: Mutex::new(()),

@@ -27,7 +27,7 @@ pub(super) struct Subject {
     service: Option<String>,
 }
 
-fn places(app: &App) -> Places {
+pub(super) fn places(app: &App) -> Places {
     let options = &app.options;
     Places {
         conf: options.conf.clone(),
@@ -56,8 +56,11 @@ pub(super) async fn peer_facts(
     State(app): State<Arc<App>>,
     JsonBody(question): JsonBody<PeerQuestion>,
 ) -> Result<Json<PeerAnswer>, ApiError> {
+    Ok(Json(peers::answer(&places(&app), &own_certificate(&app).await?, &question).await))
+}
+
+pub(super) async fn own_certificate(app: &App) -> Result<Fingerprint, ApiError> {
     let path = app.options.state_dir.join(CERTIFICATE);
     let certificate = off_loop(move || CertificateDer::from_pem_file(path)).await;
-    let certificate = certificate.map_err(|error| ApiError::internal(&error))?;
-    Ok(Json(peers::answer(&places(&app), &Fingerprint::of(&certificate), &question).await))
+    Ok(Fingerprint::of(&certificate.map_err(|error| ApiError::internal(&error))?))
 }

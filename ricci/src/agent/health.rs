@@ -28,7 +28,7 @@ const LOGS: &str = "/var/log";
 /// Collects all values. Unreadable values are omitted, and the reason is logged.
 pub(super) async fn read(app: &App) -> NodeHealth {
     let begun = Instant::now();
-    let paths = [app.options.cluster_state_dir.clone(), LOGS.into(), "/".into()];
+    let paths = folders(app);
     let certificate = app.options.state_dir.join(CERTIFICATE);
     let files = off_loop(move || (disks(&paths), certificates(&certificate)));
     let ((disks, certificates), links) = tokio::join!(files, links(app));
@@ -42,8 +42,13 @@ pub(super) async fn read(app: &App) -> NodeHealth {
     }
 }
 
+/// Where the cluster software writes.
+pub(super) fn folders(app: &App) -> [PathBuf; 3] {
+    [app.options.cluster_state_dir.clone(), LOGS.into(), "/".into()]
+}
+
 /// The file systems of these directories, each once.
-fn disks(paths: &[PathBuf]) -> Vec<FileSystem> {
+pub(super) fn disks(paths: &[PathBuf]) -> Vec<FileSystem> {
     let mut found: BTreeMap<u64, FileSystem> = BTreeMap::new();
     for path in paths {
         match disk(path) {

@@ -9,6 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use management::api::LogLine;
+use management::logs::{LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
+use management::masking::Mask;
 use time::format_description::well_known::Rfc3339;
 use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
 use tracing_subscriber::fmt::MakeWriter;
@@ -17,7 +19,6 @@ use super::clock::now_ms;
 use super::host::Host;
 use super::problem::ApiError;
 use node::files;
-use node::process::Run;
 
 /// Maximum lines per response.
 pub(super) const LINES_MAX: usize = 2000;
@@ -25,7 +26,7 @@ pub(super) const LINES_MAX: usize = 2000;
 const TAIL_BYTES: u64 = 512 * 1024;
 /// ricci's own lines kept in memory.
 const OWN_LINES_MAX: usize = 500;
-const JOURNAL_WAIT: Duration = Duration::from_secs(8);
+const JOURNAL_WAIT: Duration = Duration::from_secs(5);
 
 /// ricci's own recent lines; a writer for the tracing subscriber.
 #[derive(Debug, Clone, Default)]
@@ -81,6 +82,15 @@ impl Log {
         Ok(lines.split_off(lines.len().saturating_sub(count)))
     }
 
+    /// The selected lines. Log files have only those of the daemons.
+    pub(super) async fn select(&self, mut selection: Selection) -> Result<NodeLog, ApiError> {
+        if self.files.is_none() {
+            return read_journal(selection).await;
+        }
+        let _complete = self.lines(LINES_MAX).await?.into_iter().rev().all(|line| selection.take(record_of(line)));
+        Ok(selection.finish())
+    }
+
     /// The last few lines of one program on one line, for an error text.
     pub(super) async fn last_words(&self, program: &str) -> String {
         let lines = self.lines(LINES_MAX).await.unwrap_or_default();
@@ -91,27 +101,34 @@ impl Log {
     }
 }
 
+async fn read_journal(selection: Selection) -> Result<NodeLog, ApiError> {
+    commands::logs::read(selection, JOURNAL_WAIT).await.map_err(|error| ApiError::internal(&error))
+}
+
 async fn journal(count: usize) -> Result<Vec<LogLine>, ApiError> {
-    let lines = format!("--lines={count}");
-    let arguments = ["--output=json", "--no-pager", &lines, "--unit=corosync", "--unit=rgmanager", "--unit=ricci"];
-    let program = Path::new("/usr/bin/journalctl");
-    let run = Run { program, arguments: &arguments, environment: &[], stdin: b"", wait: JOURNAL_WAIT };
-    Ok(run.end().await?.stdout.lines().filter_map(parse_journal).collect())
+    let query = LogQuery { lines: count, ..LogQuery::default() };
+    let log = read_journal(Selection::of_daemons(&query, Mask::default())).await?;
+    Ok(log.entries.into_iter().take(count).rev().map(line_of).collect())
+}
+
+/// In the format of the log files.
+fn line_of(LogEntry { at_us, program, level, text }: LogEntry) -> LogLine {
+    LogLine { at_ms: at_us / 1000, program, text: format!("{}{text}", level.prefix()) }
+}
+
+fn record_of(LogLine { at_ms, program, text }: LogLine) -> Record {
+    let level = match text.split([' ', ':']).next().unwrap_or_default().to_ascii_lowercase().as_str() {
+        "error" | "crit" => LogLevel::Error,
+        "warning" | "warn" => LogLevel::Warning,
+        _ => LogLevel::Info,
+    };
+    let text = text.strip_prefix(level.prefix()).unwrap_or(&text).to_owned();
+    let unit = format!("{program}.service");
+    Record { entry: LogEntry { at_us: at_ms.saturating_mul(1000), program, level, text }, unit, cgroup: String::new() }
 }
 
 fn parse_journal(line: &str) -> Option<LogLine> {
-    let entry: serde_json::Value = serde_json::from_str(line).ok()?;
-    let text = |key: &str| entry.get(key).and_then(serde_json::Value::as_str);
-    let at_us: u64 = text("__REALTIME_TIMESTAMP")?.parse().ok()?;
-    let program = text("SYSLOG_IDENTIFIER").unwrap_or("systemd").to_owned();
-    // Use the same format as the log files.
-    let word = match text("PRIORITY") {
-        Some("0" | "1" | "2" | "3") => "error: ",
-        Some("4") => "warning: ",
-        _ => "",
-    };
-    // A message that is not UTF-8 comes as an array of bytes and is left out.
-    Some(LogLine { at_ms: at_us / 1000, program, text: format!("{word}{}", text("MESSAGE")?) })
+    Record::parse(line.as_bytes()).map(|record| line_of(record.entry))
 }
 
 /// The last `count` lines of a file; none if it cannot be read.

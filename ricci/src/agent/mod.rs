@@ -42,10 +42,12 @@ mod server;
 mod socket;
 mod stall;
 mod storage;
+mod support;
 mod survival;
 mod takeover;
 mod tls;
 mod tokens;
+mod usage;
 
 pub use log::OwnLines;
 pub use packages::run_package_update;

@@ -17,11 +17,15 @@ use imports::heartbeat::HeartbeatFiles;
 use management::api::schemas::BodyType;
 use management::api::{self, ProblemCode, path};
 use management::balancer::{KernelTable, NodeNetwork, TestedServer};
+use management::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
 use management::diagnosis::Diagnosis;
 use management::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::diagnosis::repair::{RepairNode, Repaired};
+use management::logs::{LogQuery, NodeLog};
 use management::packages::{NodePackages, UpdatePackages};
+use management::period::Period;
 use management::storage::{Inspect, Inspection, NodeStorage, StepDone, StepRequest};
+use management::usage::NodeUsage;
 use schemars::JsonSchema;
 use shared::agents::metadata::AgentSchema;
 use shared::status::{self, Answer, ClusterStatus, Outcome, StreamItem};
@@ -35,7 +39,7 @@ use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{fail_service, survival};
-use super::{diagnosis, handlers, packages, repair};
+use super::{diagnosis, handlers, packages, repair, support, usage};
 use node::fingerprint::Fingerprint;
 
 /// The client; the server adds it to every request.
@@ -381,6 +385,25 @@ pub(super) fn table() -> Vec<Route> {
             handlers::log,
         )
         .gives_list::<api::LogLine>("LogLines"),
+        route(Post, path::LOGS, "The journal of the cluster software and of services, without secrets.", support::logs)
+            .takes::<LogQuery>()
+            .gives::<NodeLog>(200),
+        route(Get, path::USAGE, "Processor, memory, disk, network and link latency of this node.", usage::usage)
+            .gives::<NodeUsage>(200),
+        route(Post, path::BUNDLE, "This node's part of a support bundle.", support::bundle)
+            .within(40)
+            .takes::<Period>()
+            .gives::<BundlePart>(200),
+        route(
+            Post,
+            path::PEER_BUNDLE,
+            "This node's part of a bundle, for a node with the same key.",
+            support::peer_bundle,
+        )
+        .open()
+        .within(40)
+        .takes::<PeerBundleQuestion>()
+        .gives::<PeerBundleAnswer>(200),
         route(Get, path::METRICS, "Metrics in the OpenMetrics text format.", handlers::metrics)
             .monitored()
             .gives_nothing(200),

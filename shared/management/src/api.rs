@@ -1,8 +1,8 @@
 //! The HTTP interface of ricci, `/v1`: paths, bodies and errors. luci's `ricci_client` and ricci's handlers both use
 //! these types, so they always match.
 //!
-//! TLS only. `ALIVE`, `PAIR` and `PEER_FACTS` are open to all clients; everything else requires a paired client
-//! certificate.
+//! TLS only. `ALIVE`, `PAIR`, `PEER_FACTS` and `PEER_BUNDLE` are open to all clients; everything else requires a
+//! paired client certificate.
 
 pub mod schemas;
 
@@ -124,6 +124,14 @@ pub mod path {
     pub const RESOURCE_AGENT_VALIDATE: &str = "/v1/agents/resource/{name}/validate";
     /// GET → `Vec<LogLine>`. Query: `lines` (default 200).
     pub const LOG: &str = "/v1/log";
+    /// POST `LogQuery` → `NodeLog`: the journal of the cluster software and of services, with secrets masked.
+    pub const LOGS: &str = "/v1/logs";
+    /// GET → `NodeUsage`: processor, memory, disk, network, and the latency of corosync's links.
+    pub const USAGE: &str = "/v1/node/usage";
+    /// POST `Period` → `BundlePart`: this node's part of a support bundle.
+    pub const BUNDLE: &str = "/v1/bundle";
+    /// POST `PeerBundleQuestion`, open → `PeerBundleAnswer`: the same, for a node with the same corosync key.
+    pub const PEER_BUNDLE: &str = "/v1/bundle/peer";
     /// GET → metrics in the OpenMetrics text format; also available to the certificates of monitoring systems.
     pub const METRICS: &str = "/metrics";
     /// GET → the OpenAPI document.

@@ -7,11 +7,16 @@
 pub mod agent_differences;
 pub mod api;
 pub mod balancer;
+pub mod bundle;
 pub mod checks;
 pub mod commands;
 pub mod diagnosis;
 pub mod health;
+pub mod logs;
+pub mod masking;
 pub mod openmetrics;
 pub mod packages;
+pub mod period;
 pub mod servers;
 pub mod storage;
+pub mod usage;

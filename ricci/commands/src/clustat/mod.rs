@@ -3,6 +3,7 @@
 //! Queries rgmanager and, if it does not respond, corosync for the members. Takes at most [`LIMIT`] in total. Missing
 //! information is reported on stderr. Never changes anything.
 
+pub mod bundle;
 mod detection;
 mod diagnose;
 pub mod diagnosis;
@@ -57,6 +58,9 @@ usage: clustat [options]
     --diagnose [SERVICE]
                  find out why a node has not joined or SERVICE does not run,
                  and what to do; exit code 0 if nothing is wrong, 1 otherwise
+    --bundle [FILE] [--since TIME] [--until TIME]
+                 save configuration, status and logs of all nodes as an archive
+                 without secrets; TIME is 2h, 3d or '2026-11-21 03:00'
     --why SERVICE [NODE]
                  explain the state and placement of SERVICE, for all nodes or
                  only NODE; exit code 0 if it is running, 1 if not
@@ -85,6 +89,7 @@ pub fn main() -> ExitCode {
         Parsed::Survival { pairs, json } => return ExitCode::from(survival::show(pairs, json)),
         Parsed::Problems { json } => return ExitCode::from(problems::show(json)),
         Parsed::Diagnose { service, json } => return ExitCode::from(diagnose::show(service.as_deref(), json)),
+        Parsed::Bundle(order) => return ExitCode::from(bundle::save(&order)),
         Parsed::Detection { json } => return ExitCode::from(detection::show(json)),
         Parsed::Version => {
             print(&format!("clustat version {VERSION}\n"));

@@ -1,5 +1,6 @@
 //! Command line parser of `clustat` (rhel6.md#clustat-options).
 
+use super::bundle::Order;
 use crate::console::complain;
 use crate::definition::{Completes, Definition, HELP, Live, Operands, flag, long, long_value, value, version};
 use crate::getopt::{Getopt, Item};
@@ -22,6 +23,9 @@ pub const DEFINITION: Definition = Definition {
         long("pairs", "with --survival, also try pairs of nodes"),
         long("problems", "list the problems with their causes and what to do"),
         long("diagnose", "find out why a node has not joined or a service does not run").then("[SERVICE]"),
+        long("bundle", "save configuration, status and logs of all nodes as an archive").then("[FILE]"),
+        long_value("since", "TIME", Completes::Nothing, "with --bundle: start of the period"),
+        long_value("until", "TIME", Completes::Nothing, "with --bundle: end of the period"),
         long("detection", "show how soon a failed node is noticed, and a safe token timeout"),
         flag('Q', "no output; exit code 0 quorate, 1 inquorate"),
         flag('I', "show the ID of this node"),
@@ -84,6 +88,8 @@ pub(super) enum Parsed {
         service: Option<String>,
         json: bool,
     },
+    /// `--bundle`.
+    Bundle(Order),
     /// `--detection`.
     Detection {
         json: bool,
@@ -102,6 +108,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     let (mut options, mut why, mut lost, mut detection) = (Options::default(), None, None, false);
     let (mut diagnose, mut problems) = (false, false);
     let (mut survival, mut pairs) = (false, false);
+    let (mut bundle, mut order) = (false, Order::default());
     for item in getopt.by_ref() {
         match item {
             Item::Flag('I') => return Parsed::LocalId,
@@ -120,6 +127,9 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Long("pairs", _) => pairs = true,
             Item::Long("problems", _) => problems = true,
             Item::Long("diagnose", _) => diagnose = true,
+            Item::Long("bundle", _) => bundle = true,
+            Item::Long("since", Some(time)) => order.since = time,
+            Item::Long("until", Some(time)) => order.until = time,
             Item::Long("detection", _) => detection = true,
             Item::Value('i', text) => options.interval = Some(seconds(&text)),
             Item::Value('m', name) => options.member = Some(name),
@@ -135,6 +145,15 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
         }
     }
     let mut operands = getopt.into_operands();
+    if bundle {
+        return match operands.get(1) {
+            Some(word) => Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --bundle [FILE]")),
+            None => Parsed::Bundle(Order { target: operands.pop(), ..order }),
+        };
+    }
+    if order != Order::default() {
+        return Parsed::Refused("clustat: --since and --until require --bundle".into());
+    }
     if survival || pairs {
         return match operands.first() {
             Some(word) => {

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use management::api::AgentSaid;
+use management::masking::Mask;
 use shared::agents::metadata::AgentClass;
-use shared::conf::secret::{MASK, is_secret};
+use shared::conf::secret::is_secret;
 
 use super::installed::provider_and_agent;
 use super::kept::Told;
@@ -93,15 +94,8 @@ pub(super) async fn validate(
     }
 }
 
-/// Masks values whose name suggests a secret and values from secret files. Longest first, so that a secret that
-/// contains another is masked completely.
+/// Masks values whose name suggests a secret and values from secret files.
 pub fn mask(output: &str, arguments: &[(String, String)], referred: &[String]) -> String {
-    let mut values: Vec<&str> = arguments
-        .iter()
-        .filter(|(name, value)| is_secret(name) && !value.is_empty())
-        .map(|(_, value)| value.as_str())
-        .chain(referred.iter().map(String::as_str))
-        .collect();
-    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
-    values.iter().fold(output.to_owned(), |text, value| text.replace(value, MASK))
+    let named = arguments.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
+    Mask::of(named.chain(referred).map(String::as_str)).hide_known(output)
 }

@@ -24,7 +24,7 @@ pub use self::files::key_state;
 use crate::client::{AskError, Client, socket_path};
 
 /// Time limit of each source. They are queried in parallel.
-const LIMIT: Duration = Duration::from_secs(3);
+pub(super) const LIMIT: Duration = Duration::from_secs(3);
 
 /// Maximum number of services that rgmanager has to explain.
 const EXPLAINED_MAX: usize = 50;
@@ -71,7 +71,7 @@ pub async fn gather(places: &Places, service: Option<&ServiceName>) -> Facts {
 }
 
 /// The facts of this node.
-async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
+pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
     let (here, socket) = (places.clone(), places.socket.clone());
     let (files, status, (ring, in_use), units, other_manager, firewall, unwritable) = tokio::join!(
         within(move || files::read(&here)),
@@ -128,7 +128,7 @@ fn restricted(conf: &Conf, services: &[ServiceName]) -> BTreeMap<ServiceName, Ve
 }
 
 /// Starts blocking work at once. Its thread is left behind if a disk or the resolver hangs.
-fn within<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = Option<T>> {
+pub(super) fn within<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = Option<T>> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     // Without a thread, the sender is dropped and the result is `None`.
     let _ = std::thread::Builder::new().name("diagnosis".into()).spawn(move || sender.send(work()).is_ok());

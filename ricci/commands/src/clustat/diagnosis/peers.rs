@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use management::api::{Alive, path};
-use management::diagnosis::facts::{KeyFile, NodeFacts, Peer, PeerAnswer, PeerQuestion};
+use management::diagnosis::facts::{KeyFile, NodeAddress, NodeFacts, Peer, PeerAnswer, PeerQuestion};
 use node::fingerprint::{Fingerprint, sha256_hex};
 use pinning::Trust;
 use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
@@ -25,17 +25,17 @@ const QUESTION: &str = "diagnosis question";
 const ANSWER: &str = "diagnosis answer";
 
 /// HKDF with SHA-256.
-fn proof(key: &[u8], purpose: &str, certificate: &Fingerprint) -> Option<String> {
+pub(in crate::clustat) fn proof(key: &[u8], purpose: &str, certificate: &Fingerprint) -> Option<String> {
     let expander = TLS13_AES_128_GCM_SHA256.tls13()?.hkdf_provider.extract_from_secret(None, key);
     Some(sha256_hex(expander.expand_block(&[purpose.as_bytes(), certificate.to_string().as_bytes()]).as_ref()))
 }
 
 /// Compares digests, so that the time reveals nothing about the right proof.
-fn is_proof(given: &str, key: &[u8], purpose: &str, certificate: &Fingerprint) -> bool {
+pub(in crate::clustat) fn is_proof(given: &str, key: &[u8], purpose: &str, certificate: &Fingerprint) -> bool {
     proof(key, purpose, certificate).is_some_and(|right| sha256_hex(right.as_bytes()) == sha256_hex(given.as_bytes()))
 }
 
-async fn read_key(places: &Places) -> Option<Vec<u8>> {
+pub(in crate::clustat) async fn read_key(places: &Places) -> Option<Vec<u8>> {
     let path = places.corosync_dir.join("authkey");
     within(move || std::fs::read(&path).ok().filter(|_| super::key_state(&path) != KeyFile::Missing)).await?
 }
@@ -55,17 +55,22 @@ pub(super) async fn ask_all(places: &Places, local: &NodeFacts) -> Vec<(NodeName
     let (own, key) = (local.name(), read_key(places).await);
     let mut asked = Vec::new();
     for other in local.addresses.iter().filter(|other| other.node != own) {
-        let known = other.resolved.iter().chain(&other.known).filter_map(|address| address.parse::<IpAddr>().ok());
-        let mut addresses: Vec<SocketAddr> = known.map(|address| SocketAddr::new(address, places.port)).collect();
-        addresses.dedup();
-        addresses.truncate(2);
-        asked.push((other.node.clone(), tokio::spawn(ask_any(addresses, key.clone()))));
+        asked.push((other.node.clone(), tokio::spawn(ask_any(addresses_of(other, places.port), key.clone()))));
     }
     let mut peers = Vec::new();
     for (node, task) in asked {
         peers.push((node, task.await.unwrap_or(Peer::Silent)));
     }
     peers
+}
+
+/// Where the ricci of a node may listen.
+pub(in crate::clustat) fn addresses_of(node: &NodeAddress, port: u16) -> Vec<SocketAddr> {
+    let known = node.resolved.iter().chain(&node.known).filter_map(|address| address.parse::<IpAddr>().ok());
+    let mut addresses: Vec<SocketAddr> = known.map(|address| SocketAddr::new(address, port)).collect();
+    addresses.dedup();
+    addresses.truncate(2);
+    addresses
 }
 
 async fn ask_any(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>) -> Peer {
@@ -79,11 +84,16 @@ async fn ask_any(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>) -> Peer {
     Peer::Silent
 }
 
-async fn ask(address: SocketAddr, key: Option<&[u8]>) -> Option<Peer> {
+/// The certificate of the ricci at this address.
+pub(in crate::clustat) async fn certificate_of(address: SocketAddr) -> Option<Fingerprint> {
     let seen = Arc::default();
     let alive = client(Trust::Any(Arc::clone(&seen)))?.get(format!("https://{address}{}", path::ALIVE));
     read::<Alive>(alive.timeout(LIMIT)).await?;
-    let certificate = seen.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+    seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+async fn ask(address: SocketAddr, key: Option<&[u8]>) -> Option<Peer> {
+    let certificate = certificate_of(address).await?;
     let question = PeerQuestion { proof: key.and_then(|key| proof(key, QUESTION, &certificate)).unwrap_or_default() };
     let request = client(Trust::Pinned(certificate.clone()))?.post(format!("https://{address}{}", path::PEER_FACTS));
     match read(request.json(&question).timeout(ANSWER_LIMIT)).await? {
@@ -94,15 +104,21 @@ async fn ask(address: SocketAddr, key: Option<&[u8]>) -> Option<Peer> {
 }
 
 async fn read<T: serde::de::DeserializeOwned>(request: reqwest::RequestBuilder) -> Option<T> {
-    let mut response = request.send().await.ok()?.error_for_status().ok()?;
+    body(request.send().await.ok()?.error_for_status().ok()?, ANSWER_MAX_BYTES).await
+}
+
+pub(in crate::clustat) async fn body<T: serde::de::DeserializeOwned>(
+    mut response: reqwest::Response,
+    max_bytes: usize,
+) -> Option<T> {
     let mut bytes = Vec::new();
-    while let Some(chunk) = response.chunk().await.ok()?.filter(|_| bytes.len() < ANSWER_MAX_BYTES) {
+    while let Some(chunk) = response.chunk().await.ok()?.filter(|_| bytes.len() < max_bytes) {
         bytes.extend_from_slice(&chunk);
     }
     serde_json::from_slice(&bytes).ok()
 }
 
-fn client(trust: Trust) -> Option<reqwest::Client> {
+pub(in crate::clustat) fn client(trust: Trust) -> Option<reqwest::Client> {
     let mut config = pinning::client(trust).ok()?.with_no_client_auth();
     // With the legacy protocol enabled, ricci treats a client without ALPN as a legacy client.
     config.alpn_protocols = vec![b"http/1.1".to_vec()];

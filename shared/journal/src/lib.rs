@@ -1,10 +1,11 @@
 //! Formats log lines for the systemd journal: with a priority (sd-daemon(3)) and without a timestamp, which the
 //! journal adds.
 //!
-//! Used by the daemons `rgmanager` and `ricci` when their standard error is connected to the journal.
+//! Used by `rgmanager`, `ricci` and `luci` when their standard error is connected to the journal.
+// SPDX-License-Identifier: MIT OR Apache-2.0
 
 use std::fmt;
-use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt as _;
 
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
@@ -15,7 +16,7 @@ use tracing_subscriber::registry::LookupSpan;
 /// applies only if it identifies this stream.
 pub fn is_connected() -> bool {
     let named = std::env::var("JOURNAL_STREAM").unwrap_or_default();
-    rustix::fs::fstat(std::io::stderr().as_fd()).is_ok_and(|stream| names(&named, stream.st_dev, stream.st_ino))
+    std::fs::metadata("/proc/self/fd/2").is_ok_and(|stream| names(&named, stream.dev(), stream.ino()))
 }
 
 fn names(variable: &str, device: u64, inode: u64) -> bool {

@@ -1,0 +1,45 @@
+//! The routes for logs and for this node's part of a support bundle. Secrets are masked before anything leaves the node.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use commands::clustat::bundle::{part, peers};
+use commands::logs::Local;
+use management::api::ProblemCode;
+use management::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
+use management::logs::{LogQuery, NodeLog};
+use management::period::Period;
+use node::files::off_loop;
+
+use super::app::App;
+use super::diagnosis::{own_certificate, places};
+use super::problem::ApiError;
+use super::request_body::JsonBody;
+
+pub(super) async fn logs(
+    State(app): State<Arc<App>>,
+    JsonBody(query): JsonBody<LogQuery>,
+) -> Result<Json<NodeLog>, ApiError> {
+    let _turn = app.log_readers.acquire().await;
+    let conf = app.options.conf.clone();
+    let selection = off_loop(move || Local::read(&conf).map(|local| local.selection(&query))).await;
+    app.log.select(selection.map_err(|error| ApiError::internal(&error))?).await.map(Json)
+}
+
+pub(super) async fn bundle(State(app): State<Arc<App>>, JsonBody(period): JsonBody<Period>) -> Json<BundlePart> {
+    let _turn = app.log_readers.acquire().await;
+    Json(Box::pin(part::collect(&places(&app), period)).await)
+}
+
+pub(super) async fn peer_bundle(
+    State(app): State<Arc<App>>,
+    JsonBody(question): JsonBody<PeerBundleQuestion>,
+) -> Result<Json<PeerBundleAnswer>, ApiError> {
+    let places = places(&app);
+    let Some(proof) = peers::admit(&places, &own_certificate(&app).await?, &question).await else {
+        return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
+    };
+    let _turn = app.log_readers.acquire().await;
+    Ok(Json(peers::answer(&places, proof, &question).await))
+}
