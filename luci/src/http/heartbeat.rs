@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
 use imports::Import;
-use imports::heartbeat::{self, Folder, HeartbeatFiles};
+use imports::heartbeat::{self, Answers, Folder, HeartbeatFiles};
 use shared::conf;
 use shared::ids::NodeName;
 
@@ -63,26 +63,37 @@ fn homes(fields: &Fields, files: &HeartbeatFiles) -> Vec<Home> {
     unknown.into_iter().map(|old| Home { row: chosen(&old), old }).collect()
 }
 
-fn import(files: &HeartbeatFiles, rows: &[(String, NodeRowForm)], homes: &[Home]) -> Import {
+fn import(files: &HeartbeatFiles, rows: &[(String, NodeRowForm)], homes: &[Home], answers: &Answers) -> Import {
     let (old, added): (Vec<_>, Vec<_>) = rows.iter().partition(|(old, _)| !old.is_empty());
     let renamed = old.into_iter().filter(|(old, row)| !row.name.is_empty() && row.name != *old);
     let renamed = renamed.map(|(old, row)| (old.clone(), row.name.clone()));
     let named = |home: &Home| Some((home.old.clone(), rows.get(home.row?)?.1.name.clone()));
-    heartbeat::import(&Folder {
+    let folder = Folder {
         renamed: renamed.chain(homes.iter().filter_map(named)).collect::<BTreeMap<_, _>>(),
         added: added.into_iter().map(|(_, row)| NodeName::from(row.name.as_str())).collect(),
         ..files.clone().into()
-    })
+    };
+    heartbeat::import_with(&folder, answers)
 }
 
 fn preview(fields: &Fields, files: &HeartbeatFiles) -> Read {
     let rows = rows(fields, &files.ha_cf);
     let homes = homes(fields, files);
-    let import = import(files, &rows, &homes);
+    let answers = Answers(fields.prefixed("answer-").into_iter().collect());
+    let import = import(files, &rows, &homes, &answers);
     let conf = import.document.as_ref().map(conf::Document::print);
     let named = || conf::load_view(conf.as_deref()?).map(|conf| conf.name.to_string());
     let name = fields.optional("name").or_else(named).unwrap_or_default();
-    Read { import, conf, rest: fields.checked("rest"), name, same_secret: fields.checked("same-secret"), rows, homes }
+    Read {
+        import,
+        conf,
+        rest: fields.checked("rest"),
+        name,
+        same_secret: fields.checked("same-secret"),
+        rows,
+        homes,
+        answers,
+    }
 }
 
 /// The first submission gets the fingerprint of the node; the second one confirms it and reads the files.

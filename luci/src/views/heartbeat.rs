@@ -1,8 +1,8 @@
 //! Import from Heartbeat: the old files, how each line is converted, and the form for the new cluster.
 
 use askama::Template;
-use imports::heartbeat::HeartbeatFiles;
-use imports::report::Place;
+use imports::heartbeat::{Answers, HeartbeatFiles};
+use imports::report::{Place, Question};
 use imports::{Import, ImportedGroup};
 use shared::ids::NodeName;
 
@@ -62,6 +62,7 @@ pub struct Read {
     /// The nodes, each with its name in the old files.
     pub rows: Vec<(String, NodeRowForm)>,
     pub homes: Vec<Home>,
+    pub answers: Answers,
 }
 
 /// The home node of a group, under a name that `ha.cf` does not have.
@@ -78,6 +79,15 @@ impl Read {
         let homes = self.import.nodes.iter().map(Some).chain([None]);
         let groups = |home| self.import.groups.iter().filter(|group| group.home.as_ref() == home).collect::<Vec<_>>();
         homes.map(|home| (home, groups(home))).filter(|(home, groups)| home.is_some() || !groups.is_empty()).collect()
+    }
+
+    /// The questions that can be answered here.
+    fn decisions(&self) -> Vec<&Question> {
+        self.import.report.questions.iter().filter(|question| !question.controls.is_empty()).collect()
+    }
+
+    fn notes(&self) -> Vec<&Question> {
+        self.import.report.questions.iter().filter(|question| question.controls.is_empty()).collect()
     }
 
     fn place(place: &Place) -> String {

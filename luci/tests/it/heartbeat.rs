@@ -122,3 +122,34 @@ async fn corrected_node_needs_a_new_confirmation_and_is_renamed_in_the_draft() {
     let conf = fake.change(|world| world.nodes["web2"].conf.clone()).expect("conf");
     assert!(conf.contains("<failoverdomainnode name=\"web2\"") && !conf.contains("wbe2"), "{conf}");
 }
+
+#[tokio::test]
+async fn decisions_have_controls_whose_answers_reach_the_new_configuration() {
+    let luci = TestApp::new().await;
+    let mut browser = luci.login("anna", Role::Administrator).await;
+    let files = [("ha-cf", HA_CF), ("haresources", HARESOURCES), ("do", "check")];
+    let answers = [
+        ("answer-lone-start", "on"),
+        ("answer-second-link-1", "10.1.0.1"),
+        ("answer-second-link-2", "10.1.0.2"),
+        ("answer-unit-name-apache2", "httpd"),
+    ];
+    let conf = |page: &str| {
+        page.split_once("data-test=\"new-conf\"").expect("a preview").1.split("</pre>").next().unwrap().to_owned()
+    };
+    let asked = browser.submit(PAGE, PAGE, &files).await;
+    for (name, _) in answers {
+        assert!(asked.body.contains(&format!("name=\"{name}\"")), "{name}: {}", asked.text());
+    }
+    let answered = browser.submit(PAGE, PAGE, &[&files[..], &answers].concat()).await;
+    for text in ["wait_for_all", "10.1.0.2", "unit=&#34;httpd"] {
+        assert!(
+            !conf(&asked.body).contains(text) && conf(&answered.body).contains(text),
+            "{text}: {}",
+            answered.text()
+        );
+    }
+    assert!(
+        answered.body.contains("name=\"answer-lone-start\" checked") && answered.body.contains("value=\"10.1.0.1\"")
+    );
+}

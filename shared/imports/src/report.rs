@@ -96,6 +96,21 @@ pub struct Question {
     #[serde(serialize_with = "english")]
     #[schemars(with = "String")]
     pub default: Text,
+    /// How to answer it. Empty if it is settled on the nodes, or after the import.
+    pub controls: Vec<Control>,
+}
+
+/// A checkbox or a text field that answers a question.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ImportControl")]
+pub struct Control {
+    /// Its name in `answers`.
+    pub key: String,
+    #[serde(serialize_with = "english")]
+    #[schemars(with = "String")]
+    pub label: Text,
+    /// Whether the answer is `yes` or `no`; `yes` does what the label says.
+    pub is_switch: bool,
 }
 
 /// The complete report, in the order of the files.
@@ -139,7 +154,7 @@ impl Report {
     }
 
     pub(crate) fn ask(&mut self, place: Place, rule: &'static str, text: impl Into<Text>, default: impl Into<Text>) {
-        self.questions.push(Question { rule, place, text: text.into(), default: default.into() });
+        self.questions.push(Question { rule, place, text: text.into(), default: default.into(), controls: Vec::new() });
     }
 
     pub(crate) fn sort(&mut self) {

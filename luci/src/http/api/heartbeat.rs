@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use imports::heartbeat::{self, Folder, HeartbeatFiles};
+use imports::heartbeat::{self, Answers, Folder, HeartbeatFiles};
 use imports::{Import, ImportedGroup, Report};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -70,12 +70,15 @@ struct InputBody {
     /// Nodes that the old cluster did not have.
     #[serde(default)]
     added: Vec<NodeName>,
+    /// Answers to the questions of the preview, by the `key` of their controls.
+    #[serde(default)]
+    answers: BTreeMap<String, String>,
 }
 
 impl InputBody {
     fn import(self) -> Import {
         let renamed = self.renamed.into_iter().map(|(old, new)| (old.to_lowercase(), new)).collect();
-        heartbeat::import(&Folder { renamed, added: self.added, ..self.files.into() })
+        heartbeat::import_with(&Folder { renamed, added: self.added, ..self.files.into() }, &Answers(self.answers))
     }
 }
 

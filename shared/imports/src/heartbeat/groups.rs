@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::answers::Answers;
 use super::haresources::{Group, Resource};
 use super::scripts::{Ground, Translation, translate};
 use super::sharing::{label, share};
@@ -41,7 +42,12 @@ pub(super) struct Draft<'g> {
 }
 
 /// The edits that add the domains, shared resources and services, and a summary of each service.
-pub(super) fn edits(groups: &[Group], cluster: Cluster<'_>, report: &mut Report) -> (Vec<Edit>, Vec<ImportedGroup>) {
+pub(super) fn edits(
+    groups: &[Group],
+    cluster: Cluster<'_>,
+    answers: &Answers,
+    report: &mut Report,
+) -> (Vec<Edit>, Vec<ImportedGroup>) {
     let mut names = Names::default();
     let mut drafts: Vec<Draft<'_>> = Vec::new();
     for group in groups {
@@ -52,8 +58,9 @@ pub(super) fn edits(groups: &[Group], cluster: Cluster<'_>, report: &mut Report)
         }
         drafts.push(draft(group, cluster, &mut names, report));
     }
-    let shared = share(&mut drafts, report);
     check_interfaces(&drafts, report);
+    drafts.iter_mut().for_each(|draft| answers.change_resources(&mut draft.resources));
+    let shared = share(&mut drafts, report);
     let mut edits = domains(&drafts, cluster);
     edits.extend(shared);
     let mut imported = Vec::new();

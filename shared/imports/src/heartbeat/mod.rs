@@ -5,6 +5,7 @@
 //! problems. A file has at most `BYTES_MAX` bytes.
 
 mod address;
+mod answers;
 pub mod authkeys;
 pub mod cib;
 mod cluster;
@@ -26,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use answers::Answers;
 pub use groups::{GROUPS_MAX, RESOURCES_MAX};
 
 use crate::report::Place;
@@ -88,8 +90,13 @@ impl From<HeartbeatFiles> for Folder {
     }
 }
 
-/// Translates the files.
+/// Translates the files, with the default answer to every question.
 pub fn import(folder: &Folder) -> Import {
+    import_with(folder, &Answers::default())
+}
+
+/// Translates the files with these answers.
+pub fn import_with(folder: &Folder, answers: &Answers) -> Import {
     let mut report = Report::default();
     let entries = ha_cf::parse(text(folder.ha_cf.as_deref(), File::HaCf, &mut report), &mut report);
     let settings = Settings::read(&entries, &mut report);
@@ -118,8 +125,9 @@ pub fn import(folder: &Folder) -> Import {
         directors: &folder.directors,
     };
     let cluster = Cluster { nodes: &nodes, renamed: &folder.renamed, has_failback, ground };
-    let (services, groups) = groups::edits(&groups, cluster, &mut report);
+    let (services, groups) = groups::edits(&groups, cluster, answers, &mut report);
     edits.extend(services);
+    edits.extend(answers.settle(&nodes, &mut report));
     let document = build(cluster_name(&entries), &nodes, &edits, &mut report);
     report.sort();
     Import { report, document, edits, nodes, groups }
