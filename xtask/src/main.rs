@@ -9,6 +9,7 @@ mod check;
 mod citations;
 mod coverage;
 mod deb;
+mod demo;
 mod fuzz;
 mod image;
 mod kernel;
@@ -48,14 +49,9 @@ enum Task {
     /// Install the Debian packages that the other commands need (root).
     Setup,
     /// Run a three-host lab with a working cluster and luci until Ctrl-C, then clean up.
-    Demo {
-        /// Number of hosts.
-        #[arg(long, default_value_t = 3)]
-        hosts: usize,
-        /// Port of luci on 127.0.0.1.
-        #[arg(long, default_value_t = 8084)]
-        port: u16,
-    },
+    Demo(demo::Options),
+    /// Take the pictures of the documents from the running product (root, Chromium).
+    Pictures,
     /// Run the checks, the tests that need no host, and the main story on hosts (root).
     Test(selection::Selection),
     /// Check formatting, lints, documentation and project conventions; does not need root.
@@ -117,7 +113,8 @@ fn main() -> Result<()> {
     let Arguments { debian, task } = Arguments::parse();
     match task {
         Task::Setup => setup(),
-        Task::Demo { hosts, port } => demo(debian, hosts, port),
+        Task::Demo(options) => demo::start(debian, &options),
+        Task::Pictures => demo::pictures(debian),
         Task::Test(selection) => test::everything(debian, selection),
         Task::Check => check::everything(),
         Task::Tidy => tidy::everything(),
@@ -161,11 +158,6 @@ fn browser(debian: Suite, arguments: &[String]) -> Result<()> {
     axe::fetch()?;
     run::cargo(&["test", "--package", "luci", "--test", "it", "--", "pages::", "actions::", "building::"])?;
     cargo_test(debian, "browser", arguments)
-}
-
-fn demo(debian: Suite, hosts: usize, port: u16) -> Result<()> {
-    image::build(debian, Profile::Dev)?;
-    run::become_built("demo", &["--hosts", &hosts.to_string(), "--port", &port.to_string()])
 }
 
 fn sim(arguments: &[String]) -> Result<()> {

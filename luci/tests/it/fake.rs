@@ -46,9 +46,10 @@ use shared::placement::{Judgement, Level, Why};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{
-    ClusterStatus, Command, ConfInForce, Fact, FactKind, FactSeverity, FenceOutcome, FenceProof, FenceVerdict,
-    FencedHow, FencingStatus, Membership, NodeStatus, Outcome, Phase, Quorum, Reason, Refusal,
-    Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus, StreamItem, StreamPosition, Subject,
+    ClientCheckState, ClientCheckStatus, ClusterStatus, Command, ConfInForce, Fact, FactKind, FactSeverity,
+    FenceOutcome, FenceProof, FenceVerdict, FencedHow, FencingStatus, Membership, NodeStatus, Outcome, Phase, Quorum,
+    Reason, Refusal, Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus, StreamItem,
+    StreamPosition, Subject,
 };
 use shared::text::{ResultCode, ServiceState};
 use shared::watch::{Source, Watch};
@@ -386,7 +387,7 @@ impl World {
                 failure: None,
                 ready: Vec::new(),
                 next_attempt: None,
-                checks: Vec::new(),
+                checks: service.checks.iter().map(|check| client_check(check, known)).collect(),
                 copies: false,
                 resources: resources
                     .map(|resource| ResourceStatus {
@@ -596,6 +597,22 @@ impl World {
         let (owner, word) = (known.owner.clone(), known.state.name());
         self.fact(Subject::Service(service.clone()), FactKind::ServiceStarted, &format!("Service {service} is {word}"));
         done(owner)
+    }
+}
+
+/// The client checks of a running service pass.
+fn client_check(check: &shared::conf::client_check::ClientCheck, service: Option<&FakeService>) -> ClientCheckStatus {
+    let is_started = service.is_some_and(|service| service.state == ServiceState::Started);
+    ClientCheckStatus {
+        name: check.name.clone(),
+        kind: check.kind.name().to_owned(),
+        target: check.address.zip(check.port).map(|at| SocketAddr::from(at).to_string()).unwrap_or_default(),
+        state: if is_started { ClientCheckState::Passed } else { ClientCheckState::Idle },
+        cause: None,
+        since: None,
+        reaction: None,
+        probes: Vec::new(),
+        gap: None,
     }
 }
 

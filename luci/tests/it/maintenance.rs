@@ -84,7 +84,7 @@ async fn next_node_waits_while_the_cluster_has_a_problem() {
     let task = start(&mut browser, &["node1", "node2"], &["reboot"]).await;
     until(&fake, |world| world.boots.contains_key("node1")).await;
     fake.change(|world| world.nodes.get_mut("node3").expect("node3").running = false);
-    browser.wait_for(FORM, "not running on node3").await;
+    browser.wait_for("/clusters/alpha", "not running on node3").await;
     fake.change(|world| world.hold = None);
     browser.wait_for(&task, "Waiting: The cluster software is not running on node3").await;
     assert_eq!(done(&fake), ["standby node1", "reboot node1"]);

@@ -5,6 +5,8 @@
 
 pub mod chromium;
 pub mod console;
+pub mod demo;
+pub mod illustrations;
 pub mod person;
 pub mod stage;
 pub mod suite;

@@ -1,17 +1,14 @@
-//! `cargo xtask demo`: lab hosts, luci, and a working cluster with fencing, an address and a web server. Runs until
-//! Ctrl-C (or SIGTERM) and leaves nothing behind.
+//! `cargo xtask demo`: lab hosts, luci, and a working cluster with fencing and five services. Runs until Ctrl-C (or
+//! SIGTERM) and leaves nothing behind.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 #![expect(clippy::print_stdout, reason = "the demo prints to the terminal")]
-
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use browser::console::Console;
 use browser::suite::Suite;
 use clap::Parser;
-use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
-use lab::{Place, host_name, wait_for};
+use lab::cluster::SERVICE_ADDRESS;
 use tokio::signal::unix::{SignalKind, signal};
 
 const USER: &str = "admin";
@@ -38,18 +35,7 @@ async fn main() -> Result<()> {
     let suite = Suite::start(arguments.hosts, arguments.port)?;
     let console = Console::open(&suite.url())?;
     console.set_up(suite.setup_token(), USER, PASSWORD).await?;
-    println!("creating the cluster through luci …");
-    let nodes: Vec<String> = (1..=arguments.hosts).map(host_name).collect();
-    console.create_cluster("demo", &nodes, browser::suite::RICCI_PASSWORD).await?;
-    println!("giving it fence devices, an address and a web server …");
-    let wanted = ClusterOptions::web(arguments.hosts);
-    console
-        .change_conf("demo", "fence devices, an address and a web server", |text| with_services(text, &wanted))
-        .await?;
-    wait_for("the web server to answer at the service address", Duration::from_secs(60), || {
-        let url = format!("http://{SERVICE_ADDRESS}/");
-        suite.lab.exec(Place::Client, &["curl", "-s", "-m", "1", &url]).ok().filter(|said| said.ok())
-    })?;
+    browser::demo::create(&suite, &console, |step| println!("{step} …")).await?;
     explain(&suite, arguments.hosts);
     if !arguments.once {
         let mut terminated = signal(SignalKind::terminate())?;
@@ -65,23 +51,14 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-/// The cluster.conf that luci generated, plus the sample's fencing and service.
-fn with_services(text: &str, wanted: &ClusterOptions) -> String {
-    let version = text
-        .split_once("config_version=\"")
-        .and_then(|(_, rest)| rest.split_once('"'))
-        .and_then(|(number, _)| number.parse::<u64>().ok())
-        .unwrap_or(1);
-    wanted.conf(version + 1).replace("name=\"lab\"", "name=\"demo\"")
-}
-
 fn explain(suite: &Suite, hosts: usize) {
     let name = suite.lab.name();
     println!(
         "
 luci      {}   (its certificate is its own; accept it)
 log in    {USER} / {PASSWORD}
-cluster   demo, {hosts} nodes, service web: address {SERVICE_ADDRESS} and a web server
+cluster   demo, {hosts} nodes
+services  web (Apache), api (nginx), cache (Redis), files (Samba), reports (PostgreSQL), each with a client check
 
 Try, in another terminal (programs are in target/debug):
   who serves:                 lab --name {name} exec client curl -s http://{SERVICE_ADDRESS}/
@@ -89,6 +66,7 @@ Try, in another terminal (programs are in target/debug):
   cut the power of node1:     lab --name {name} off node1      then look at the page, at clustat, and ask who serves
   bring it back:              lab --name {name} on node1
   cut its network instead:    lab --name {name} cut node1      (it is fenced, then its service moves)
+  hang Redis on its node:     lab --name {name} exec NODE pkill -STOP redis-server     (its client check notices)
   move the service:           lab --name {name} exec node1 clusvcadm -r web -m node2
 
 Ctrl-C ends it.",

@@ -6,5 +6,6 @@ mod maintenance;
 mod monitoring;
 mod outages;
 mod story;
+mod tour;
 mod troubles;
 mod walkthrough;

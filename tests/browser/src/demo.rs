@@ -1,0 +1,77 @@
+//! The cluster of `cargo xtask demo` and of the pictures in the documents: tested fencing, and five services of
+//! different kinds with client checks. The hosts share no disk, so each server has its own data on every host.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use lab::cluster::ClusterOptions;
+use lab::{Place, host_name};
+use serde_json::Value;
+
+use crate::console::Console;
+use crate::person::until;
+use crate::stage::version;
+use crate::suite::{RICCI_PASSWORD, Suite};
+
+/// Name of the cluster.
+pub const CLUSTER: &str = "demo";
+
+const SERVICES: &str = include_str!("demo_services.xml");
+const PATIENCE: Duration = Duration::from_secs(180);
+
+/// Lets the servers answer other hosts. nginx leaves port 80 to Apache.
+const PREPARE_SERVERS: &str = r#"
+set -eu
+echo 'server { listen 8080; location / { return 200 "ok from $hostname\n"; } }' >/etc/nginx/sites-available/default
+printf 'bind 0.0.0.0\nprotected-mode no\n' >>/etc/redis/redis.conf
+cd /etc/postgresql/*/main
+echo "listen_addresses = '*'" >>postgresql.conf
+echo 'host all all 10.77.0.0/24 scram-sha-256' >>pg_hba.conf
+"#;
+
+/// Creates the cluster through luci, and returns when every service answers its clients. `progress` receives each step.
+pub async fn create(suite: &Suite, console: &Console, progress: impl Fn(&str)) -> Result<()> {
+    let (lab, hosts) = (&suite.lab, suite.lab.hosts());
+    for host in 1..=hosts {
+        lab.sh_ok(Place::Host(host), PREPARE_SERVERS)?;
+    }
+    progress("creating the cluster through luci");
+    let nodes: Vec<String> = (1..=hosts).map(host_name).collect();
+    console.create_cluster(CLUSTER, &nodes, RICCI_PASSWORD).await?;
+    configure(console, hosts, "fence devices", "").await?;
+    // A single node has no peer to fence it.
+    for node in nodes.iter().filter(|_| hosts > 1) {
+        progress(&format!("testing the fencing of {node}"));
+        let form = format!("/clusters/{CLUSTER}/nodes/{node}/fence-test");
+        let task = console.submit(&form, &form, &[("power", "1"), ("type-name", node)]).await?;
+        console.see_task_through(&task.path).await?;
+        wait_until(suite, "all nodes to be members", |status| {
+            all(&status["nodes"], |node| node["member"] == "member" && node["standby"] != true)
+        })
+        .await?;
+    }
+    progress("starting the services");
+    let postgresql = if lab::image_has("/usr/lib/postgresql/17") { "@17-" } else { "@15-" };
+    configure(console, hosts, "five services with client checks", &SERVICES.replace("@15-", postgresql)).await?;
+    wait_until(suite, "every service to answer its clients", |status| {
+        all(&status["services"], |service| all(&service["checks"], |check| check["state"] == "passed"))
+    })
+    .await
+}
+
+async fn configure(console: &Console, hosts: usize, message: &str, services: &str) -> Result<()> {
+    let wanted = ClusterOptions { rm: services.to_owned(), ..ClusterOptions::web(hosts) };
+    let conf = |text: &str| wanted.conf(version(text) + 1).replace("name=\"lab\"", &format!("name=\"{CLUSTER}\""));
+    console.change_conf(CLUSTER, message, conf).await
+}
+
+/// Whether a list is not empty and each item satisfies `wish`.
+fn all(list: &Value, wish: impl Fn(&Value) -> bool) -> bool {
+    list.as_array().is_some_and(|list| !list.is_empty() && list.iter().all(wish))
+}
+
+async fn wait_until(suite: &Suite, what: &str, wish: impl Fn(&Value) -> bool) -> Result<()> {
+    let status = || suite.lab.sh_ok(Place::Host(1), "clustat -o json").ok();
+    let is_so = async || serde_json::from_str::<Value>(&status()?).ok().filter(|status| wish(status)).map(drop);
+    until(what, PATIENCE, is_so).await.with_context(|| status().unwrap_or_default())
+}

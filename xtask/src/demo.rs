@@ -1,0 +1,56 @@
+//! `cargo xtask demo` and `cargo xtask pictures`: the running product, to try and to show.
+
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::deb::Profile;
+use crate::image::{self, Suite};
+use crate::{packages, run};
+
+/// Options of `cargo xtask demo`.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Number of hosts.
+    #[arg(long, default_value_t = 3)]
+    hosts: usize,
+    /// Port of luci on 127.0.0.1.
+    #[arg(long, default_value_t = 8084)]
+    port: u16,
+    /// Simulate three nodes instead of booting hosts; the default without root or namespaces.
+    #[arg(long, conflicts_with = "hosts")]
+    simulated: bool,
+}
+
+pub(crate) fn start(debian: Suite, options: &Options) -> Result<()> {
+    let port = options.port.to_string();
+    if !options.simulated {
+        let Some(obstacle) = obstacle() else {
+            image::build(debian, Profile::Dev)?;
+            return run::become_built("demo", &["--hosts", &options.hosts.to_string(), "--port", &port]);
+        };
+        println!("{obstacle}\nStarting the console with simulated nodes instead.");
+    }
+    run::cargo(&["build", "--package", "luci", "--example", "simulated_demo"])?;
+    run::become_built("examples/simulated_demo", &[&port])
+}
+
+/// Why this machine cannot run the hosts of the lab.
+fn obstacle() -> Option<&'static str> {
+    if packages::need_root("").is_err() {
+        return Some("A cluster of real hosts needs root.");
+    }
+    let namespaces = Command::new("unshare").args(["--net", "--mount", "--pid", "--uts", "--fork", "true"]).output();
+    (!namespaces.is_ok_and(|ended| ended.status.success()))
+        .then_some("A cluster of real hosts needs namespaces, and this machine or container does not allow them.")
+}
+
+/// Rewrites the pictures in docs/images. The tests that visit these pages take them.
+pub(crate) fn pictures(debian: Suite) -> Result<()> {
+    packages::install(packages::EVERYTHING)?;
+    image::build(debian, Profile::Dev)?;
+    let cargo = run::cargo_path();
+    let mut words = vec!["UPDATE_EXPECT=1", &cargo, "test", "--package", "browser", "--test", "hosts", "--"];
+    words.extend(["--include-ignored", "tour::", "walkthrough::"]);
+    run::program("env", &words)
+}
