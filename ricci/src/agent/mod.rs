@@ -39,6 +39,7 @@ mod request_body;
 mod routes;
 mod secrets;
 mod server;
+mod servers;
 mod socket;
 mod stall;
 mod storage;
@@ -52,4 +53,4 @@ mod usage;
 pub use log::OwnLines;
 pub use packages::run_package_update;
 #[doc(hidden)]
-pub use {legacy::rewrite_message, log::read_log};
+pub use {legacy::rewrite_message, log::read_log, servers::read_server_config};

@@ -24,6 +24,7 @@ use management::diagnosis::repair::{RepairNode, Repaired};
 use management::logs::{LogQuery, NodeLog};
 use management::packages::{NodePackages, UpdatePackages};
 use management::period::Period;
+use management::servers::{InspectServer, ServerFacts, ServerStep};
 use management::storage::{Inspect, Inspection, NodeStorage, StepDone, StepRequest};
 use management::usage::NodeUsage;
 use schemars::JsonSchema;
@@ -39,7 +40,7 @@ use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{fail_service, survival};
-use super::{diagnosis, handlers, packages, repair, support, usage};
+use super::{diagnosis, handlers, packages, repair, servers, support, usage};
 use node::fingerprint::Fingerprint;
 
 /// The client; the server adds it to every request.
@@ -234,6 +235,14 @@ pub(super) fn table() -> Vec<Route> {
         route(Post, path::STORAGE_STEP, "Change the storage of this node.", handlers::storage_step)
             .within(120)
             .takes::<StepRequest>()
+            .gives::<StepDone>(200),
+        route(Post, path::SERVER_INSPECTION, "How a server is installed and configured.", servers::inspect)
+            .within(40)
+            .takes::<InspectServer>()
+            .gives::<ServerFacts>(200),
+        route(Post, path::SERVER_STEP, "Prepare a server for the cluster.", servers::step)
+            .within(3600)
+            .takes::<ServerStep>()
             .gives::<StepDone>(200),
         route(Get, path::BALANCER, "Load balancers in the kernel of this node.", handlers::load_balancer)
             .gives::<KernelTable>(200),

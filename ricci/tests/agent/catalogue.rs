@@ -229,6 +229,8 @@ async fn the_openapi_document_has_every_path() {
         path::BALANCER_TEST,
         path::BALANCER_NETWORK,
         path::HEARTBEAT,
+        path::SERVER_INSPECTION,
+        path::SERVER_STEP,
         path::STORAGE,
         path::STORAGE_TARGETS,
         path::STORAGE_INSPECTION,

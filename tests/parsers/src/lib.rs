@@ -9,6 +9,7 @@ mod kernel;
 mod ldirectord;
 mod lines;
 mod secrets;
+mod servers;
 mod values;
 
 use std::path::Path;
@@ -102,6 +103,13 @@ pub const PARSERS: [Parser; 11] = [
         samples: kernel::samples,
         large: kernel::large,
         sources: &["shared/management/src/storage/drbd", "shared/management/src/balancer/table.rs"],
+    },
+    Parser {
+        name: "server-config",
+        check: servers::check,
+        samples: servers::samples,
+        large: servers::large,
+        sources: &["ricci/src/agent/servers/config.rs"],
     },
     Parser {
         name: "values",

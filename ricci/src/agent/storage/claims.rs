@@ -14,7 +14,7 @@ use node::files::off_loop;
 /// The devices that the kernel holds, and the loop devices and processes that write to them.
 ///
 /// Not for regular reports: while the test holds a device, nobody else can mount it.
-pub(super) async fn users(devices: &[PathBuf]) -> Vec<String> {
+pub(in crate::agent) async fn users(devices: &[PathBuf]) -> Vec<String> {
     let find = || {
         let devices = devices.to_vec();
         off_loop(move || devices.iter().flat_map(|device| users_of(device)).collect::<Vec<_>>())

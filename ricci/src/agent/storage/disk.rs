@@ -84,7 +84,7 @@ pub(super) async fn forget_content(found: &Found) -> Result<(), ApiError> {
 }
 
 /// Creates ext4 or xfs. Blocks are not discarded, because that takes minutes on a large disk.
-pub(super) async fn make_local_file_system(device: &str, kind: FileSystem) -> Result<(), ApiError> {
+pub(in crate::agent) async fn make_local_file_system(device: &str, kind: FileSystem) -> Result<(), ApiError> {
     match kind {
         FileSystem::Ext4 => run("mkfs.ext4", &["-q", "-E", "nodiscard", device]).await.map(drop),
         FileSystem::Xfs => run("mkfs.xfs", &["-q", "-K", device]).await.map(drop),
@@ -99,7 +99,7 @@ pub(super) async fn make_protected_ext4(device: &str) -> Result<(), ApiError> {
 
 /// Whether a volume contains nothing. If it cannot be read, that is an error: an existing file system must not be
 /// overwritten.
-pub(super) async fn is_empty(device: &str) -> Result<bool, ApiError> {
+pub(in crate::agent) async fn is_empty(device: &str) -> Result<bool, ApiError> {
     // blkid reports an unreadable device as empty.
     let mut start = vec![0; SIGNATURES_BYTES];
     let mut file = tokio::fs::File::open(device).await.map_err(|error| unreadable(device, &error))?;

@@ -27,6 +27,8 @@ use super::app::App;
 use super::problem::ApiError;
 use node::process::{Ended, Run};
 
+pub(super) use claims::users;
+pub(super) use disk::{is_empty, make_local_file_system};
 pub(super) use inspection::inspect;
 pub(super) use iscsi::targets;
 

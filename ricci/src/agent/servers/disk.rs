@@ -1,0 +1,187 @@
+//! The data of a server, and the shared disk that is to hold it. Files that are on the disk are never replaced, and
+//! the local data stays where it is.
+
+use std::fs;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, chown};
+use std::path::{Component, Path, PathBuf};
+
+use management::servers::{Data, SharedDisk};
+use management::storage::FileSystem;
+use shared::sentence;
+use shared::sentence::Sentence;
+
+use super::config::{entries, failed};
+use super::system::{failure, query, run};
+use crate::agent::problem::ApiError;
+use crate::agent::storage;
+
+/// Where the disk is mounted during the copy.
+const WORK: &str = "/run/cluster/new-disk";
+/// The copy is made in one directory and renamed to the other, so that an interrupted copy never passes as data.
+const INCOMPLETE: &str = ".ricci-incomplete-copy";
+const COMPLETE: &str = ".ricci-complete-copy";
+const SHARED_FILE_SYSTEMS: [&str; 7] = ["nfs", "nfs4", "cifs", "gfs2", "ocfs2", "ceph", "fuse.glusterfs"];
+
+fn text(path: &Path) -> String {
+    path.display().to_string()
+}
+
+fn resolved(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
+pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u32>) -> Data {
+    let (directory, mountpoint) = (text(&resolved(directory)), text(&resolved(mountpoint)));
+    // A directory that is too large to measure in time counts as the largest.
+    let bytes = match query("du", &["-sxb", "--", &directory]).await {
+        Ok(ended) => ended.stdout.split('\t').next().and_then(|bytes| bytes.parse().ok()).unwrap_or(0),
+        Err(_) => u64::from(u32::MAX) << 20,
+    };
+    let kind = query("findmnt", &["-nfo", "FSTYPE", "--target", &directory]).await;
+    let is_shared = kind.is_ok_and(|ended| SHARED_FILE_SYSTEMS.contains(&ended.stdout.trim()));
+    Data { directory, mountpoint, bytes, user_id, is_shared }
+}
+
+pub(super) fn is_mounted(directory: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).ok().map(|about| about.dev());
+    device(directory).is_some_and(|own| Some(own) != device(&directory.join("..")))
+}
+
+async fn find(device: &str) -> Result<Option<PathBuf>, ApiError> {
+    let path = if ["LABEL=", "UUID=", "PARTLABEL=", "PARTUUID="].iter().any(|tag| device.starts_with(tag)) {
+        PathBuf::from(query("findfs", &[device]).await?.stdout.trim())
+    } else {
+        PathBuf::from(device)
+    };
+    Ok(Some(path)
+        .filter(|path| path.is_absolute() && fs::metadata(path).is_ok_and(|it| it.file_type().is_block_device())))
+}
+
+pub(super) async fn inspect(device: &str) -> Result<Option<SharedDisk>, ApiError> {
+    let Some(path) = find(device).await? else { return Ok(None) };
+    let device = text(&path);
+    let mut disk = SharedDisk { users: storage::users(&[path]).await, ..SharedDisk::default() };
+    if !storage::is_empty(&device).await? {
+        let tags = query("blkid", &["--probe", "--output", "export", &device]).await?;
+        if tags.code != Some(0) {
+            return Err(failure("blkid", &tags));
+        }
+        let tag = |name: &str| tags.stdout.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
+        disk.content = Some(tag("TYPE=").or(tag("PTTYPE=")).unwrap_or_else(|| "?".into()));
+        disk.uuid = tag("UUID=");
+    }
+    Ok(Some(disk))
+}
+
+pub(super) async fn create_directory(directory: &Path) -> Result<(), ApiError> {
+    let climbs = directory.components().any(|part| part == Component::ParentDir);
+    if !directory.is_absolute() || directory.parent().is_none() || climbs {
+        return Err(ApiError::bad_request("enter the full path, for example /srv/data"));
+    }
+    if directory.exists() { Ok(()) } else { run("install", &["-d", "-m", "755", &text(directory)]).await }
+}
+
+/// Whether a directory has no files of a server.
+pub(super) fn is_unused(directory: &Path) -> bool {
+    entries(directory).iter().all(|entry| entry.ends_with("lost+found"))
+}
+
+/// Makes a new directory of a file server writable for clients.
+pub(super) async fn hand_over(directory: &str, owner: &str, mode: &str) -> Result<Option<Sentence>, ApiError> {
+    if !is_unused(Path::new(directory)) {
+        return Ok(None);
+    }
+    run("install", &["-d", "-o", owner, "-m", mode, directory]).await?;
+    Ok(Some(sentence!("clients can write to {directory}", directory)))
+}
+
+/// Copies the directory to the disk, unless that has files. Returns the path of the device, and what was done.
+pub(super) async fn fill(device: &str, directory: &Path, may_format: bool) -> Result<(String, Sentence), ApiError> {
+    let missing = || ApiError::refused(sentence!("this node does not see the disk {id}", id = device));
+    let path = find(device).await?.ok_or_else(missing)?;
+    let (work, number) = (Path::new(WORK), fs::metadata(&path).map_err(failed("read", &path))?.rdev());
+    // Left by a ricci that was killed.
+    for place in [work, directory] {
+        if is_mounted(place) && fs::metadata(place).is_ok_and(|about| about.dev() == number) {
+            run("umount", &[&text(place)]).await?;
+        }
+    }
+    let device = text(&path);
+    let users = storage::users(&[path]).await.join(", ");
+    if !users.is_empty() {
+        return Err(ApiError::refused(sentence!("the disk {id} is in use: {users}", id = device, users)));
+    }
+    if may_format && storage::is_empty(&device).await? {
+        storage::make_local_file_system(&device, FileSystem::Ext4).await?;
+    }
+    create_directory(work).await?;
+    let done = if while_mounted(&device, work, Box::pin(copy(directory, work))).await? {
+        sentence!("{directory} copied to {device}", directory = text(directory), device)
+    } else {
+        sentence!("{device} already contains files, which the service will use", device)
+    };
+    Ok((device, done))
+}
+
+pub(super) async fn while_mounted<T>(
+    device: &str,
+    directory: &Path,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    let directory = text(directory);
+    run("mount", &[device, &directory]).await?;
+    let result = work.await;
+    run("umount", &[&directory]).await?;
+    result
+}
+
+/// Returns whether the target has the files of the source now.
+async fn copy(source: &Path, target: &Path) -> Result<bool, ApiError> {
+    let (incomplete, complete) = (target.join(INCOMPLETE), target.join(COMPLETE));
+    if !complete.exists() {
+        run("rm", &["-rf", "--one-file-system", &text(&incomplete)]).await?;
+        if !is_unused(target) {
+            return Ok(false);
+        }
+        run("cp", &["-axT", &text(&resolved(source)), &text(&incomplete)]).await?;
+        run("sync", &["--file-system", &text(target)]).await?;
+        fs::rename(&incomplete, &complete).map_err(failed("write", &complete))?;
+    }
+    // MariaDB would list it as a database. fsck creates it again when it is needed.
+    let _ = fs::remove_dir(target.join("lost+found"));
+    for entry in entries(&complete) {
+        fs::rename(&entry, target.join(entry.file_name().unwrap_or_default())).map_err(failed("write", &entry))?;
+    }
+    let about = fs::metadata(&complete).map_err(failed("read", &complete))?;
+    chown(target, Some(about.uid()), Some(about.gid())).map_err(failed("write", target))?;
+    fs::set_permissions(target, about.permissions()).map_err(failed("write", target))?;
+    if Path::new("/sys/fs/selinux/enforce").exists() {
+        run("chcon", &["--reference", &text(source), &text(target)]).await?;
+    }
+    fs::remove_dir(&complete).map_err(failed("remove", &complete))?;
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(folder: &Path) -> Vec<String> {
+        entries(folder).iter().map(|entry| text(entry.strip_prefix(folder).unwrap())).collect()
+    }
+
+    #[tokio::test]
+    async fn interrupted_copy_is_repeated_and_files_on_the_disk_are_never_replaced() {
+        let (local, disk) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (local, disk) = (local.path(), disk.path());
+        fs::write(local.join("table"), "local").unwrap();
+        fs::create_dir(disk.join("lost+found")).unwrap();
+        fs::create_dir(disk.join(INCOMPLETE)).unwrap();
+        fs::write(disk.join(INCOMPLETE).join("half"), "").unwrap();
+        assert!(copy(local, disk).await.unwrap());
+        assert_eq!((names(disk), names(local)), (vec!["table".to_owned()], vec!["table".to_owned()]));
+        fs::write(disk.join("table"), "newer").unwrap();
+        assert!(!copy(local, disk).await.unwrap());
+        assert_eq!(fs::read_to_string(disk.join("table")).unwrap(), "newer");
+    }
+}

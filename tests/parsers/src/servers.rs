@@ -1,0 +1,23 @@
+//! Configuration files of servers, which service templates read and extend.
+
+use ricci::agent::read_server_config;
+
+const NGINX: &str = "http {\n  server { listen [::]:80 default_server; root \"/var/www\"; } # listen 1;\n}\n";
+const REDIS: &str = "# requirepass foobared\nbind 127.0.0.1 -::1\nsave \"\"\n";
+
+pub(crate) fn samples() -> Vec<String> {
+    vec![NGINX.to_owned(), read_server_config(REDIS, "appendonly yes\n").1]
+}
+
+pub(crate) fn check(text: &str) {
+    let (_, written) = read_server_config(text, "port 1\n");
+    assert!(written.contains("\nport 1\n"));
+    if !text.contains("# END") {
+        assert!(written.starts_with(text), "the administrator's lines stay");
+        assert_eq!(read_server_config(&written, "port 1\n").1, written, "a repeated step changes nothing");
+    }
+}
+
+pub(crate) fn large(parts: usize) -> String {
+    [NGINX, REDIS].concat().repeat(parts)
+}
