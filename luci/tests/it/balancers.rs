@@ -108,3 +108,30 @@ async fn checklist_names_the_node_without_ip_forwarding() {
     assert_eq!(states, ["passed", "failed", "passed", "manual"], "{list:?}");
     assert_eq!(list[1]["subjects"], serde_json::json!(["node2"]));
 }
+
+#[tokio::test]
+async fn load_balancer_is_created_and_changed_without_its_file() {
+    let mut stage = stage(crate::fake::Fake::new(), &["node1", "node2"]).await;
+    stage.add_service("web").await;
+    let (add, own) = (format!("{SERVICE}/add-resource"), format!("{SERVICE}/resources/0"));
+    let form = format!("{add}?parent=&kind=lvs");
+    let fields = |servers| {
+        [("parent", ""), ("kind", "lvs"), ("a-name", "www"), ("lb-address", "192.0.2.80:80"), ("lb-servers", servers)]
+    };
+    let refused = stage.browser.submit(&form, &add, &fields("192.0.2.11, 192.0.2.1x")).await;
+    assert!(refused.body.contains("data-test=\"error-lb-servers\">192.0.2.1x is not an address"), "{}", refused.text());
+    assert!(refused.body.contains("value=\"192.0.2.11, 192.0.2.1x\"") && !refused.body.contains("virtual="));
+    stage.done(&form, &add, &fields("192.0.2.11, 192.0.2.12")).await;
+    stage.apply().await;
+    start(&mut stage).await;
+    let page = stage.browser.wait_for(SERVICE, "12 connections").await;
+    let (_, mut pushed) = follow(&mut stage, &page.body).await;
+    pushed.until("12 connections").await;
+
+    let kept = [("servers", "on"), ("weight-2", "1"), ("use-2", "in"), ("weight-3", "4"), ("use-3", "in")];
+    stage.done(&own, &own, &[&kept[..], &[("lb-remove-2", "on"), ("lb-add-1", "192.0.2.13")]].concat()).await;
+    stage.apply().await;
+    let conf = stage.conf("node1");
+    assert!(conf.contains("192.0.2.12:80 masq 4") && conf.contains("192.0.2.13:80 masq"), "{conf}");
+    assert!(!conf.contains("192.0.2.11"), "{conf}");
+}

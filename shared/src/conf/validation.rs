@@ -321,7 +321,9 @@ fn concerned(question: &Question, schema: Option<&AgentSchema>, output: &str) ->
             || (value.chars().count() >= TELLING_VALUE_CHARS && output.contains(value.as_str()))
     };
     let shown = |(name, value): (&String, &String)| {
-        format!("{name}={}", if is_hidden(name, schema) { MASK } else { value.as_str() })
+        // A value of several lines is a whole file.
+        let value = if value.contains('\n') { "…" } else { value.as_str() };
+        format!("{name}={}", if is_hidden(name, schema) { MASK } else { value })
     };
     let some: Vec<String> = question.parameters.iter().filter(named).map(shown).collect();
     if !some.is_empty() {

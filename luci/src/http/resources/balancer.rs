@@ -1,5 +1,6 @@
 //! The live state of a load balancer on the page of its resource.
 
+use shared::conf::ldirectord;
 use shared::ids::ServiceName;
 
 use super::form::Subject;
@@ -10,7 +11,7 @@ use crate::http::error::PageError;
 use crate::repo::clusters::Cluster;
 use crate::url::part;
 use crate::views::resources::ResourcePage;
-use crate::views::resources::balancer::{BalancerNow, TestPanel};
+use crate::views::resources::balancer::{BalancerCard, BalancerNow, TestPanel};
 
 /// The state of a load balancer, based on the configuration that this user sees.
 pub(in crate::http) async fn balancer_now(
@@ -25,6 +26,17 @@ pub(in crate::http) async fn balancer_now(
     let found = conf.as_ref().and_then(|conf| configs(conf, service).into_iter().find(|(one, _)| *one == name));
     let Some((_, config)) = found else { return Ok(None) };
     Ok(Some(BalancerNow::new(app.running_balancer(cluster, service).await?, config)))
+}
+
+/// The real servers of a service's first load balancer, for the page of the service.
+pub(in crate::http) async fn balancer_card(
+    app: &App,
+    known: &WorkingConf,
+    service: &ServiceName,
+) -> Result<Option<BalancerCard>, PageError> {
+    let Some((name, config)) = configs(&known.conf, service).into_iter().next() else { return Ok(None) };
+    let now = BalancerNow::new(app.running_balancer(&known.cluster, service).await?, config);
+    Ok(Some(BalancerCard { name: name.to_owned(), now, services: ldirectord::parse(config).services }))
 }
 
 /// Adds the state to the page of a load balancer that a service uses.

@@ -8,6 +8,7 @@ use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
 
+use super::virtuals::{self, Entered};
 use crate::app::resources::{AgentWords, Sketch, Verdict, agent_of, nodes_of};
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, frame};
@@ -16,6 +17,7 @@ use crate::http::forms::Fields;
 use crate::http::pages::{at, form_errors};
 use crate::views::fields::Words;
 use crate::views::form_errors::FormErrors;
+use crate::views::resources::balancer::BalancerForm;
 use crate::views::resources::fields::{ISOLATION, isolation_fields};
 use crate::views::resources::form::{self, AGENT};
 use crate::views::resources::kinds::kind_title;
@@ -33,6 +35,8 @@ pub(super) struct Subject {
     /// The resource exists in the configuration.
     pub(super) exists: bool,
     pub(super) in_tree: bool,
+    /// Of a load balancer: the fields that add or remove lines of its file.
+    pub(super) entered: Entered,
 }
 
 impl Subject {
@@ -40,6 +44,35 @@ impl Subject {
     fn virtual_services(&self) -> Vec<VirtualService> {
         let config = self.attributes.get("config").filter(|_| self.kind == "lvs" && self.exists);
         config.map(|config| ldirectord::parse(config).services).unwrap_or_default()
+    }
+
+    /// With the fields of a load balancer as they were sent.
+    pub(super) fn with_entered(self, fields: &Fields) -> Self {
+        Self { entered: fields.prefixed("lb-").into_iter().collect(), ..self }
+    }
+
+    /// A reference has no file of its own.
+    fn has_entered(&self) -> bool {
+        self.kind == "lvs" && self.reference.is_none() && !self.entered.is_empty()
+    }
+
+    /// The resource to check or save. A form that is shown again gets the original: its fields refer to lines of the
+    /// file as it was.
+    pub(super) fn composed(&self) -> Result<Self, AppError> {
+        let mut composed = self.clone();
+        if self.has_entered() {
+            let config = composed.attributes.entry("config".to_owned()).or_default();
+            *config = virtuals::changed(config, &self.entered)?;
+        }
+        Ok(composed)
+    }
+
+    /// The changes of a form, with the file of a load balancer as it is in this resource.
+    pub(super) fn with_config(&self, mut changes: AttributeChanges) -> AttributeChanges {
+        if self.has_entered() {
+            changes.insert("config".to_owned(), self.attributes.get("config").cloned());
+        }
+        changes
     }
 
     pub(super) fn sketch(&self) -> Sketch<'_> {
@@ -77,6 +110,7 @@ pub(super) async fn page(
         form.older.clear();
         form.extras.clear();
     }
+    let file: Vec<_> = form.fields.extract_if(.., |field| kind == "lvs" && field.name == "config").collect();
     let missing_on = match &agent {
         Some(agent) => {
             app.agent_choices(&known.cluster, AgentClass::Resource).await?.into_iter().find(|one| one.name == *agent)
@@ -111,6 +145,7 @@ pub(super) async fn page(
         delete: None,
         used_by: Vec::new(),
         services: subject.virtual_services(),
+        balancer_form: BalancerForm::new(file, subject.entered.clone()),
         balancer: None,
         tests: None,
         note: mapping::kind(kind).and_then(|row| row.note),
@@ -191,7 +226,7 @@ pub(super) fn chosen_agent(agent: &str) -> Result<Attributes, AppError> {
 /// Adds the prefix `a-` of the form's fields to errors about attributes.
 pub(super) fn at_fields(mut errors: FormErrors) -> FormErrors {
     for (field, _) in &mut errors.0 {
-        if field != "form" && !field.starts_with("a-") && !field.starts_with("action-") {
+        if field != "form" && !["a-", "action-", "lb-"].iter().any(|prefix| field.starts_with(prefix)) {
             *field = format!("a-{field}");
         }
     }
@@ -206,6 +241,10 @@ pub(super) async fn checked(
     subject: &Subject,
     services: &[ServiceName],
 ) -> Result<(FormErrors, Option<CheckedPanel>), PageError> {
+    let subject = match subject.composed() {
+        Ok(subject) => subject,
+        Err(error) => return Ok((form_errors(error)?, None)),
+    };
     let schema = app.resource_schema(&known.cluster, &subject.kind, &subject.attributes).await?;
     let faults = subject.sketch().faults(schema.as_ref());
     let errors = FormErrors(faults.into_iter().map(|fault| (fault.field, fault.text)).collect());

@@ -4,6 +4,7 @@ pub(super) mod balancer;
 mod form;
 mod servers;
 pub(super) mod tree;
+mod virtuals;
 
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;
@@ -156,7 +157,8 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
     let kind = fields.text("kind").to_owned();
     check_kind(&kind)?;
     let actions = sent_actions(&fields).unwrap_or_default();
-    let subject = Subject { kind, attributes: new_attributes(&fields), actions, ..Subject::default() };
+    let subject =
+        Subject { kind, attributes: new_attributes(&fields), actions, ..Subject::default() }.with_entered(&fields);
     if fields.checked("check") {
         let known = known(&app, &who, &cluster.name).await?;
         let (errors, panel) = checked(&app, &known, &subject, &[]).await?;
@@ -164,8 +166,9 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
         return render(&ResourcePage { checked: panel, ..page });
     }
     let result = async {
-        app.check_resource(&cluster, subject.sketch()).await?;
-        let Subject { kind, attributes, actions, .. } = subject.clone();
+        let composed = subject.composed()?;
+        app.check_resource(&cluster, composed.sketch()).await?;
+        let Subject { kind, attributes, actions, .. } = composed;
         let name = mapping::primary_value(&kind, |name| attributes.get(name).map(String::as_str)).unwrap_or_default();
         let message = sentence!("resource {kind}:{name} added", kind, name);
         let edit = Edit::AddResource { kind, attributes, actions: merged_actions(&[], &actions) };
@@ -207,7 +210,7 @@ pub(super) async fn edit(
     let before = stored(&known, &kind, &name)?;
     let changes = servers::changes(&fields, &before)?.unwrap_or_else(|| attribute_changes(&fields));
     let sent = sent_actions(&fields);
-    let after = with_changes(&before, &changes, sent.as_ref());
+    let after = with_changes(&before, &changes, sent.as_ref()).with_entered(&fields);
     let services: Vec<ServiceName> = users(&known, &kind, &name).iter().map(|user| ServiceName::parse(user)).collect();
     if fields.checked("test") {
         let tests = balancer::tested(&app, &known, &after, &services).await?;
@@ -220,9 +223,15 @@ pub(super) async fn edit(
         return render(&ResourcePage { checked: panel, ..page });
     }
     let result = async {
-        app.check_resource(&cluster, after.sketch()).await?;
+        let composed = after.composed()?;
+        app.check_resource(&cluster, composed.sketch()).await?;
         let actions = sent.as_ref().map(|sent| merged_actions(&before.actions, sent));
-        let edit = Edit::SetResource { kind: kind.clone(), name: name.clone(), attributes: changes, actions };
+        let edit = Edit::SetResource {
+            kind: kind.clone(),
+            name: name.clone(),
+            attributes: composed.with_config(changes),
+            actions,
+        };
         let message = sentence!("resource {kind}:{name} changed", kind, name);
         change_used(&app, &who, &cluster, !users(&known, &kind, &name).is_empty(), &fields, &message, |_| {
             Ok(vec![edit.clone()])

@@ -157,6 +157,7 @@ fn sent(fields: &Fields) -> Subject {
         in_tree: true,
         ..Subject::default()
     }
+    .with_entered(fields)
 }
 
 pub(crate) async fn add_resource(
@@ -207,6 +208,7 @@ async fn add(
         Some(shared) => reference(&shared)?,
         None => {
             check_kind(&subject.kind)?;
+            let subject = subject.composed()?;
             app.check_resource(cluster, subject.sketch()).await?;
             ResourceSpec {
                 kind: subject.kind.clone(),
@@ -234,6 +236,7 @@ fn stored(known: &WorkingConf, service: &ServiceName, place: &Place) -> Result<(
         reference: spec.reference.clone(),
         exists: true,
         in_tree: true,
+        ..Subject::default()
     };
     Ok((spec, subject))
 }
@@ -292,7 +295,7 @@ pub(crate) async fn edit_resource(
     let changes = servers::changes(&fields, &before)?;
     let changes = changes.unwrap_or_else(|| sent_changes(&fields, before.reference.is_some()));
     let actions = sent_actions(&fields);
-    let after = with_changes(&before, &changes, actions.as_ref());
+    let after = with_changes(&before, &changes, actions.as_ref()).with_entered(&fields);
     let about = (&name, &place, tree::identity(&spec));
     if fields.checked("test") {
         let tests = balancer::tested(&app, &known, &after, std::slice::from_ref(&name)).await?;
@@ -305,10 +308,11 @@ pub(crate) async fn edit_resource(
         return render(&ResourcePage { checked: panel, ..page });
     }
     let result = async {
-        app.check_resource(&cluster, after.sketch()).await?;
+        let composed = after.composed()?;
+        app.check_resource(&cluster, composed.sketch()).await?;
         let actions = actions.as_ref().map(|sent| merged_actions(&before.actions, sent));
         let message = sentence!("resource of {name} changed", name);
-        let set = TreeChange::Set { place: place.clone(), attributes: changes, actions };
+        let set = TreeChange::Set { place: place.clone(), attributes: composed.with_config(changes), actions };
         change(&app, &who, &cluster, (&name, &place), &fields, &message, set).await
     };
     let to = service_address(&cluster, name.as_str());

@@ -107,6 +107,11 @@ async fn service_page(
     let events = app.repo.events(known.cluster.id, &filter, EVENTS).await?;
     let incidents = app.incidents_of(&known.cluster, &events).await?;
     let panels = format!("head,service,states,events&service={}", part(name.as_str()));
+    let balancer = super::resources::balancer::balancer_card(app, &known, &name).await?;
+    let panels = match &balancer {
+        Some(balancer) => format!("balancer,{panels}&balancer={}", part(&balancer.name)),
+        None => panels,
+    };
     let newest = known_conf(app, &known.cluster).await?;
     let now = States::new(&snapshot, newest.as_deref(), &name);
     Ok(ServicePage {
@@ -120,6 +125,7 @@ async fn service_page(
         root: service_address(&known.cluster, name.as_str()),
         name: name.into(),
         entered: Vec::new(),
+        balancer,
         errors,
     })
 }

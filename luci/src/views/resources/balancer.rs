@@ -1,15 +1,19 @@
 //! The kernel state of a load balancer's real servers, as fragments of their settings table, and the results of
 //! on-demand checks.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
 use management::balancer::{
     Live, LiveServer, NetworkFacts, Requirement, RequirementState, TestedServer, Use, checklist,
 };
+use shared::conf::ldirectord::VirtualService;
 
 use super::ResourcePage;
 use crate::app::balancers::{NodeTest, Running};
 use crate::language::filters;
 use crate::views::badge::{Badge, Kind, UNKNOWN};
+use crate::views::fields::Field;
 
 /// Where the load balancer runs, and virtual services without a server.
 #[derive(Debug, Template)]
@@ -53,6 +57,64 @@ impl BalancerNow {
         let mut lines: Vec<u32> = self.live.servers.iter().map(|server| server.line).collect();
         lines.dedup();
         lines
+    }
+}
+
+/// The real servers on the page of their service.
+#[derive(Debug, Template)]
+#[template(path = "resources/balancer_card.html")]
+pub struct BalancerCard {
+    /// The name of the resource.
+    pub name: String,
+    pub now: BalancerNow,
+    pub services: Vec<VirtualService>,
+}
+
+/// The forwarding methods with their titles.
+const METHODS: [(&str, &str); 3] =
+    [("masq", "NAT (masq)"), ("gate", "Direct routing (gate)"), ("ipip", "Tunnel (ipip)")];
+
+/// The schedulers that the form offers; the file can name any other.
+pub const SCHEDULERS: [(&str, &str); 3] =
+    [("wlc", "the least busy server"), ("wrr", "each server in turn"), ("sh", "the same server per client")];
+
+/// The parts of a resource's form that only a load balancer has.
+#[derive(Debug)]
+pub struct BalancerForm {
+    /// The field with the text of `ldirectord.cf`; empty for other resources.
+    pub file: Vec<Field>,
+    /// The sent values, by the names of their fields after `lb-`.
+    entered: BTreeMap<String, String>,
+}
+
+impl BalancerForm {
+    pub fn new(file: Vec<Field>, entered: BTreeMap<String, String>) -> Self {
+        Self { file, entered }
+    }
+
+    pub fn of(&self, name: &str) -> &str {
+        self.entered.get(name).map_or("", String::as_str)
+    }
+
+    /// The new servers of the virtual service in this line.
+    pub fn added(&self, line: &u32) -> &str {
+        self.of(&format!("add-{line}"))
+    }
+
+    pub fn removes(&self, line: &u32) -> bool {
+        self.entered.contains_key(&format!("remove-{line}"))
+    }
+
+    pub fn has_file(&self) -> bool {
+        self.file.iter().any(|field| !field.value.is_empty())
+    }
+
+    pub fn methods(&self) -> Vec<(&'static str, &'static str, bool)> {
+        METHODS.map(|(name, title)| (name, title, name == self.of("method"))).into()
+    }
+
+    pub fn schedulers(&self) -> Vec<(&'static str, &'static str, bool)> {
+        SCHEDULERS.map(|(name, title)| (name, title, name == self.of("scheduler"))).into()
     }
 }
 
@@ -107,8 +169,7 @@ impl ResourcePage {
     /// The network requirements under the title of each forwarding method.
     pub(super) fn checklist(&self) -> Vec<(&'static str, Vec<(Badge, Requirement)>)> {
         let all = checklist(&self.services, self.tests.as_ref().map(|tests| &tests.network));
-        let titles = [("masq", "NAT (masq)"), ("gate", "Direct routing (gate)"), ("ipip", "Tunnel (ipip)")];
-        let sections = titles.into_iter().map(|(method, title)| {
+        let sections = METHODS.into_iter().map(|(method, title)| {
             let items = all.iter().filter(|item| item.method == method);
             (title, items.map(|item| (requirement_badge(item.state), item.clone())).collect::<Vec<_>>())
         });

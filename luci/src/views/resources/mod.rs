@@ -20,7 +20,7 @@ use super::head::HeadPanel;
 use super::thing_line::ThingLine;
 use crate::app::resources::{AgentWords, Verdict};
 use crate::language::filters;
-use balancer::{BalancerNow, TestPanel};
+use balancer::{BalancerForm, BalancerNow, TestPanel};
 use form::ActionRow;
 
 #[derive(Debug, Template)]
@@ -117,6 +117,7 @@ pub struct ResourcePage {
     pub used_by: Vec<String>,
     /// Virtual services of a load balancer.
     pub services: Vec<VirtualService>,
+    pub balancer_form: BalancerForm,
     /// The kernel's state of the balancer's servers; `None` if no service uses it.
     pub balancer: Option<BalancerNow>,
     /// Checks of its servers, if requested.

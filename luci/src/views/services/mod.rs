@@ -244,6 +244,7 @@ pub struct ServicePage {
     /// `None` if the service is not in the configuration.
     pub form: Option<ServiceForm>,
     pub tree: Vec<ResourceNode>,
+    pub balancer: Option<super::resources::balancer::BalancerCard>,
     /// Entered values that were not saved: attribute and value.
     pub entered: Vec<(&'static str, String)>,
     pub base: String,

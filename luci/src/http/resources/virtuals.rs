@@ -1,0 +1,170 @@
+//! The fields that add a virtual service or real servers to a load balancer, or remove a server. They add and remove
+//! whole lines of `ldirectord.cf`; every other line stays as it is.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use shared::conf::ldirectord::{METHODS, VirtualService, parse};
+use shared::sentence;
+
+use crate::app::AppError;
+use crate::views::resources::balancer::SCHEDULERS;
+
+/// The fields of the form, by their names after `lb-`.
+pub(super) type Entered = BTreeMap<String, String>;
+
+/// Maximum number of real servers in one field.
+const SERVERS_MAX: usize = 256;
+
+/// The file with the entered changes.
+pub(super) fn changed(config: &str, entered: &Entered) -> Result<String, AppError> {
+    let mut added: BTreeMap<u32, Vec<String>> = BTreeMap::new();
+    for service in parse(config).services {
+        added.insert(service.servers.last().map_or(service.line, |last| last.line), more_servers(&service, entered)?);
+    }
+    let mut lines = Vec::new();
+    for (number, line) in (1_u32..).zip(config.lines()) {
+        if !entered.contains_key(&format!("remove-{number}")) {
+            lines.push(line.to_owned());
+        }
+        lines.extend(added.remove(&number).unwrap_or_default());
+    }
+    if lines.is_empty() || ["address", "servers"].iter().any(|name| !text(entered, name).is_empty()) {
+        lines.extend(new_service(entered)?);
+    }
+    let is_same = lines.iter().map(String::as_str).eq(config.lines());
+    Ok(if is_same { config.to_owned() } else { lines.join("\n") + "\n" })
+}
+
+fn text<'e>(entered: &'e Entered, name: &str) -> &'e str {
+    entered.get(name).map_or("", |text| text.trim().trim_matches(['"', '\'']))
+}
+
+/// New servers get the port of the service and the forwarding method of its other servers.
+fn more_servers(service: &VirtualService, entered: &Entered) -> Result<Vec<String>, AppError> {
+    let port = service.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+    let method = service.servers.first().map_or("masq", |server| server.method.as_str());
+    let servers = addresses(entered, &format!("add-{}", service.line), port)?;
+    Ok(servers.into_iter().map(|server| real(server, method)).collect())
+}
+
+fn new_service(entered: &Entered) -> Result<Vec<String>, AppError> {
+    let address: SocketAddr = text(entered, "address").parse().map_err(|_| {
+        AppError::field("lb-address", "enter the IP address and the port that clients use, such as 192.0.2.80:80")
+    })?;
+    let servers = addresses(entered, "servers", Some(address.port()))?;
+    if servers.is_empty() {
+        return Err(AppError::field("lb-servers", "enter the IP address of at least one real server"));
+    }
+    if let Some(server) = servers.iter().find(|server| server.is_ipv6() != address.is_ipv6()) {
+        let text = sentence!("{server} and the virtual service must both use IPv4 or both IPv6", server = server.ip());
+        return Err(AppError::field("lb-servers", text));
+    }
+    let method = METHODS.into_iter().find(|method| *method == text(entered, "method")).unwrap_or("masq");
+    let scheduler = SCHEDULERS.iter().map(|(name, _)| *name).find(|name| *name == text(entered, "scheduler"));
+    let mut lines = vec![format!("virtual{}={address}", family(address))];
+    lines.extend(servers.into_iter().map(|server| real(server, method)));
+    let mut settings = vec!["protocol=tcp".to_owned(), format!("scheduler={}", scheduler.unwrap_or("wlc"))];
+    settings.extend(check(text(entered, "path"), address.port())?);
+    lines.extend(settings.iter().map(|setting| indented(setting)));
+    Ok(lines)
+}
+
+/// The settings of the health check.
+fn check(path: &str, port: u16) -> Result<Vec<String>, AppError> {
+    if path.is_empty() {
+        return Ok(vec!["checktype=connect".to_owned()]);
+    }
+    // ldirectord ends a line at `#`, even inside quotes.
+    if path.contains("://") || path.contains(|letter: char| !letter.is_ascii_graphic() || matches!(letter, '"' | '#')) {
+        return Err(AppError::field("lb-path", "enter only the path of the page, such as /health"));
+    }
+    let service = if port == 443 { "service=https" } else { "service=http" };
+    Ok(vec!["checktype=negotiate".to_owned(), service.to_owned(), format!("request=\"{path}\"")])
+}
+
+/// The addresses in a field, separated by blanks, commas or semicolons.
+fn addresses(entered: &Entered, name: &str, port: Option<u16>) -> Result<Vec<SocketAddr>, AppError> {
+    let field = format!("lb-{name}");
+    let words = text(entered, name).split(|letter: char| letter.is_whitespace() || matches!(letter, ',' | ';'));
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+    if words.len() > SERVERS_MAX {
+        return Err(AppError::field(field, sentence!("enter at most {limit} servers at once", limit = SERVERS_MAX)));
+    }
+    let read = |word: &str| {
+        let with_port = || Some(SocketAddr::new(word.parse::<IpAddr>().ok()?, port?));
+        word.parse::<SocketAddr>().ok().or_else(with_port).ok_or_else(|| {
+            let word = shared::conf::finding::short(word);
+            AppError::field(field.as_str(), sentence!("{word} is not an address such as 10.0.0.11:80", word))
+        })
+    };
+    words.into_iter().map(read).collect()
+}
+
+fn real(server: SocketAddr, method: &str) -> String {
+    indented(&[format!("real{}={server}", family(server)), method.to_owned()].join(" "))
+}
+
+fn indented(setting: &str) -> String {
+    " ".repeat(4) + setting
+}
+
+/// The ending of `virtual` and `real` for this kind of address.
+fn family(address: SocketAddr) -> &'static str {
+    if address.is_ipv6() { "6" } else { "" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entered(config: &str, fields: &[(&str, &str)]) -> Result<String, String> {
+        let fields: Entered = fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let config = changed(config, &fields).map_err(|error| error.text().to_string())?;
+        assert_eq!(parse(&config).faults, []);
+        Ok(config)
+    }
+
+    #[test]
+    fn fields_become_a_virtual_service() {
+        let fields = [
+            ("address", " 192.0.2.80:443 "),
+            ("servers", "10.0.0.11,\r\n10.0.0.12:8443"),
+            ("path", "/ok"),
+            ("method", "gate"),
+        ];
+        let expected = "virtual=192.0.2.80:443\n    real=10.0.0.11:443 gate\n    real=10.0.0.12:8443 gate\n    \
+            protocol=tcp\n    scheduler=wlc\n    checktype=negotiate\n    service=https\n    request=\"/ok\"\n";
+        assert_eq!(entered("", &fields).unwrap(), expected);
+        let second = entered(expected, &[("address", "[2001:db8::1]:25"), ("servers", "2001:db8::2")]).unwrap();
+        assert!(second.starts_with(expected) && second.contains("real6=[2001:db8::2]:25 masq"), "{second}");
+        assert_eq!(parse(&second).services.len(), 2);
+    }
+
+    #[test]
+    fn servers_are_added_and_removed_among_untouched_lines() {
+        let config =
+            "# shop\nvirtual=192.0.2.80:80\n\treal=10.0.0.11:80 gate 5\n\treal=10.0.0.12:80 gate\n\tpersistent=60";
+        assert_eq!(entered(config, &[("add-2", ""), ("method", "masq")]).unwrap(), config);
+        assert_eq!(
+            entered(config, &[("remove-4", "on"), ("add-2", "10.0.0.13")]).unwrap(),
+            "# shop\nvirtual=192.0.2.80:80\n\treal=10.0.0.11:80 gate 5\n    real=10.0.0.13:80 gate\n\tpersistent=60\n"
+        );
+    }
+
+    #[test]
+    fn mistakes_name_their_cause() {
+        let valid = [("address", "192.0.2.80:80"), ("servers", "10.0.0.11")];
+        for (field, cause) in [
+            (("address", "192.0.2.80"), "and the port"),
+            (("servers", ""), "at least one"),
+            (("servers", "10.0.0.11 10.0.0.300"), "10.0.0.300 is not an address"),
+            (("servers", "2001:db8::2"), "both use IPv4"),
+            (("path", "/a\"\nexecute=x"), "only the path"),
+            (("path", "http://shop/ok"), "only the path"),
+        ] {
+            let error = entered("", &[&valid[..], &[field]].concat()).unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+}
