@@ -1,4 +1,4 @@
-//! How long services were up. An unplanned downtime is an outage as `incidents` computes it; any other time in which a
+//! How long services were up. An unplanned downtime is an outage as `incidents` records it; any other time in which a
 //! service did not run is planned; time that luci did not observe is unknown and counts as neither up nor down. `app`
 //! stores the result, because it outlives the events. Pure functions.
 
@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use shared::status::{ClusterStatus, ServiceStatus};
 use shared::text::ServiceState;
 
-use crate::incidents::Incident;
+use crate::incidents::{Incident, Outage, Span};
 use crate::repo::availability::{Changes, Downtime, Followed, Kind};
 use crate::repo::events::Event;
 
@@ -132,8 +132,8 @@ fn follow(known: Known<'_>, followed: &[Followed]) -> Changes {
 fn downtimes(known: Known<'_>, followed: &[Followed]) -> Vec<Downtime> {
     let row =
         |service: &str, kind, from_at, until_at| Downtime { service: service.to_owned(), kind, from_at, until_at };
-    let outages = known.incidents.iter().flat_map(|incident| &incident.outages);
-    let mut found: Vec<Downtime> = outages.map(|one| row(&one.service, Kind::Unplanned, one.from, one.until)).collect();
+    let all = || known.incidents.iter().flat_map(|incident| &incident.outages);
+    let mut found: Vec<Downtime> = all().map(|one| row(&one.service, Kind::Unplanned, one.from, one.until)).collect();
     for service in &known.status.services {
         let name = service.name.as_str();
         let changed = service.last_transition.map(ms);
@@ -153,11 +153,10 @@ fn downtimes(known: Known<'_>, followed: &[Followed]) -> Vec<Downtime> {
             }
             _ => {}
         }
-        let outages: Vec<(i64, i64)> = found
-            .iter()
-            .filter(|one| one.service == name)
-            .map(|one| (one.from_at, one.until_at.unwrap_or(i64::MAX)))
-            .collect();
+        // Where client checks shortened an outage, the rest is no planned work: clients were served.
+        let spans = |one: &Outage| [Some(Span { from: one.from, until: one.until }), one.reported];
+        let spans = all().filter(|one| one.service == name).flat_map(spans).flatten();
+        let outages: Vec<(i64, i64)> = spans.map(|span| (span.from, span.until.unwrap_or(i64::MAX))).collect();
         let planned = off.into_iter().flat_map(|(from, until)| without(from, until, &outages));
         found.extend(planned.map(|(from, until)| row(name, Kind::Planned, from, until)));
         if let Some(from) = older.filter(|_| outages.iter().all(|(_, until)| *until < i64::MAX)) {

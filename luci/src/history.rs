@@ -40,7 +40,10 @@ async fn follow(app: &App, cluster: &Cluster) -> Result<(), AppError> {
     if app.watchers.snapshot_or_unknown(cluster).records.findings.iter().any(|(finding, _)| finding.is_of_device()) {
         app.check_requested.notify_one();
     }
-    app.record_downtimes(cluster).await?;
+    // Read first, so that no event is mistaken for planned work because its incident is not recorded yet.
+    let events = app.latest_events(cluster).await?;
+    app.record_incidents(cluster).await?;
+    app.record_downtimes(cluster, &events).await?;
     app.notice_incidents(cluster).await
 }
 

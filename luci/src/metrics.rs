@@ -67,7 +67,7 @@ impl Observed<'_> {
         configured.chain(reported.map(|service| (service.name.as_str(), Some(service)))).collect()
     }
 
-    /// The latest outage of a service in the stored events.
+    /// The latest outage of a service among the recent incidents.
     fn outage(&self, service: &str) -> Option<&Outage> {
         self.incidents.iter().flat_map(|incident| &incident.outages).find(|outage| outage.service == service)
     }

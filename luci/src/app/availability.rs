@@ -5,10 +5,11 @@ use crate::availability::{Known, Record, changes};
 use crate::clock;
 use crate::repo::availability::{Changes, DOWNTIMES_MAX, Followed};
 use crate::repo::clusters::Cluster;
+use crate::repo::events::Event;
 
 impl App {
-    /// Stores the known downtimes of a cluster.
-    pub(crate) async fn record_downtimes(&self, cluster: &Cluster) -> Result<(), AppError> {
+    /// Stores the known downtimes of a cluster. `events`: the latest, newest first.
+    pub(crate) async fn record_downtimes(&self, cluster: &Cluster, events: &[Event]) -> Result<(), AppError> {
         let Some(snapshot) = self.watchers.snapshot(cluster.id) else { return Ok(()) };
         let Some(at) = snapshot.status_at else { return Ok(()) };
         let followed = self.repo.followed(cluster.id).await?;
@@ -21,11 +22,13 @@ impl App {
             }
             return Ok(());
         };
-        let events = self.latest_events(cluster).await?;
-        let incidents = self.recent_incidents(cluster).await?;
-        let known = Known { status, at, events: &events, incidents: &incidents };
         // Older downtimes no longer change unless they are ongoing.
         let since = events.last().map_or(i64::MAX, |event| event.at);
+        let mut incidents = self.recent_incidents(cluster).await?;
+        for incident in &mut incidents {
+            incident.outages.retain(|outage| outage.until.is_none_or(|until| until > since));
+        }
+        let known = Known { status, at, events, incidents: &incidents };
         let stored = self.repo.downtimes(cluster.id, since).await?;
         let changes = changes(known, &followed, &stored);
         if !changes.is_empty() {

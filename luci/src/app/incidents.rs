@@ -1,96 +1,168 @@
-//! Incidents of a cluster for pages and metrics: loads the events that they are computed from.
+//! Records the incidents of a cluster, and reads them for pages, metrics and notifications. Only `history` records.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use super::{App, AppError};
 use crate::clock;
 use crate::ids::ClusterId;
-use crate::incidents::{Incident, KINDS, Timing, incidents};
+use crate::incidents::{BATCH, Found, Incident, Progress, Timing};
 use crate::repo::clusters::Cluster;
+use crate::repo::event_kinds;
 use crate::repo::events::Event;
+use crate::repo::incidents::{IncidentChanges, StoredIncident};
 
-/// Maximum number of events searched for incidents: a few days' worth on a busy cluster.
+/// Number of the latest events: a few days' worth on a busy cluster.
 const EVENTS_MAX: usize = 600;
-/// How far to look ahead to complete an incident that a page of older events shows only in part.
-const AFTER_MS: i64 = 6 * 3600 * 1000;
+/// Enough for those events, because an incident that is over has at least two.
+const RECENT_MAX: i64 = 400;
+/// An incident is recent for at least this long.
+const RECENT_MS: i64 = 24 * 3600 * 1000;
+/// Rounds of one pass: more batches than a cluster can have.
+const ROUNDS_MAX: usize = 1_000;
 
-/// The latest events of each cluster with the highest event ID at that time, because every open page needs them.
+/// The latest events and incidents of each cluster, because every open page needs them.
 #[derive(Debug, Default)]
-pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Arc<tokio::sync::Mutex<Latest>>>>);
+pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Arc<Recent>>>);
 
-/// The highest event ID, and the events. Empty for a cluster without events.
-type Latest = (i64, Arc<Vec<Event>>);
+#[derive(Debug, Default)]
+struct Recent {
+    /// The highest event ID, and the events. Empty for a cluster without events.
+    events: tokio::sync::Mutex<(i64, Arc<Vec<Event>>)>,
+    /// `None` after a change.
+    incidents: tokio::sync::Mutex<Option<Vec<Incident>>>,
+}
 
 impl RecentEvents {
-    fn of(&self, cluster: ClusterId) -> Arc<tokio::sync::Mutex<Latest>> {
+    fn of(&self, cluster: ClusterId) -> Arc<Recent> {
         let mut all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         Arc::clone(all.entry(cluster).or_default())
     }
 }
 
 impl App {
-    /// The latest incidents, newest first.
+    /// The incidents of the latest events and of the last day, newest first.
     pub async fn recent_incidents(&self, cluster: &Cluster) -> Result<Vec<Incident>, AppError> {
-        let events = self.latest_events(cluster).await?;
-        Ok(self.incidents_in(cluster, &events))
-    }
-
-    /// The incidents to which these events can belong, newest first. They do not depend on how the events were
-    /// selected.
-    pub async fn incidents_of(&self, cluster: &Cluster, shown: &[Event]) -> Result<Vec<Incident>, AppError> {
-        let mut events = self.latest_events(cluster).await?;
-        let complete = events.len() < EVENTS_MAX;
-        let known_since = events.last().map_or(i64::MAX, |event| event.at);
-        if let (false, Some(newest)) = (complete, shown.iter().map(|event| event.at).max())
-            && shown.iter().any(|event| event.at <= known_since)
-        {
-            let until = newest.saturating_add(AFTER_MS);
-            events = Arc::new(self.timed_events(cluster, until).await?);
+        let (recent, now) = (self.recent_events.of(cluster.id), clock::now_ms());
+        let mut cached = recent.incidents.lock().await;
+        if cached.is_none() {
+            let oldest = self.latest_events(cluster).await?.last().map_or(now, |event| event.at);
+            let since = oldest.min(now - RECENT_MS);
+            *cached = Some(parsed(&self.repo.incidents_since(cluster.id, since, RECENT_MAX).await?));
         }
-        Ok(self.incidents_in(cluster, &events))
+        Ok(as_of(cached.clone().unwrap_or_default(), now))
     }
 
-    /// The latest events that incidents are computed from, newest first.
+    /// The incidents that lasted until `since` or longer, newest first.
+    pub async fn incidents_since(&self, cluster: &Cluster, since: i64, most: i64) -> Result<Vec<Incident>, AppError> {
+        Ok(as_of(parsed(&self.repo.incidents_since(cluster.id, since, most).await?), clock::now_ms()))
+    }
+
+    /// The incidents to which these events can belong, newest first.
+    pub async fn incidents_of(&self, cluster: &Cluster, shown: &[Event]) -> Result<Vec<Incident>, AppError> {
+        let ids: Vec<i64> = shown.iter().map(|event| event.id).collect();
+        Ok(as_of(parsed(&self.repo.incidents_around(cluster.id, &ids).await?), clock::now_ms()))
+    }
+
+    /// The latest events that tell of outages, newest first.
     pub async fn latest_events(&self, cluster: &Cluster) -> Result<Arc<Vec<Event>>, AppError> {
         // After an event, all open pages ask at once. One of them searches, and the others wait for its result.
-        let latest = self.recent_events.of(cluster.id);
-        let mut latest = latest.lock().await;
+        let recent = self.recent_events.of(cluster.id);
+        let mut latest = recent.events.lock().await;
         let newest = self.repo.last_event(cluster.id).await?;
         if latest.0 != newest {
-            *latest = (newest, Arc::new(self.timed_events(cluster, i64::MAX).await?));
+            let kinds: Vec<&str> = event_kinds::of_outages().collect();
+            *latest = (newest, Arc::new(self.repo.events_until(cluster.id, &kinds, i64::MAX, EVENTS_MAX).await?));
         }
         Ok(Arc::clone(&latest.1))
     }
 
-    /// Reads events, newest first. A lost node gets the timeouts of the configuration of its time when it is first
-    /// read, which `history` does at once. They are stored, so that no later change alters the outage.
-    async fn timed_events(&self, cluster: &Cluster, until: i64) -> Result<Vec<Event>, AppError> {
-        let mut events = self.repo.events_until(cluster.id, KINDS, until, EVENTS_MAX).await?;
+    /// Brings the stored incidents up to date. The first pass converts the events of earlier releases.
+    pub(crate) async fn record_incidents(&self, cluster: &Cluster) -> Result<(), AppError> {
+        // Events are stored before the status that follows from them, so this status is not ahead of the events.
+        let snapshot = self.watchers.snapshot_or_unknown(cluster);
+        // If the progress is unreadable, all events are read again. That changes no settled incident.
+        let stored = self.repo.incident_progress(cluster.id).await?;
+        let mut progress: Progress = serde_json::from_str(&stored).unwrap_or_default();
+        for _ in 0..ROUNDS_MAX {
+            let mut events = self.repo.events_after(cluster.id, progress.last_event(), BATCH).await?;
+            self.add_timing(cluster, &mut events).await?;
+            let before = progress.clone();
+            let found = progress.advance(&events, snapshot.live(), clock::now_ms());
+            let is_done = events.len() < BATCH && found.events.is_empty();
+            self.store_found(cluster, found, (progress != before).then_some(&progress)).await?;
+            if is_done {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn store_found(&self, cluster: &Cluster, found: Found, progress: Option<&Progress>) -> Result<(), AppError> {
+        let rows =
+            found.settled.iter().map(|one| row(one, true)).chain(found.provisional.iter().map(|one| row(one, false)));
+        let mut put = rows.collect::<Result<Vec<_>, _>>()?;
+        let old = self.repo.unsettled_incidents(cluster.id).await?;
+        let gone: Vec<i64> = old.iter().map(|one| one.id).filter(|id| put.iter().all(|new| new.id != *id)).collect();
+        put.retain(|new| !old.contains(new));
+        let is_news = !gone.is_empty() || !put.is_empty() || !found.events.is_empty();
+        let changes = IncidentChanges { progress: progress.map(json).transpose()?, gone, put, events: found.events };
+        if is_news || changes.progress.is_some() {
+            self.repo.change_incidents(cluster.id, &changes).await?;
+        }
+        if is_news {
+            let recent = self.recent_events.of(cluster.id);
+            *recent.incidents.lock().await = None;
+            self.touch(cluster.id);
+        }
+        Ok(())
+    }
+
+    /// Gives each lost node the timeouts of the configuration of its time. They are stored with the event, because it
+    /// is read again until its incident is settled.
+    async fn add_timing(&self, cluster: &Cluster, events: &mut [Event]) -> Result<(), AppError> {
         let is_untimed = |event: &Event| event.kind == "node-lost" && event.data.timing.is_none();
         if !events.iter().any(is_untimed) {
-            return Ok(events);
+            return Ok(());
         }
         let digests = self.repo.digests(cluster.id).await?;
-        for event in &mut events {
+        for event in events {
             // An event can be older than the first version that luci has.
             let version = digests.iter().find(|(at, _)| *at <= event.at).or(digests.last());
             if let Some((_, digest)) = version.filter(|_| is_untimed(event))
                 && let Some(conf) = self.conf_with(cluster.id, digest).await?
             {
                 event.data.timing = Some(Timing::of(&conf));
-                // Pages must work on a full disk, too; the next read tries again.
-                if let Err(error) = self.repo.set_event_data(event.id, &event.data).await {
-                    tracing::warn!(error = shared::chain(&error), "cannot store the timeouts of an outage");
-                }
+                self.repo.set_event_data(event.id, &event.data).await?;
             }
         }
-        Ok(events)
+        Ok(())
     }
+}
 
-    fn incidents_in(&self, cluster: &Cluster, events: &[Event]) -> Vec<Incident> {
-        let snapshot = self.watchers.snapshot(cluster.id);
-        let live = snapshot.as_ref().and_then(|snapshot| snapshot.live());
-        incidents(events, Timing::default(), live, clock::now_ms())
-    }
+fn json<T: serde::Serialize>(value: &T) -> Result<String, AppError> {
+    serde_json::to_string(value).map_err(|error| AppError::Internal(format!("cannot store an incident: {error}")))
+}
+
+fn row(incident: &Incident, settled: bool) -> Result<StoredIncident, AppError> {
+    let until_at = incident.until.unwrap_or(i64::MAX);
+    Ok(StoredIncident {
+        id: incident.id(),
+        last_event: incident.last_event(),
+        until_at,
+        settled,
+        data: json(incident)?,
+    })
+}
+
+/// Newest first. An unreadable incident comes from a later release; its events remain.
+fn parsed(rows: &[String]) -> Vec<Incident> {
+    let mut incidents: Vec<Incident> = rows.iter().filter_map(|row| serde_json::from_str(row).ok()).collect();
+    incidents.sort_by_key(|incident| Reverse((incident.from, incident.id())));
+    incidents
+}
+
+fn as_of(incidents: Vec<Incident>, now: i64) -> Vec<Incident> {
+    incidents.into_iter().map(|incident| incident.as_of(now)).collect()
 }

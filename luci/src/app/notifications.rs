@@ -224,6 +224,8 @@ impl App {
         let now = clock::now_ms();
         let mut incidents = self.recent_incidents(cluster).await?;
         incidents.retain(|incident| incident.until.is_none_or(|until| now - until < NEWS_MS));
+        // A failing client check is a problem, which has its own messages.
+        incidents.retain(|incident| !incident.is_only_of_clients());
         let Some(first) = incidents.iter().map(Incident::id).min() else { return Ok(()) };
         let written: Written = self.repo.noticed(&cluster.name, first).await?.into_iter().collect();
         let work = self.repo.planned_work(cluster.id).await?;

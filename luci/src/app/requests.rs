@@ -28,6 +28,27 @@ const FOLLOW_MS: i64 = 3600 * 1000;
 /// Delay between two rounds of querying the members.
 const ROUND: Duration = Duration::from_secs(2);
 
+/// How a request ended. The cluster reports a success if the service runs, even if it failed on the requested node.
+fn result(command: &Command, outcome: &shared::status::Outcome) -> (RequestState, Text) {
+    let wanted = match command {
+        Command::Relocate { to: node, .. } | Command::Enable { on: node, .. } => node.as_ref(),
+        _ => None,
+    };
+    let missed = wanted.filter(|&node| !outcome.text.is_empty() && outcome.owner.as_ref() != Some(node));
+    let (state, mut text) = match (outcome.code.exit_status(), missed) {
+        (0, None) => (RequestState::Done, Text::from(outcome.code.text())),
+        (0, Some(node)) => (RequestState::Failed, sentence!("Failed to start on {node}", node).into()),
+        _ => (RequestState::Failed, outcome.code.text().into()),
+    };
+    if let Some(owner) = &outcome.owner {
+        text = sentence!("{result}; running on {owner}", result = text, owner).into();
+    }
+    if !outcome.text.is_empty() && outcome.text != outcome.code.text() {
+        text = sentence!("{subject}: {detail}", subject = text, detail = outcome.text).into();
+    }
+    (state, text)
+}
+
 impl App {
     /// Sends a request to the cluster. Returns the stored request, which is updated until it finishes.
     pub async fn request(&self, who: &Who, cluster: &Cluster, command: Command) -> Result<StoredRequest, AppError> {
@@ -156,17 +177,7 @@ impl App {
             for ricci in members {
                 match ricci.outcome(&request.id).await {
                     Ok(Some(outcome)) => {
-                        let state = match outcome.code.exit_status() {
-                            0 => RequestState::Done,
-                            _ => RequestState::Failed,
-                        };
-                        let mut text = Text::from(outcome.code.text());
-                        if let Some(owner) = &outcome.owner {
-                            text = sentence!("{result}; running on {owner}", result = text, owner).into();
-                        }
-                        if !outcome.text.is_empty() && outcome.text != outcome.code.text() {
-                            text = sentence!("{subject}: {detail}", subject = text, detail = outcome.text).into();
-                        }
+                        let (state, text) = result(&request.command, &outcome);
                         return self.end(request, state, &text).await;
                     }
                     Ok(None) => break,

@@ -27,7 +27,9 @@ impl Subject<'_> {
         match (incident.outages.is_empty(), incident.until) {
             (true, None) => lines.push(format!("{title} {} ago. No service is down.", seconds(now - incident.from))),
             (true, Some(_)) => lines.push(format!("{title}. No service was down.")),
-            (false, _) => lines.extend(causes(incident).iter().map(|cause| format!("Cause: {cause}."))),
+            (false, _) => {
+                lines.extend(causes(incident).iter().map(|cause| format!("Cause: {}.", cause.trim_end_matches('.'))))
+            }
         }
         lines.push(String::new());
         lines.extend(self.advice(incident, problems));
@@ -99,7 +101,7 @@ fn causes(incident: &Incident) -> Vec<String> {
         "" => "The cluster lost quorum".to_owned(),
         node => format!("{node} stopped responding"),
     });
-    losses.chain(incident.outages.iter().filter_map(|outage| outage.failure.clone())).collect()
+    losses.chain(incident.outages.iter().filter_map(|outage| outage.failure.clone().map(String::from))).collect()
 }
 
 fn outage_line(outage: &Outage, status: &ClusterStatus, now: i64) -> String {

@@ -11,7 +11,7 @@ use super::db::{Pool, Query, Tx};
 use super::{Repo, RepoError, Result};
 
 /// The tables to copy, referenced tables first. Sessions and one-time links are omitted: a move invalidates them.
-const TABLES: [&str; 30] = [
+const TABLES: [&str; 32] = [
     "users",
     "clusters",
     "nodes",
@@ -35,6 +35,8 @@ const TABLES: [&str; 30] = [
     "known_addresses",
     "followed",
     "downtimes",
+    "incidents",
+    "incident_progress",
     "channels",
     "notices",
     "planned_work",

@@ -72,6 +72,9 @@ pub struct EventData {
     /// Of a lost node: the timeouts that were configured at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timing: Option<Timing>,
+    /// Of a service that stopped serving clients: when a client check last passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_answer: Option<i64>,
 }
 
 /// Times from cluster.conf that the members do not report.
@@ -285,8 +288,11 @@ impl Repo {
                 told.add(known);
                 continue;
             }
-            let data =
-                EventData { sentence: fact.text.sentence().cloned(), because: fact.reason.clone(), timing: None };
+            let data = EventData {
+                sentence: fact.text.sentence().cloned(),
+                because: fact.reason.clone(),
+                ..EventData::default()
+            };
             let (id,): (i64,) = self
                 .query_as(
                     "INSERT INTO events (cluster_id, at, subject_kind, subject, severity, kind, text, reason, data)

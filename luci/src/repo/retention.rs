@@ -1,5 +1,5 @@
-//! Deletes old data to bound the database size: events, finished requests and tasks, and superseded versions. Only
-//! `audit_files` deletes audit entries.
+//! Deletes old data to bound the database size: events, incidents, finished requests and tasks, and superseded
+//! versions. Only `audit_files` deletes audit entries.
 
 use super::{Repo, Result};
 use crate::ids::ClusterId;
@@ -57,6 +57,7 @@ impl Repo {
                 }
             }
         }
+        removed += self.remove_older_incidents(cluster, before).await?;
         Ok(removed + self.remove_older_versions(cluster, before).await?)
     }
 

@@ -2,51 +2,16 @@
 
 use shared::conf::model::Conf;
 
+use crate::repo::event_kinds::{self, Kinds};
 use crate::repo::events::EventFilter;
 
 /// Filter groups and their event kinds in the database.
-pub const GROUPS: &[(&str, &str, &[&str])] = &[
-    (
-        "membership",
-        "Membership and quorum",
-        &[
-            "cluster-formed",
-            "quorum-lost",
-            "quorum-regained",
-            "coordinator-changed",
-            "node-joined",
-            "node-left",
-            "node-lost",
-            "node-forgiven",
-            "node-standby",
-        ],
-    ),
-    ("fencing", "Fencing", &["fence-decided", "fence-failed", "fence-unwitnessed", "fence-disproved", "fenced"]),
-    (
-        "services",
-        "Services and resources",
-        &[
-            "service-starting",
-            "service-started",
-            "service-stopping",
-            "service-stopped",
-            "service-recovering",
-            "service-failed",
-            "service-disabled",
-            "service-migrating",
-            "service-frozen",
-            "service-unfrozen",
-            "service-waits",
-            "service-partial",
-            "resource-failed",
-            "part-restarted",
-            "decision-ignored",
-            "stopped-foreign",
-            "intent-unheard",
-        ],
-    ),
-    ("requests", "Requests", &["request-accepted", "request-refused", "request-done"]),
-    ("configuration", "Configuration", &["conf-stored", "conf-in-force", "conf-refused"]),
+pub const GROUPS: &[(&str, &str, Kinds)] = &[
+    ("membership", "Membership and quorum", event_kinds::MEMBERSHIP),
+    ("fencing", "Fencing", event_kinds::FENCING),
+    ("services", "Services and resources", event_kinds::SERVICES),
+    ("requests", "Requests", event_kinds::REQUESTS),
+    ("configuration", "Configuration", event_kinds::CONFIGURATION),
 ];
 
 /// The selected filter; empty fields match everything.
@@ -76,7 +41,7 @@ impl Choice {
         if group.is_none() && !self.group.is_empty() {
             return None;
         }
-        let kinds = group.map(|(.., kinds)| kinds.iter().map(|&kind| kind.to_owned()).collect());
+        let kinds = group.map(|(.., kinds)| kinds.names().map(str::to_owned).collect());
         Some(EventFilter {
             subject,
             problems_only: self.problems,

@@ -3,6 +3,7 @@
 use askama::Template;
 use shared::ids::ServiceName;
 use shared::sentence;
+use shared::sentence::Text;
 
 use super::events::EventLine;
 use super::tile::Tile;
@@ -34,6 +35,8 @@ pub struct IncidentView {
     pub ongoing: bool,
     /// Other services with the durations of their outages.
     pub others: String,
+    /// What failed, if it was a resource or a client check.
+    pub cause: Option<Text>,
     pub parts: Vec<PartView>,
     /// One lane for each node and service; empty if there is only one.
     pub lanes: Vec<Lane>,
@@ -94,7 +97,7 @@ fn class(phase: Phase) -> &'static str {
         Phase::Failed | Phase::Ongoing => "bad",
         Phase::Waited | Phase::Stopped | Phase::Disabled => "off",
         Phase::Fenced => "fence",
-        Phase::Returned | Phase::Quorum => "warn",
+        Phase::Returned | Phase::Quorum | Phase::Answered => "warn",
         Phase::Started => "busy",
     }
 }
@@ -119,6 +122,7 @@ impl IncidentView {
             since: time(from),
             ongoing: incident.until.is_none(),
             others: others.collect::<Vec<_>>().join(", "),
+            cause: incident.outages.iter().find_map(|outage| outage.failure.clone()),
             parts: worst.map(|outage| parts(outage, incident, now)).unwrap_or_default(),
             lanes: lanes(incident, now),
             axis: (0..=4).map(|mark| seconds(duration_ms(incident, now) * mark / 4)).collect(),
@@ -184,7 +188,8 @@ fn lanes(incident: &Incident, now: i64) -> Vec<Lane> {
     };
     let of_outage = |outage: &Outage| {
         let mut states = vec![(incident.from, "running", "ok"), (outage.from, "down", "bad")];
-        let starting = outage.parts.last().filter(|part| part.phase == Phase::Started);
+        let starting = outage.parts.iter().rfind(|part| part.phase != Phase::Answered);
+        let starting = starting.filter(|part| part.phase == Phase::Started);
         states.extend(starting.map(|part| (part.from, "starting", "busy")));
         states.extend(outage.until.map(|at| match outage.parts.last().map(|part| part.phase) {
             Some(Phase::Disabled) => (at, "stopped", "off"),

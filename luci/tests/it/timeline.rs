@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
 use futures_util::future::try_join_all;
+use luci::repo::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
 use luci::repo::events::Told;
 use luci::views::event_filter::GROUPS;
 use shared::ids::{NodeName, ServiceName, Time};
@@ -126,8 +127,9 @@ fn every_kind_of_fact_belongs_to_one_group_of_the_timeline() {
     let (_, body) = source.split_once("pub enum FactKind {").expect("the kinds");
     let (body, _) = body.split_once('}').expect("their end");
     let names = body.lines().map(str::trim).filter(|line| !line.starts_with("//") && !line.is_empty());
-    let kinds: BTreeSet<String> = names.map(|name| kebab(name.trim_end_matches(','))).collect();
-    let grouped: Vec<&str> = GROUPS.iter().flat_map(|(.., kinds)| kinds.iter().copied()).collect();
+    let of_luci = [CLIENTS_UNSERVED, CLIENTS_SERVED, CLIENTS_UNCHECKED].map(str::to_owned);
+    let kinds: BTreeSet<String> = names.map(|name| kebab(name.trim_end_matches(','))).chain(of_luci).collect();
+    let grouped: Vec<&str> = GROUPS.iter().flat_map(|(.., kinds)| kinds.names()).collect();
     assert_eq!(grouped.iter().map(|kind| (*kind).to_owned()).collect::<BTreeSet<_>>(), kinds);
     assert_eq!(grouped.len(), kinds.len(), "a kind belongs to two groups");
 }

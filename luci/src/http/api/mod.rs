@@ -10,6 +10,7 @@ mod clusters;
 mod detection;
 mod diagnosis;
 mod heartbeat;
+mod incidents;
 mod maintenance;
 mod nodes;
 mod notifications;
@@ -67,6 +68,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(clusters::routes());
     routes.extend(heartbeat::routes());
     routes.extend(availability::routes());
+    routes.extend(incidents::routes());
     routes.extend(detection::routes());
     routes.extend(diagnosis::routes());
     routes.extend(checks::routes());

@@ -1,0 +1,56 @@
+//! Recorded incidents in the API.
+
+use axum::Json;
+use axum::extract::{Query, State};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Answer, VIEWER, says};
+use crate::app::{App, AppError};
+use crate::clock;
+use crate::http::auth::{Asked, Route, get};
+use crate::incidents::Incident;
+use crate::repo::clusters::Cluster;
+use crate::views::availability::{DAYS_MAX, days_since};
+
+/// Maximum number of incidents in a response.
+const LISTED_MAX: i64 = 1_000;
+
+const DAYS: &[Asked] =
+    &[Asked::optional("days", "integer", "Days in UTC up to now, the present one included; default: 30")];
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/api/v1/clusters/{cluster}/incidents", VIEWER, incidents).doc(
+            says("List the last 1,000 incidents with their outages, phases and causes, newest first", 200)
+                .gives_as::<Vec<IncidentBody>>("Incidents")
+                .asking(DAYS),
+        ),
+    ]
+}
+
+#[derive(Deserialize)]
+struct Which {
+    days: Option<i64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct IncidentBody {
+    /// As in notifications.
+    id: i64,
+    #[serde(flatten)]
+    incident: Incident,
+}
+
+async fn incidents(
+    State(app): State<App>,
+    cluster: Cluster,
+    Query(which): Query<Which>,
+) -> Answer<Json<Vec<IncidentBody>>> {
+    let days = which.days.unwrap_or(30);
+    if !(1..=DAYS_MAX).contains(&days) {
+        return Err(AppError::field("days", format!("days must be a number from 1 to {DAYS_MAX}")).into());
+    }
+    let incidents = app.incidents_since(&cluster, days_since(clock::now_ms(), days), LISTED_MAX).await?;
+    Ok(Json(incidents.into_iter().map(|incident| IncidentBody { id: incident.id(), incident }).collect()))
+}
