@@ -18,7 +18,7 @@ use crate::repo::tasks::{Task, TaskKind, TaskState};
 use crate::watcher::Snapshot;
 
 /// Held from the search for other tasks until the new task is stored.
-static BEGINNING: Mutex<()> = Mutex::const_new(());
+pub(super) static BEGINNING: Mutex<()> = Mutex::const_new(());
 
 /// What to do on which nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,7 +150,7 @@ impl App {
         Ok(nodes)
     }
 
-    async fn refuse_other_tasks(&self, cluster: &Cluster) -> Result<(), AppError> {
+    pub(super) async fn refuse_other_tasks(&self, cluster: &Cluster) -> Result<(), AppError> {
         let in_the_way = |task: &Task| task.state == TaskState::Running || task.kind == TaskKind::Maintenance;
         if self.repo.open_tasks().await?.iter().any(|task| task.cluster_id == Some(cluster.id) && in_the_way(task)) {
             return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));

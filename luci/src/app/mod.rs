@@ -13,6 +13,7 @@ mod conf_cache;
 pub mod detach;
 pub mod diagnosis;
 pub mod drafts;
+pub mod drills;
 pub mod factors;
 pub mod fence_key;
 pub mod fence_tests;
@@ -29,6 +30,7 @@ pub mod requests;
 pub mod resources;
 pub mod secrets;
 pub mod storage;
+pub mod survival;
 pub mod tasks;
 pub mod users;
 
@@ -86,6 +88,7 @@ pub struct App {
     pub(crate) fence_tests: Arc<tokio::sync::Mutex<()>>,
     pub(crate) conf_lock: Arc<conf::ConfLocks>,
     pub(crate) conf_cache: Arc<conf_cache::ConfCache>,
+    pub(crate) survival_cache: Arc<survival::SurvivalCache>,
     pub(crate) known_storage: Arc<known_storage::KnownStorage>,
     /// Key for the hashes that identify repeated requests.
     pub(crate) repeat_key: [u8; 32],
@@ -119,6 +122,7 @@ impl App {
             fence_tests: Arc::default(),
             conf_lock: Arc::default(),
             conf_cache: Arc::default(),
+            survival_cache: Arc::default(),
             known_storage: Arc::default(),
             recent_events: Arc::default(),
         }

@@ -102,7 +102,7 @@ impl App {
     }
 
     /// The draft with its future version number.
-    async fn draft_as_next(&self, who: &Who, cluster: &Cluster) -> Result<String, AppError> {
+    pub(super) async fn draft_as_next(&self, who: &Who, cluster: &Cluster) -> Result<String, AppError> {
         if self.repo.draft(cluster.id, who.id).await?.is_none() {
             return Err(AppError::Conflict("you have no draft for this cluster; start one under Configure".into()));
         }
@@ -117,6 +117,16 @@ impl App {
     async fn ask_members<T, W: Future<Output = Result<T, RicciError>>>(
         &self,
         cluster: &Cluster,
+        ask: impl Fn(Ricci) -> W,
+    ) -> Result<Told<T>, AppError> {
+        self.ask_within(cluster, DEADLINE, ask).await
+    }
+
+    /// Like `ask_members`, with another deadline.
+    pub(super) async fn ask_within<T, W: Future<Output = Result<T, RicciError>>>(
+        &self,
+        cluster: &Cluster,
+        deadline: Duration,
         ask: impl Fn(Ricci) -> W,
     ) -> Result<Told<T>, AppError> {
         let snapshot = self.watchers.snapshot(cluster.id);
@@ -137,7 +147,7 @@ impl App {
             }
             Ok::<_, AppError>(None)
         };
-        match tokio::time::timeout(DEADLINE, asking).await {
+        match tokio::time::timeout(deadline, asking).await {
             Ok(Ok(Some(told))) => Ok(told),
             Ok(Err(error)) => Err(error),
             Ok(Ok(None)) | Err(_) => Err(last.unwrap_or_else(|| {
@@ -145,7 +155,7 @@ impl App {
                     sentence!(
                         "no member of {cluster} responded within {seconds} s",
                         cluster = cluster.name,
-                        seconds = DEADLINE.as_secs()
+                        seconds = deadline.as_secs()
                     )
                     .into(),
                 )

@@ -19,6 +19,7 @@ use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 use crate::repo::RepoError;
 use crate::repo::drafts::{Step as DraftStep, StepContent};
+use crate::repo::drills::{DrillReport, DrillTarget};
 use crate::repo::nodes::{NewNode, Node};
 use crate::repo::tasks::{Step, StepKind, StepState, Task, TaskKind, TaskState};
 
@@ -103,6 +104,10 @@ pub enum Input {
         update: bool,
         reboot: bool,
     },
+    /// `report`: the prediction.
+    Drill {
+        report: Box<DrillReport>,
+    },
     /// `stages`: which node does what, as planned when the storage was checked.
     Storage {
         plan: storage::Plan,
@@ -169,6 +174,12 @@ impl Plan {
                 turn.extend(reboot.then_some(StepKind::Reboot));
                 turn.extend([StepKind::Healthy, StepKind::EndStandby]);
                 nodes.iter().flat_map(|node| turn.iter().map(move |step| (*step, vec![*node]))).collect()
+            }
+            Input::Drill { report } => {
+                let mut steps = vec![StepKind::CauseFailure, StepKind::ObserveRecovery];
+                steps.extend(matches!(report.target, DrillTarget::Node(_)).then_some(StepKind::AwaitNode));
+                steps.push(StepKind::RestorePlacement);
+                steps.into_iter().map(|step| (step, vec![WHOLE_CLUSTER])).collect()
             }
             Input::ProveFencing { node, testers, power, .. } => {
                 let mut stages = vec![(FenceTest, testers.clone())];

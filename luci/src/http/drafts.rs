@@ -15,11 +15,14 @@ use crate::app::{App, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::drafts::ReviewPage;
 use crate::views::form_errors::FormErrors;
+use crate::views::survival::DraftWeakPoints;
 use crate::views::versions::FindingLine;
 
 async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ReviewPage, PageError> {
     let review = app.review(&who, cluster).await?;
-    let predictions = draft_prediction(app, &who, cluster).await?;
+    let (predictions, weak_points) =
+        tokio::join!(Box::pin(draft_prediction(app, &who, cluster)), Box::pin(app.draft_weak_points(&who, cluster)));
+    let (predictions, weak_points) = (predictions?, DraftWeakPoints::new(weak_points?));
     let (shell, head) = frame(app, who, cluster, "configure").await?;
     Ok(ReviewPage {
         shell,
@@ -33,6 +36,7 @@ async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors)
         findings: review.findings.iter().map(FindingLine::new).collect(),
         moved: review.moved,
         predictions,
+        weak_points,
         errors,
     })
 }

@@ -28,7 +28,8 @@ use super::pages::{known_conf, request_flash, snapshot};
 use super::resources::balancer::balancer_now;
 use super::side::{Side, Sides};
 use super::storage::storage_panel;
-use super::{clusters, nodes, services, tasks};
+use super::survival::survival_panel;
+use super::{clusters, drills, nodes, services, tasks};
 use crate::app::{App, AppError, Who};
 use crate::language;
 use crate::repo::clusters::Cluster;
@@ -66,6 +67,8 @@ pub(super) struct Wanted {
     /// Name of a load balancer of `service`.
     #[serde(default)]
     balancer: Option<String>,
+    #[serde(default)]
+    drill: Option<String>,
     #[serde(default)]
     version: Option<u64>,
     /// The request that the page's message follows.
@@ -197,6 +200,11 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 parts.push(Part::Drawn { id: tile.id.to_owned(), html: tile.render()? });
                 panel.render()?
             }
+            "survival" => survival_panel(app, cluster, &snapshot).await?.render()?,
+            "drill" => match &wanted.drill {
+                Some(id) => drills::drill_panel(app, who, cluster, id).await?.render()?,
+                None => continue,
+            },
             "requests" => requests_panel(app, cluster).await?.render()?,
             "storage" => storage_panel(app, who, cluster).await?.render()?,
             "checks" => checks_panel(app, who, cluster).await?.render()?,

@@ -15,6 +15,7 @@ mod conf;
 mod consequences;
 mod diagnosis;
 mod drafts;
+mod drills;
 mod error;
 mod events;
 mod factors;
@@ -44,6 +45,7 @@ mod settings;
 mod side;
 mod storage;
 mod submit;
+mod survival;
 mod tasks;
 mod users;
 mod versions;
@@ -196,6 +198,12 @@ fn cluster_pages() -> Vec<Route> {
         post("/clusters/{cluster}/storage", Rule::Cluster(ADMINISTRATOR), storage::change_storage),
         post("/clusters/{cluster}/planned-work", Rule::Cluster(OPERATOR), notifications::planned_work),
         get("/clusters/{cluster}/set-up", Rule::Cluster(VIEWER), guide::guide),
+        get("/clusters/{cluster}/survival", Rule::Cluster(VIEWER), survival::survival),
+        get("/clusters/{cluster}/drills", Rule::Cluster(VIEWER), drills::list),
+        get("/clusters/{cluster}/drills/{task}", Rule::Cluster(VIEWER), drills::report),
+        post("/clusters/{cluster}/drills/{task}/abort", Rule::Cluster(ADMINISTRATOR), drills::abort),
+        get("/clusters/{cluster}/start-drill", Rule::Cluster(ADMINISTRATOR), drills::confirm),
+        post("/clusters/{cluster}/start-drill", Rule::Cluster(ADMINISTRATOR), drills::start),
         get("/clusters/{cluster}/what-if", Rule::Cluster(VIEWER), predictions::what_if),
         get("/clusters/{cluster}/services/{service}/why", Rule::Cluster(VIEWER), predictions::service_why),
         get("/clusters/{cluster}/nodes/{node}/why", Rule::Cluster(VIEWER), predictions::node_why),

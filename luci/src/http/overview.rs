@@ -4,6 +4,7 @@ use axum::extract::State;
 
 use super::guide::guide_of;
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
+use super::survival::survival_panel;
 use crate::app::{App, AppError, Who};
 use crate::clock;
 use crate::repo::clusters::Cluster;
@@ -58,13 +59,14 @@ pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster)
     let guide = guide_of(&app, &cluster).await?;
     let matrix = MatrixPanel::new(&cluster.name, &snapshot, conf.as_deref(), &who);
     let matrix = matrix.with_costs(&app.latest_events(&cluster).await?);
-    let panels = format!("head,trouble,incidents,matrix,requests,events&matrix={}", matrix.digest());
+    let panels = format!("head,trouble,survival,incidents,matrix,requests,events&matrix={}", matrix.digest());
     let now = clock::now_ms();
     let record = app.availability(&cluster, days_since(now, 30)).await?;
     render(&OverviewPage {
         month: month(&record, now),
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         matrix,
+        survival: survival_panel(&app, &cluster, &snapshot).await?,
         trouble: trouble_panel(&app, &who, &cluster, &snapshot).await?,
         incidents: incidents_panel(&app, &cluster).await?,
         requests: requests_panel(&app, &cluster).await?,

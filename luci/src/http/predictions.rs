@@ -24,7 +24,7 @@ use crate::views::predictions::{
 const VERBS: &[&str] = &["enable", "relocate", "restart", "stop", "disable"];
 
 /// The answer, or the reason why there is none. Other errors fail the whole page.
-fn spoken<T>(told: Result<T, AppError>) -> Result<Result<T, Text>, PageError> {
+pub(super) fn spoken<T>(told: Result<T, AppError>) -> Result<Result<T, Text>, PageError> {
     match told {
         Ok(told) => Ok(Ok(told)),
         Err(

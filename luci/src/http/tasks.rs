@@ -9,7 +9,7 @@ use super::session::Posted;
 use crate::app::{App, AppError, Who};
 use crate::ids::NodeRow;
 use crate::repo::nodes::NewNode;
-use crate::repo::tasks::{Task, TaskState};
+use crate::repo::tasks::{Task, TaskKind, TaskState};
 use crate::repo::users::Role;
 use crate::views::tasks::{TaskLine, TaskPage, TaskPanel, TasksPage, TasksPanel};
 
@@ -51,6 +51,9 @@ pub(super) async fn task_panel(app: &App, who: &Who, id: &str) -> Result<TaskPan
 
 pub(super) async fn task(State(app): State<App>, who: Who, Path(id): Path<String>) -> Page {
     let panel = task_panel(&app, &who, &id).await?;
+    if let (TaskKind::Drill, Some(cluster)) = (panel.kind, &panel.cluster) {
+        return Ok(Redirect::to(&format!("/clusters/{}/drills/{id}", crate::url::part(cluster))).into_response());
+    }
     let mut shell = shell(&app, who, &panel.title, "tasks").await?;
     shell.live = Some(format!("/tasks/{id}/events-stream"));
     render(&TaskPage { shell, task: panel })

@@ -11,7 +11,7 @@ use super::db::{Pool, Query, Tx};
 use super::{Repo, RepoError, Result};
 
 /// The tables to copy, referenced tables first. Sessions and one-time links are omitted: a move invalidates them.
-const TABLES: [&str; 32] = [
+const TABLES: [&str; 33] = [
     "users",
     "clusters",
     "nodes",
@@ -30,6 +30,7 @@ const TABLES: [&str; 32] = [
     "node_agents",
     "fence_tests",
     "fence_proofs",
+    "drills",
     "recovery_codes",
     "settings",
     "known_addresses",

@@ -12,6 +12,7 @@ pub mod clusters;
 mod copy;
 mod db;
 pub mod drafts;
+pub mod drills;
 pub mod event_kinds;
 pub mod events;
 pub mod factors;

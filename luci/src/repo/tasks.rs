@@ -36,6 +36,7 @@ pub enum TaskKind {
     ProveFencing,
     Storage,
     Maintenance,
+    Drill,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
@@ -101,6 +102,14 @@ pub enum StepKind {
     PowerCycle,
     /// Wait for the node to return, and compare its boot ID.
     ComeBack,
+    /// A drill fences its node, or makes its service fail.
+    CauseFailure,
+    /// Wait until the cluster has recovered from a drill, and record what happened.
+    ObserveRecovery,
+    /// Wait until the node of a drill is a member again.
+    AwaitNode,
+    /// Move the services back to where they ran before a drill.
+    RestorePlacement,
     /// A step of `management::storage`.
     Storage,
     /// Verify that all nodes see the same storage, and add the new volume to the configuration.

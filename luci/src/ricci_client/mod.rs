@@ -3,6 +3,7 @@
 
 mod packages;
 mod stream;
+mod survival;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -249,6 +250,8 @@ fn ability(asked: &str) -> &'static str {
         "update packages"
     } else if asked == path::HEARTBEAT {
         "read the files of Heartbeat"
+    } else if asked == path::SURVIVAL {
+        "search for weak points"
     } else if asked == path::HEALTH {
         "report its disk space, clock and links"
     } else if asked.starts_with(path::STORAGE) {

@@ -4,6 +4,7 @@
 
 pub mod checks;
 pub mod deliver;
+mod drills;
 pub mod fence_tests;
 mod maintenance;
 mod steps;
@@ -59,7 +60,9 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
             return Ok(());
         }
         if !run_stage(app, &task, now).await? {
-            app.repo.set_task_state(id, TaskState::Failed).await?;
+            // A retry would cause or follow up a failure at an unexpected time.
+            let state = if task.kind == TaskKind::Drill { TaskState::GivenUp } else { TaskState::Failed };
+            app.repo.set_task_state(id, state).await?;
             app.watchers.touch(task.cluster_id);
             return Ok(());
         }

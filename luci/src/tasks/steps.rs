@@ -10,14 +10,14 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Membership;
 
-use super::{fence_tests, maintenance, storage};
+use super::{drills, fence_tests, maintenance, storage};
 use crate::app::tasks::{Input, WHOLE_CLUSTER, input};
 use crate::app::{App, AppError, conf};
 use crate::clock;
 use crate::ids::ClusterId;
 use crate::repo::clusters::ClusterState;
 use crate::repo::nodes::{NewNode, Node};
-use crate::repo::tasks::{Step, StepKind, Task};
+use crate::repo::tasks::{Step, StepKind, Task, TaskKind};
 use crate::repo::versions::{Origin, StoredConf};
 use crate::ricci_client::{RicciError, STORE_OF_TASK};
 use crate::tls::spoken_fingerprint;
@@ -32,6 +32,9 @@ const LEAVE_WAIT: Duration = Duration::from_secs(300);
 const LEAVE_LOOK: Duration = Duration::from_secs(2);
 
 pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text, AppError> {
+    if task.kind == TaskKind::Drill {
+        return Box::pin(drills::perform(app, task, step.step)).await;
+    }
     if step.step == StepKind::StorageCompare {
         return storage::compare(app, task).await;
     }
@@ -58,6 +61,9 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         StepKind::Leave => leave(app, task, &node).await,
         StepKind::Forget => forget(app, &node).await,
         StepKind::ClusterConf => cluster_conf(app, task).await,
+        StepKind::CauseFailure | StepKind::ObserveRecovery | StepKind::AwaitNode | StepKind::RestorePlacement => {
+            Box::pin(drills::perform(app, task, step.step)).await
+        }
         StepKind::FenceTest => fence_tests::test_from(app, task, &node).await,
         StepKind::Drain => fence_tests::drain(app, task, &node).await,
         StepKind::PowerCycle => fence_tests::power_cycle(app, task, &node).await,

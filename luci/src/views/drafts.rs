@@ -39,6 +39,7 @@ pub struct ReviewPage {
     pub moved: Option<Moved>,
     /// Predicted effects of applying the draft.
     pub predictions: DraftPrediction,
+    pub weak_points: super::survival::DraftWeakPoints,
     pub errors: FormErrors,
 }
 

@@ -24,6 +24,7 @@ pub struct OverviewPage {
     pub matrix: MatrixPanel,
     /// Availability of the whole cluster in the last 30 days.
     pub month: super::availability::Row,
+    pub survival: super::survival::SurvivalPanel,
     pub trouble: TroublePanel,
     pub incidents: IncidentsPanel,
     pub requests: RequestsPanel,

@@ -79,6 +79,8 @@ const OF_CLUSTER: &[Page] = &[
     ("History", "availability", "pulse", "Availability"),
     ("Readiness", "checks", "shield", "Checks"),
     ("Readiness", "what-if", "fork", "What if"),
+    ("Readiness", "survival", "ok", "Will it survive?"),
+    ("Readiness", "drills", "warn", "Drills"),
     ("Configure", "fence-devices", "power", "Fence devices"),
     ("Configure", "failover-domains", "domain", "Failover domains"),
     ("Configure", "resources", "layers", "Resources"),

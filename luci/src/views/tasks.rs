@@ -66,6 +66,7 @@ fn title(task: &Task, cluster: Option<&str>) -> Text {
             _ => sentence!("Testing the fencing of a node in {cluster}", cluster).into(),
         },
         TaskKind::Maintenance => sentence!("Rolling maintenance of {cluster}", cluster).into(),
+        TaskKind::Drill => sentence!("Drill in {cluster}", cluster).into(),
         TaskKind::Storage => sentence!("Changing the storage of {cluster}", cluster).into(),
     }
 }
@@ -93,6 +94,10 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::Reboot => "Reboot",
         StepKind::Healthy => "Wait until healthy",
         StepKind::EndStandby => "End standby",
+        StepKind::CauseFailure => "Cause the failure",
+        StepKind::ObserveRecovery => "Measure the recovery",
+        StepKind::AwaitNode => "Wait for the node to return",
+        StepKind::RestorePlacement => "Restore the placement",
         StepKind::Storage => "Prepare the storage",
         StepKind::StorageCompare => "Compare the nodes",
     }
@@ -231,7 +236,7 @@ fn correction(node: &Node) -> NodeRowForm {
     NodeRowForm { name: node.name.to_string(), host, port: node.port.to_string(), token: false }
 }
 
-fn step_line(step: &Step) -> StepLine {
+pub(super) fn step_line(step: &Step) -> StepLine {
     let took = match (step.state, step.started_at, step.ended_at) {
         (StepState::Running, Some(started), _) => sentence!("for {time}", time = duration(now_ms() - started)).into(),
         (_, Some(started), Some(ended)) => duration(ended - started),

@@ -19,6 +19,7 @@ pub(super) mod openapi;
 pub(super) mod problem;
 mod resources;
 mod storage;
+mod survival;
 mod tasks;
 mod users;
 mod versions;
@@ -74,6 +75,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(checks::routes());
     routes.extend(nodes::routes());
     routes.extend(maintenance::routes());
+    routes.extend(survival::routes());
     routes.extend(versions::routes());
     routes.extend(resources::routes());
     routes.extend(balancers::routes());

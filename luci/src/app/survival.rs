@@ -1,0 +1,116 @@
+//! The failures that stop a service, as a member's engine finds them. The overview gets a cached answer and never waits
+//! for a node.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use shared::sentence::Text;
+use shared::status::{ClusterStatus, Membership};
+use shared::survival::{Survival, SurvivalQuery, WeakPoint};
+use tokio::time::Instant;
+
+use super::predictions::Told;
+use super::{App, AppError, Who};
+use crate::ids::ClusterId;
+use crate::repo::clusters::Cluster;
+
+/// Longer than the timeout of one member.
+const DEADLINE: Duration = Duration::from_secs(25);
+/// The review of a draft must also open while the cluster does not respond.
+const DRAFT_WAIT: Duration = Duration::from_secs(8);
+/// Minimum time between two queries for the cache, so that a busy cluster is not queried after every event.
+const PAUSE: Duration = Duration::from_secs(1);
+/// A failed query is repeated after this time.
+const RETRY: Duration = Duration::from_secs(20);
+
+/// The weak points for single failures, or why they are unknown.
+pub type Found = Result<Arc<Survival>, Text>;
+
+/// The last answer for each cluster.
+#[derive(Debug, Default)]
+pub(crate) struct SurvivalCache(Mutex<HashMap<ClusterId, Entry>>);
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// The `fingerprint` at the time of the query, the time of the answer, and the answer.
+    answer: Option<(u64, Instant, Found)>,
+    is_asking: bool,
+}
+
+impl SurvivalCache {
+    fn lock(&self) -> MutexGuard<'_, HashMap<ClusterId, Entry>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// How a draft changes the weak points.
+#[derive(Debug, Default)]
+pub struct WeakPointChanges {
+    pub created: Vec<WeakPoint>,
+    pub removed: Vec<WeakPoint>,
+}
+
+/// Changes whenever the answer may change.
+fn fingerprint(status: &ClusterStatus) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    let conf = status.conf.as_ref().map(|conf| &conf.digest);
+    (conf, status.locked, status.quorum.votes, status.quorum.votes_expected).hash(&mut hasher);
+    for node in &status.nodes {
+        (node.id, node.online, node.member == Membership::Member, node.standby).hash(&mut hasher);
+    }
+    for service in &status.services {
+        (&service.name, service.state, service.frozen, service.running_on()).hash(&mut hasher);
+    }
+    hasher.finish()
+}
+
+impl App {
+    /// Queries a member. A refusal is an error.
+    pub async fn survival(&self, cluster: &Cluster, query: &SurvivalQuery) -> Result<Told<Survival>, AppError> {
+        let told = self.ask_within(cluster, DEADLINE, |ricci| async move { ricci.survival(query).await }).await?;
+        match told.what.refused {
+            Some(refusal) => Err(AppError::Conflict(refusal.text)),
+            None => Ok(told),
+        }
+    }
+
+    /// The answer for this status, if it is cached. Otherwise a member is queried in the background, and the cluster's
+    /// pages are updated afterwards.
+    pub fn cached_survival(&self, cluster: &Cluster, status: &ClusterStatus) -> Option<Found> {
+        let state = fingerprint(status);
+        let mut entries = self.survival_cache.lock();
+        let entry = entries.entry(cluster.id).or_default();
+        let current = entry.answer.as_ref().filter(|(known, ..)| *known == state);
+        let is_due = current.is_none_or(|(_, at, found)| found.is_err() && at.elapsed() > RETRY);
+        let found = current.map(|(.., found)| found.clone());
+        if is_due && !std::mem::replace(&mut entry.is_asking, true) {
+            let earliest = entry.answer.as_ref().map_or_else(Instant::now, |(_, at, _)| *at + PAUSE);
+            let (app, cluster) = (self.clone(), cluster.clone());
+            self.background.spawn("survival", async move {
+                tokio::time::sleep_until(earliest).await;
+                app.refresh_survival(&cluster).await;
+            });
+        }
+        found
+    }
+
+    async fn refresh_survival(&self, cluster: &Cluster) {
+        let state = self.watchers.snapshot_or_unknown(cluster).live().map_or(0, fingerprint);
+        let told = self.survival(cluster, &SurvivalQuery::default()).await;
+        let found = told.map(|told| Arc::new(told.what)).map_err(|error| error.text());
+        let entry = Entry { answer: Some((state, Instant::now(), found)), is_asking: false };
+        self.survival_cache.lock().insert(cluster.id, entry);
+        self.touch(cluster.id);
+    }
+
+    /// The weak points that the user's draft creates and removes; `None` without an answer of the cluster.
+    pub async fn draft_weak_points(&self, who: &Who, cluster: &Cluster) -> Result<Option<WeakPointChanges>, AppError> {
+        let conf = Some(self.draft_as_next(who, cluster).await?);
+        let (now, next) = (SurvivalQuery::default(), SurvivalQuery { pairs: false, conf });
+        let both = async { tokio::try_join!(self.survival(cluster, &now), self.survival(cluster, &next)) };
+        let Ok(Ok((now, next))) = tokio::time::timeout(DRAFT_WAIT, Box::pin(both)).await else { return Ok(None) };
+        Ok(Some(WeakPointChanges { created: next.what.beyond(&now.what), removed: now.what.beyond(&next.what) }))
+    }
+}

@@ -1,0 +1,132 @@
+//! Drills: the list, the prediction that an administrator confirms, and the report.
+
+use axum::extract::{Path, Query, State};
+use axum::response::{IntoResponse, Redirect};
+use serde::Deserialize;
+use shared::ids::ServiceName;
+use shared::sentence::Text;
+
+use super::conf::frame;
+use super::error::PageError;
+use super::pages::{Page, at, cluster_shell, render, render_refused, snapshot};
+use super::predictions::spoken;
+use super::session::Posted;
+use crate::app::drills::name_of;
+use crate::app::{App, AppError, Who};
+use crate::repo::clusters::Cluster;
+use crate::repo::drills::{DRILLS_MAX, DrillTarget};
+use crate::repo::users::Role;
+use crate::views::confirm::ConfirmPage;
+use crate::views::drills::{DrillLine, DrillPage, DrillPanel, DrillsPage, announcement, title};
+use crate::views::head::HeadPanel;
+
+/// The node or the service.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Chosen {
+    node: String,
+    service: String,
+}
+
+impl Chosen {
+    fn target(&self) -> Result<DrillTarget, Text> {
+        match (self.node.trim(), self.service.trim()) {
+            (node, "") if !node.is_empty() => Ok(DrillTarget::Node(node.into())),
+            ("", service) if !service.is_empty() => Ok(DrillTarget::Service(ServiceName::parse(service))),
+            _ => Err("choose one node or one service".into()),
+        }
+    }
+}
+
+async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>) -> Result<DrillsPage, PageError> {
+    let obstacle = spoken(app.check_drill_allowed(cluster).await)?.err();
+    let drills = app.repo.drills(cluster.id, DRILLS_MAX).await?.iter().map(DrillLine::new).collect();
+    let (shell, head) = frame(app, who, cluster, "drills").await?;
+    let snapshot = snapshot(app, cluster);
+    let nodes = snapshot.live().into_iter().flat_map(|status| &status.nodes).map(|node| node.name.to_string());
+    let owned = snapshot.live().into_iter().flat_map(|status| &status.services).filter(|one| one.owner.is_some());
+    let services = owned.map(|one| (one.name.to_string(), one.name.bare().to_owned())).collect();
+    Ok(DrillsPage { shell, head, root: at(cluster, ""), obstacle, refusal, nodes: nodes.collect(), services, drills })
+}
+
+pub(super) async fn list(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&list_page(&app, who, &cluster, None).await?)
+}
+
+/// Shows the prediction, or the list with the reason why this drill cannot start.
+async fn confirmation(app: &App, who: Who, cluster: &Cluster, target: &DrillTarget, error: Option<Text>) -> Page {
+    let plan = match spoken(app.plan_drill(cluster, target).await)? {
+        Ok(plan) => plan,
+        Err(text) => return render_refused(&list_page(app, who, cluster, Some(text)).await?),
+    };
+    let (field, value) = match target {
+        DrillTarget::Node(node) => ("node", node.to_string()),
+        DrillTarget::Service(service) => ("service", service.to_string()),
+    };
+    let page = ConfirmPage {
+        shell: cluster_shell(app, who, cluster, "drills", "").await?,
+        heading: title(target),
+        paragraphs: announcement(&plan),
+        action: at(cluster, "/start-drill"),
+        button: "Start drill".into(),
+        danger: true,
+        type_name: Some(name_of(target).to_owned()),
+        base: None,
+        hidden: vec![(field.to_owned(), value)],
+        back: at(cluster, "/drills"),
+        error,
+    };
+    if page.error.is_some() { render_refused(&page) } else { render(&page) }
+}
+
+pub(super) async fn confirm(State(app): State<App>, who: Who, cluster: Cluster, Query(chosen): Query<Chosen>) -> Page {
+    match chosen.target() {
+        Ok(target) => confirmation(&app, who, &cluster, &target, None).await,
+        Err(_) => render(&list_page(&app, who, &cluster, None).await?),
+    }
+}
+
+pub(super) async fn start(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let chosen = Chosen { node: fields.text("node").to_owned(), service: fields.text("service").to_owned() };
+    let refusal = match chosen.target() {
+        Ok(target) => {
+            if let Some(error) = fields.name_error(name_of(&target)) {
+                return confirmation(&app, who, &cluster, &target, Some(error)).await;
+            }
+            match spoken(app.begin_drill(&who, &cluster, &target).await)? {
+                Ok(id) => return Ok(Redirect::to(&at(&cluster, &format!("/drills/{id}"))).into_response()),
+                Err(text) => text,
+            }
+        }
+        Err(text) => text,
+    };
+    render_refused(&list_page(&app, who, &cluster, Some(refusal)).await?)
+}
+
+pub(super) async fn drill_panel(app: &App, who: &Who, cluster: &Cluster, id: &str) -> Result<DrillPanel, AppError> {
+    let drill = app.drill(cluster, id).await?;
+    let csrf = who.may(Role::Administrator).then(|| who.csrf());
+    Ok(DrillPanel::new(at(cluster, ""), &drill, &app.repo.steps(id).await?, csrf))
+}
+
+pub(super) async fn report(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, id)): Path<(String, String)>,
+) -> Page {
+    let drill = drill_panel(&app, &who, &cluster, &id).await?;
+    let head = HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who);
+    let shell = cluster_shell(&app, who, &cluster, "drills", &format!("head,drill&drill={id}")).await?;
+    render(&DrillPage { shell, head, drill })
+}
+
+pub(super) async fn abort(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, id)): Path<(String, String)>,
+    Posted { who, .. }: Posted,
+) -> Page {
+    app.abort_drill(&who, &cluster, &id).await?;
+    Ok(Redirect::to(&at(&cluster, &format!("/drills/{id}"))).into_response())
+}
