@@ -4,7 +4,8 @@
 //! reports of the adapters to the engine and carries out its actions: `agents` (resource agents, with `plan`, `times`
 //! and `address`), `fence` (fence agents), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
-//! `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon. `agents` and `fence` use
+//! `client_checks`, `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon.
+//! `agents` and `fence` use
 //! `systemd`, `output`, `cause`, `ports`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where
 //! services run.
 
@@ -15,6 +16,7 @@ mod alarms;
 pub mod by_hand;
 mod cause;
 pub mod cgroup;
+mod client_checks;
 pub mod clock;
 pub mod control;
 mod disk;
@@ -64,4 +66,10 @@ pub fn read_output(text: &str) {
     for (_, body) in netlink::messages(text.as_bytes()) {
         drop((netlink::OwnAddress::read(body), netlink::Link::read(body)));
     }
+}
+
+/// Reads bytes as the answer of every kind of server to a client check. Only for tests with damaged answers.
+#[doc(hidden)]
+pub fn read_answer(bytes: &[u8]) {
+    client_checks::read_answer(bytes);
 }

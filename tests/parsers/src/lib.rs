@@ -3,6 +3,7 @@
 //! `tests/damaged.rs` feeds a fixed number of damaged texts to each parser, the program `parsers` runs for minutes, and
 //! `cargo xtask fuzz` runs the targets in `fuzz/`. Messages between members are tested in `sim::nonsense`.
 
+mod answers;
 mod conf;
 mod heartbeat;
 mod kernel;
@@ -33,7 +34,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 11] = [
+pub const PARSERS: [Parser; 12] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -110,6 +111,13 @@ pub const PARSERS: [Parser; 11] = [
         samples: servers::samples,
         large: servers::large,
         sources: &["ricci/src/agent/servers/config.rs"],
+    },
+    Parser {
+        name: "server-answer",
+        check: answers::check,
+        samples: answers::samples,
+        large: answers::large,
+        sources: &["ricci/rgmanager/src/client_checks/protocols"],
     },
     Parser {
         name: "values",

@@ -142,6 +142,7 @@ impl Driver {
         }
         self.watched.follow(&status);
         self.alarms.complete(&mut status);
+        self.events.extend(self.client_checks.complete(&mut status));
         for request in self.evacuation.requests(&status, |service| self.engine.explain(status.at, service)) {
             self.happen(Event::RequestReceived { request });
         }

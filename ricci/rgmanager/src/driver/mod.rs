@@ -33,6 +33,7 @@ use self::fencing::{FenceEnded, Fencing};
 use self::shutdown::{Shutdown, leaves_nothing_running};
 use crate::agents::{RunFinished, Runs};
 use crate::alarms::{self, Alarms, Evacuation};
+use crate::client_checks::{self, ClientChecks};
 use crate::clock::Clock;
 use crate::control::Question;
 use crate::disk::{Disk, Done};
@@ -84,6 +85,7 @@ pub(super) struct Reports {
     notices: mpsc::Receiver<Noticed>,
     targets: mpsc::Receiver<Seen>,
     alarms: mpsc::Receiver<alarms::Report>,
+    client_checks: mpsc::Receiver<client_checks::Update>,
     appeared: broadcast::Receiver<Appeared>,
     bus: watch::Receiver<Option<String>>,
     beside: mpsc::Receiver<Beside>,
@@ -136,6 +138,7 @@ enum Woken {
     Notice(Noticed),
     Targets(Seen),
     Alarms(alarms::Report),
+    ClientChecks(client_checks::Update),
     /// `None`: changes were missed.
     Appeared(Option<Appeared>),
     Beside(Beside),
@@ -165,6 +168,7 @@ pub(super) struct Driver {
     watched: Watched,
     targets: Targets,
     alarms: Alarms,
+    client_checks: ClientChecks,
     evacuation: Evacuation,
     /// Events queued for the engine.
     events: VecDeque<Event>,
@@ -186,6 +190,7 @@ impl Driver {
         let (watched, notices) = notice::start(options.cgroups.clone())?;
         let (targets, seen) = Targets::new(clock);
         let (alarms, alarm_reports) = Alarms::new(clock, &options);
+        let (client_checks, check_updates) = ClientChecks::new(clock, options.places.secrets.clone());
         let reports = Reports {
             runs,
             fences,
@@ -194,6 +199,7 @@ impl Driver {
             notices,
             targets: seen,
             alarms: alarm_reports,
+            client_checks: check_updates,
             appeared: watched.appeared(),
             bus: watched.bus(),
             beside,
@@ -219,6 +225,7 @@ impl Driver {
             watched,
             targets,
             alarms,
+            client_checks,
             evacuation: Evacuation::default(),
             events: VecDeque::new(),
             beside: done_beside,
@@ -290,6 +297,7 @@ impl Driver {
             Some(notice) = reports.notices.recv() => Woken::Notice(notice),
             Some(seen) = reports.targets.recv() => Woken::Targets(seen),
             Some(report) = reports.alarms.recv() => Woken::Alarms(report),
+            Some(update) = reports.client_checks.recv() => Woken::ClientChecks(update),
             // The channel stays open as long as `watched` exists.
             appeared = reports.appeared.recv() => Woken::Appeared(appeared.ok()),
             Some(result) = reports.beside.recv() => Woken::Beside(result),
@@ -326,6 +334,11 @@ impl Driver {
                     self.status_changes();
                 }
             }
+            Woken::ClientChecks(update) => {
+                if self.client_checks.take(update) {
+                    self.status_changes();
+                }
+            }
             Woken::Appeared(Some(Appeared::Unit(_))) => {}
             // The next status looks for duplicate addresses.
             Woken::Appeared(Some(Appeared::Address | Appeared::Link) | None) => {
@@ -343,7 +356,10 @@ impl Driver {
                 }
             }
             Woken::Beside(Beside::FencedByHand { victim, tried }) => self.happen(Event::FencedByHand { victim, tried }),
-            Woken::Beside(Beside::TokenLate { late_ms }) => self.prepare_fencing(late_ms),
+            Woken::Beside(Beside::TokenLate { late_ms }) => {
+                self.client_checks.token_is_late(late_ms, self.clock.now());
+                self.prepare_fencing(late_ms);
+            }
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Validated(validated)) => self.take_validated(validated),
@@ -442,6 +458,7 @@ impl Driver {
                 self.clients.waiting.answer_offer(offer, result);
             }
             Action::Publish(fact) => {
+                self.client_checks.note(&fact);
                 self.clients.feed.tell(fact);
                 self.status_changes();
             }

@@ -1,0 +1,285 @@
+//! Client checks: requests to each service as a client would send them, from its owner and from one other member.
+//!
+//! The driver shows each new status to [`ClientChecks`], which assigns the duties of this node, adds the results, and
+//! returns the events for services that must be recovered. `prober` sends the requests of one check with `protocols`,
+//! `tracker` keeps its results, `exchange` carries them between members, and `verdict` combines them. Only a recovery
+//! passes through the engine.
+
+mod exchange;
+mod prober;
+mod protocols;
+mod tracker;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::Event;
+use node::secrets::Secrets;
+use shared::conf::client_check::{ClientCheck, check_of};
+use shared::conf::model::Conf;
+use shared::ids::{NodeId, NodeName, ServiceName, Time};
+use shared::sentence::Text;
+use shared::status::{
+    ClientCheckState, ClientCheckStatus, ClusterStatus, Fact, FactKind, Membership, Reason, ResourceState,
+    ServiceStatus, Subject, with_cause,
+};
+use shared::text::ServiceState;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+
+pub(super) use self::exchange::Update;
+pub(super) use self::protocols::read_answer;
+use self::tracker::{Duty, Phase, Report, Role};
+use self::verdict::{Situation, Witness};
+use crate::clock::Clock;
+
+/// Messages that wait for the next task. A full channel delays only the sender.
+const QUEUE_MAX: usize = 256;
+/// Reports of one member that are kept: more than the largest cluster has checks.
+const REPORTS_MAX: usize = 100_000;
+/// Client checks cause at most this many recoveries of a service within the window.
+const RECOVERIES_MAX: usize = 3;
+const RECOVERIES_WINDOW_MS: u64 = 3_600_000;
+/// A recovery that the engine has not begun is requested again after this time.
+const REQUEST_AGAIN_MS: u64 = 5_000;
+/// From this delay of the token on, a node may have failed.
+const ALERT_LATE_MS: u64 = 150;
+/// Requests are quick for one to two times this long after the token was late.
+const ALERT_MS: u64 = 1_000;
+
+/// A service and the name of its check.
+type Key = (ServiceName, String);
+
+/// One check of the configuration.
+#[derive(Debug)]
+struct Entry {
+    key: Key,
+    check: Arc<ClientCheck>,
+    /// For the prober, once this node has had a duty.
+    duty: Option<watch::Sender<Duty>>,
+    /// The state that was last logged.
+    logged: ClientCheckState,
+    /// When this node last requested a recovery.
+    requested: Option<Time>,
+}
+
+/// The client checks of all members. Dropping it ends the tasks.
+#[derive(Debug)]
+pub(super) struct ClientChecks {
+    context: Arc<prober::Context>,
+    conf: Option<Arc<Conf>>,
+    entries: BTreeMap<ServiceName, Vec<Entry>>,
+    own: BTreeMap<Key, Report>,
+    others: BTreeMap<NodeId, BTreeMap<Key, Report>>,
+    /// When client checks caused recoveries, on any member.
+    recoveries: BTreeMap<ServiceName, Vec<Time>>,
+    count: watch::Sender<u32>,
+    /// Until when a node may have failed.
+    alert: watch::Sender<Time>,
+    tasks: JoinSet<()>,
+}
+
+impl ClientChecks {
+    pub(super) fn new(clock: Clock, secrets: Secrets) -> (Self, mpsc::Receiver<Update>) {
+        let ((note, notes), (update, updates)) = (mpsc::channel(QUEUE_MAX), mpsc::channel(QUEUE_MAX));
+        let (count, counted) = watch::channel(0);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            exchange::run(notes, update, counted).await;
+        });
+        let checks = Self {
+            context: Arc::new(prober::Context::new(clock, secrets, note)),
+            conf: None,
+            entries: BTreeMap::new(),
+            own: BTreeMap::new(),
+            others: BTreeMap::new(),
+            recoveries: BTreeMap::new(),
+            count,
+            alert: watch::Sender::default(),
+            tasks,
+        };
+        (checks, updates)
+    }
+
+    /// Applies a newly activated configuration. Unchanged checks keep their results.
+    pub(super) fn follow(&mut self, conf: &Arc<Conf>) {
+        let mut before = std::mem::take(&mut self.entries);
+        for service in conf.services.iter().filter(|service| !service.checks.is_empty()) {
+            let mut known = before.remove(&service.name).unwrap_or_default();
+            let entry = |check: &ClientCheck| {
+                let duty = known.iter_mut().find(|it| it.check.name == check.name).and_then(|it| it.duty.take());
+                let (key, check) = ((service.name.clone(), check.name.clone()), Arc::new(check.clone()));
+                Entry { key, check, duty, logged: ClientCheckState::Idle, requested: None }
+            };
+            self.entries.insert(service.name.clone(), service.checks.iter().map(entry).collect());
+        }
+        self.recoveries.retain(|service, _| conf.service(service).is_some());
+        self.count.send_replace(u32::try_from(self.entries.values().flatten().count()).unwrap_or(u32::MAX));
+        self.conf = Some(Arc::clone(conf));
+        while self.tasks.try_join_next().is_some() {}
+    }
+
+    /// Returns whether the status must be published again.
+    pub(super) fn take(&mut self, update: Update) -> bool {
+        let (reports, changes) = match update {
+            Update::Own(changes) => (&mut self.own, changes),
+            Update::Member(node, changes) => (self.others.entry(node).or_default(), changes),
+            Update::Left(node) => return self.others.remove(&node).is_some(),
+            Update::Alone => return !std::mem::take(&mut self.others).is_empty(),
+        };
+        for (key, report) in changes {
+            match report.filter(|_| reports.len() < REPORTS_MAX) {
+                Some(report) => reports.insert(key, report),
+                None => reports.remove(&key),
+            };
+        }
+        true
+    }
+
+    /// Counts the recoveries. Every member gets the same facts, so the count follows a service that relocates.
+    pub(super) fn note(&mut self, fact: &Fact) {
+        if let (FactKind::ResourceFailed, Subject::Service(service), Some(Reason::CheckFailed { resource, .. })) =
+            (fact.kind, &fact.subject, &fact.reason)
+            && check_of(resource).is_some()
+        {
+            let times = self.recoveries.entry(service.clone()).or_default();
+            times.insert(0, fact.at);
+            times.truncate(RECOVERIES_MAX);
+        }
+    }
+
+    /// The token is late. If a node has failed, quick requests record when its services stopped answering.
+    pub(super) fn token_is_late(&self, late_ms: u64, now: Time) {
+        if late_ms >= ALERT_LATE_MS && *self.alert.borrow() < now.plus_ms(ALERT_MS) {
+            self.alert.send_replace(now.plus_ms(2 * ALERT_MS));
+        }
+    }
+
+    /// Adds the results to a status that the engine has just created, and follows that status. Returns the events for
+    /// the services that this node must recover.
+    pub(super) fn complete(&mut self, status: &mut ClusterStatus) -> Vec<Event> {
+        let ClusterStatus { nodes, services, at, locked, .. } = status;
+        let local = nodes.iter().find(|node| node.local).map(|node| &node.name);
+        let (Some(conf), Some(local)) = (&self.conf, local) else { return Vec::new() };
+        let members = nodes.iter().filter(|node| node.member == Membership::Member && node.online);
+        let members: Vec<&NodeName> = members.map(|node| &node.name).collect();
+        let known = nodes
+            .iter()
+            .filter_map(|node| Some((&node.name, if node.local { &self.own } else { self.others.get(&node.id)? })));
+        let known: Vec<_> = known.collect();
+        let mut events = Vec::new();
+        for service in services.iter_mut() {
+            let Some(entries) = self.entries.get_mut(&service.name) else { continue };
+            let phase = phase(service);
+            let observer = observer(conf, service, &members);
+            let recent = self.recoveries.get(&service.name).into_iter().flatten();
+            let is_incomplete = service.resources.iter().any(|resource| resource.state != ResourceState::Started);
+            let situation = Situation {
+                owner: service.owner.as_ref().filter(|_| matches!(phase, Phase::Started { .. })),
+                observer,
+                is_suspended: service.frozen || *locked || service.partial || is_incomplete,
+                is_at_limit: recent.filter(|it| at.since_ms(**it) < RECOVERIES_WINDOW_MS).count() >= RECOVERIES_MAX,
+            };
+            let role = match (service.owner.as_ref() == Some(local), observer == Some(local)) {
+                (true, _) => Role::Owner,
+                (false, true) => Role::Observer,
+                (false, false) => Role::Former,
+            };
+            let mut checks = Vec::new();
+            for entry in entries {
+                let reports = known.iter().filter_map(|(node, reports)| Some((*node, reports.get(&entry.key)?)));
+                let reports: Vec<Witness<'_>> = reports.collect();
+                let (check, must_recover) = verdict::judge(&entry.check, situation, &reports);
+                let peer = situation.witness(if role == Role::Owner { Role::Observer } else { Role::Owner }, &reports);
+                let duty = Duty {
+                    check: Arc::clone(&entry.check),
+                    role,
+                    phase: phase.clone(),
+                    is_suspended: situation.is_suspended,
+                    peer_failing: peer.and_then(|(_, report)| report.failing_since),
+                };
+                if let Some(duties) = entry.assign(duty) {
+                    let (context, alert) = (Arc::clone(&self.context), self.alert.subscribe());
+                    self.tasks.spawn(prober::run(context, entry.key.clone(), duties, alert));
+                }
+                if role == Role::Owner {
+                    entry.log(&check);
+                    events.extend(must_recover.then(|| entry.request_recovery(&check, *at)).flatten());
+                }
+                checks.push(check);
+            }
+            service.checks = checks;
+        }
+        events
+    }
+}
+
+impl Entry {
+    /// Passes a duty to the prober. Returns the receiver for a new prober, if one is needed.
+    fn assign(&mut self, mut duty: Duty) -> Option<watch::Receiver<Duty>> {
+        let Some(sender) = &self.duty else {
+            let is_needed = duty.role != Role::Former && duty.phase != Phase::Off;
+            return is_needed.then(|| self.duty.insert(watch::Sender::new(duty)).subscribe());
+        };
+        sender.send_if_modified(|known| {
+            // The observer from before a change watches all of it, wherever the service goes.
+            if duty.phase == Phase::Changing && known.role == Role::Observer {
+                duty.role = Role::Observer;
+            }
+            let is_new = *known != duty;
+            *known = duty;
+            is_new
+        });
+        None
+    }
+
+    fn log(&mut self, check: &ClientCheckStatus) {
+        let (before, (service, name)) = (std::mem::replace(&mut self.logged, check.state), &self.key);
+        match (&check.cause, check.reaction) {
+            _ if before == check.state => {}
+            (Some(cause), Some(reaction)) => {
+                tracing::warn!("{service}: client check {name} fails: {cause}. {}", reaction.sentence());
+            }
+            _ if before.is_failed() && check.state == ClientCheckState::Passed => {
+                tracing::info!("{service}: client check {name} passes again");
+            }
+            _ => {}
+        }
+    }
+
+    fn request_recovery(&mut self, check: &ClientCheckStatus, now: Time) -> Option<Event> {
+        if self.requested.is_some_and(|requested| now.since_ms(requested) < REQUEST_AGAIN_MS) {
+            return None;
+        }
+        self.requested = Some(now);
+        let cause = with_cause("", check.cause.as_ref().map_or("", Text::as_str));
+        Some(Event::ClientCheckFailed { service: self.key.0.clone(), check: self.check.resource_name(), cause })
+    }
+}
+
+fn phase(service: &ServiceStatus) -> Phase {
+    match (service.state, &service.owner) {
+        (ServiceState::Started | ServiceState::Checking, Some(owner)) => {
+            Phase::Started { owner: owner.clone(), at: service.last_transition }
+        }
+        (ServiceState::Stopped | ServiceState::Disabled | ServiceState::Failed | ServiceState::Uninitialized, _) => {
+            Phase::Off
+        }
+        _ => Phase::Changing,
+    }
+}
+
+/// The member that stands for the clients of a service. Nodes of its failover domain come first, because others may
+/// not be connected to the network of the service. The name of the service spreads the work.
+fn observer<'n>(conf: &Conf, service: &ServiceStatus, members: &[&'n NodeName]) -> Option<&'n NodeName> {
+    let owner = service.owner.as_ref().or(service.last_owner.as_ref());
+    let domain = conf.service(&service.name).and_then(|service| conf.domain(service.domain.as_ref()?));
+    let is_in_domain = |node: &&NodeName| domain.is_none_or(|it| it.nodes.iter().any(|(name, _)| name == *node));
+    let start = service.name.as_str().bytes().map(usize::from).sum::<usize>().checked_rem(members.len())?;
+    let mut others = members[start..].iter().chain(&members[..start]).copied().filter(|node| Some(*node) != owner);
+    others.clone().find(is_in_domain).or_else(|| others.next())
+}
+
+#[cfg(test)]
+mod tests;

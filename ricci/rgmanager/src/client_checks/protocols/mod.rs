@@ -1,0 +1,229 @@
+//! Sends one request of a client check and judges the answer. Every read has a limit, and no request changes data.
+
+mod database_login;
+mod dns;
+mod greetings;
+mod http;
+mod mysql;
+mod postgresql;
+mod program;
+mod tls;
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use serde::{Deserialize, Serialize};
+use shared::conf::client_check::{CheckKind, ClientCheck};
+use shared::ids::ServiceName;
+use shared::sentence;
+use shared::sentence::Sentence;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+pub(super) use self::database_login::SaltedPassword;
+
+/// Longest line of an answer.
+const LINE_BYTES_MAX: u64 = 16 * 1024;
+/// Longest message of a binary protocol.
+const MESSAGE_BYTES_MAX: usize = 64 * 1024;
+/// Longest text of a server that is shown.
+const QUOTE_CHARS_MAX: usize = 200;
+/// A connection to the node itself succeeds or fails at once.
+const LOOPBACK_LIMIT: Duration = Duration::from_millis(200);
+
+/// Why a request failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fault {
+    pub(super) kind: FaultKind,
+    pub(super) text: Sentence,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FaultKind {
+    /// No answer in time, or a closed connection.
+    Silent,
+    Refused,
+    /// Refused at the address of the service, but accepted at the loopback address.
+    Loopback,
+    /// The server refused the login. Quick retries could lock the account.
+    Denied,
+    #[serde(other)]
+    Error,
+}
+
+impl FaultKind {
+    /// Whether nothing came back from the server.
+    pub(super) fn is_silence(self) -> bool {
+        matches!(self, Self::Silent | Self::Refused)
+    }
+}
+
+impl Fault {
+    pub(super) fn error(text: Sentence) -> Self {
+        Self { kind: FaultKind::Error, text }
+    }
+
+    fn silent(text: Sentence) -> Self {
+        Self { kind: FaultKind::Silent, text }
+    }
+
+    /// An error in the words of the server.
+    fn said(kind: FaultKind, words: &[u8]) -> Self {
+        Self { kind, text: sentence!("the server answered “{words}”", words = quote(words)) }
+    }
+
+    fn other_protocol(protocol: &str) -> Self {
+        Self::error(sentence!("the answer is not valid {protocol}", protocol))
+    }
+}
+
+impl From<io::Error> for Fault {
+    fn from(error: io::Error) -> Self {
+        use io::ErrorKind::{
+            BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable,
+            TimedOut, UnexpectedEof,
+        };
+        match error.kind() {
+            ConnectionRefused => Self { kind: FaultKind::Refused, text: sentence!("connection refused") },
+            UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe => {
+                Self::silent(sentence!("the server closed the connection without an answer"))
+            }
+            HostUnreachable | NetworkUnreachable => Self::silent(sentence!("no route to the address")),
+            TimedOut => Self::silent(sentence!("the connection timed out")),
+            _ => Self::error(sentence!("the request failed: {error}", error = quote(error.to_string().as_bytes()))),
+        }
+    }
+}
+
+/// A connection, with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+type Wire = Box<dyn Stream>;
+
+/// One request.
+#[derive(Clone, Copy)]
+pub(super) struct Request<'a> {
+    pub(super) service: &'a ServiceName,
+    pub(super) check: &'a ClientCheck,
+    /// The password itself, not a reference to a secret.
+    pub(super) password: Option<&'a str>,
+    pub(super) salted: &'a SaltedPassword,
+    /// Limit for establishing the connection, within the timeout of the check.
+    pub(super) connect_limit: Duration,
+}
+
+impl Request<'_> {
+    /// Ends within the timeout of the check.
+    pub(super) async fn send(self) -> Result<(), Fault> {
+        if self.check.kind == CheckKind::Program {
+            return program::run(self).await;
+        }
+        let socket = self.check.socket().ok_or_else(|| Fault::error(sentence!("the check has no address or port")))?;
+        let exchange = Box::pin(async {
+            match self.check.kind {
+                CheckKind::Dns => dns::ask(self, socket).await,
+                _ => self.talk(connect(socket, self.connect_limit).await?).await,
+            }
+        });
+        let limit = Duration::from_millis(self.check.timeout_ms);
+        timeout(limit, exchange).await.unwrap_or_else(|_| Err(no_answer(limit)))
+    }
+
+    async fn talk(self, wire: Wire) -> Result<(), Fault> {
+        match self.check.kind {
+            CheckKind::Tcp | CheckKind::Dns | CheckKind::Program => Ok(()),
+            CheckKind::Http => http::get(self.check, wire).await,
+            CheckKind::Https => http::get(self.check, tls::for_web(self.check, wire).await?).await,
+            CheckKind::Postgresql => postgresql::ask(self, wire).await,
+            CheckKind::Mysql => mysql::ask(self, wire).await,
+            CheckKind::Redis => greetings::redis(self, wire).await,
+            CheckKind::Smtp => greetings::smtp(wire).await,
+            CheckKind::Nfs => greetings::nfs(wire).await,
+            CheckKind::Smb => greetings::smb(wire).await,
+        }
+    }
+
+    /// After a refused connection on the owner: the fault, if the port is open on a loopback address.
+    pub(super) async fn try_loopback(self) -> Option<Fault> {
+        let port = self.check.port?;
+        for address in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
+            let socket = SocketAddr::new(address, port);
+            let is_open = match self.check.kind {
+                CheckKind::Dns => matches!(timeout(LOOPBACK_LIMIT, dns::exchange(socket, None)).await, Ok(Ok(()))),
+                _ => connect(socket, LOOPBACK_LIMIT).await.is_ok(),
+            };
+            if is_open {
+                let text = sentence!("connection refused; the server listens on {socket}", socket = socket.to_string());
+                return Some(Fault { kind: FaultKind::Loopback, text });
+            }
+        }
+        None
+    }
+}
+
+fn no_answer(limit: Duration) -> Fault {
+    Fault::silent(sentence!("no answer within {seconds} s", seconds = limit.as_secs()))
+}
+
+async fn connect(socket: SocketAddr, limit: Duration) -> Result<Wire, Fault> {
+    let stream =
+        timeout(limit, TcpStream::connect(socket)).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    stream.set_nodelay(true)?;
+    Ok(Box::new(stream))
+}
+
+async fn send(wire: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+    wire.write_all(bytes).await?;
+    wire.flush().await
+}
+
+/// Reads a message whose length the server has announced.
+async fn receive(wire: &mut Wire, length: usize, protocol: &str) -> Result<Vec<u8>, Fault> {
+    if length > MESSAGE_BYTES_MAX {
+        return Err(Fault::other_protocol(protocol));
+    }
+    let mut message = vec![0; length];
+    wire.read_exact(&mut message).await?;
+    Ok(message)
+}
+
+/// Reads a line without its end. A line that is too long is cut.
+async fn read_line(wire: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
+    let mut line = Vec::new();
+    if wire.take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(String::from_utf8_lossy(&line).trim_end().to_owned())
+}
+
+/// A server's text as one short line without control characters.
+fn quote(words: &[u8]) -> String {
+    let text = String::from_utf8_lossy(words);
+    let visible = text.trim().chars().map(|c| if shared::conf::check::is_invisible(c) { ' ' } else { c });
+    visible.take(QUOTE_CHARS_MAX).collect()
+}
+
+/// Reads the bytes as the answer of every kind of server. Only for tests with damaged answers.
+pub(crate) fn read_answer(bytes: &[u8]) {
+    let checks = CheckKind::NAMES.map(|kind| format!("<clientcheck type='{kind}' text='ok' user='u'/>")).concat();
+    let text = format!("<cluster><rm><service name='s'>{checks}</service></rm></cluster>");
+    let salted = SaltedPassword::default();
+    for service in shared::conf::load_view(&text).into_iter().flat_map(|conf| conf.services) {
+        for check in service.checks.iter().filter(|check| check.kind != CheckKind::Https) {
+            let (service, connect_limit) = (&service.name, Duration::ZERO);
+            let request = Request { service, check, password: Some("p"), salted: &salted, connect_limit };
+            let wire = tokio::io::join(io::Cursor::new(bytes.to_vec()), tokio::io::sink());
+            drop(request.talk(Box::new(wire)).now_or_never());
+        }
+    }
+    drop(dns::judge(bytes, Some("example.com")));
+}
+
+#[cfg(test)]
+mod tests;

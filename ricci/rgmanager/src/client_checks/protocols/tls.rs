@@ -1,0 +1,84 @@
+//! TLS for client checks.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use node::files::off_loop;
+use pinning::Trust;
+use rustls::ClientConfig;
+use rustls::client::Resumption;
+use rustls::pki_types::ServerName;
+use rustls_platform_verifier::Verifier;
+use shared::conf::client_check::ClientCheck;
+use shared::sentence;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use super::{Fault, Wire, quote};
+
+/// The system's certificate authorities are read again after this time.
+const AUTHORITIES_LIFE: Duration = Duration::from_secs(60);
+
+fn failed(error: impl std::fmt::Display) -> Fault {
+    Fault::error(sentence!("TLS failed: {error}", error = quote(error.to_string().as_bytes())))
+}
+
+/// Accepts any certificate, as database clients do by default.
+fn unverified() -> Result<ClientConfig, rustls::Error> {
+    Ok(pinning::client(Trust::Any(Arc::default()))?.with_no_client_auth())
+}
+
+/// Blocks while it reads the system's certificate authorities.
+fn verified() -> Result<ClientConfig, rustls::Error> {
+    static KEPT: Mutex<Option<(Instant, Arc<Verifier>)>> = Mutex::new(None);
+    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+    let verifier = match kept.clone().filter(|(read, _)| read.elapsed() < AUTHORITIES_LIFE) {
+        Some((_, verifier)) => verifier,
+        None => Arc::clone(&kept.insert((Instant::now(), Arc::new(Verifier::new(pinning::provider())?))).1),
+    };
+    let builder = ClientConfig::builder_with_provider(pinning::provider()).with_safe_default_protocol_versions()?;
+    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+}
+
+async fn handshake(check: &ClientCheck, mut config: ClientConfig, wire: Wire) -> Result<TlsStream<Wire>, Fault> {
+    // A resumed session would hide a replaced certificate.
+    config.resumption = Resumption::disabled();
+    let name = match check.attribute("host").and_then(|host| host.split(':').next()) {
+        Some(host) => ServerName::try_from(host.to_owned()).map_err(failed)?,
+        None => ServerName::from(check.address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))),
+    };
+    let stream = TlsConnector::from(Arc::new(config)).connect(name, wire).await;
+    stream.map_err(|error| if error.kind() == std::io::ErrorKind::InvalidData { failed(error) } else { error.into() })
+}
+
+/// Encrypts a connection to a database.
+pub(super) async fn for_database(check: &ClientCheck, wire: Wire) -> Result<Wire, Fault> {
+    Ok(Box::new(handshake(check, unverified().map_err(failed)?, wire).await?))
+}
+
+/// Always checks the dates of the certificate; with `verify`, also its issuer and name.
+pub(super) async fn for_web(check: &ClientCheck, wire: Wire) -> Result<Wire, Fault> {
+    let verifies = check.attribute("verify").is_some_and(shared::agents::mapping::is_true);
+    let config = if verifies { off_loop(verified).await } else { unverified() };
+    let stream = handshake(check, config.map_err(failed)?, wire).await?;
+    if let Some(certificate) = stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
+        check_dates(certificate)?;
+    }
+    Ok(Box::new(stream))
+}
+
+fn check_dates(certificate: &[u8]) -> Result<(), Fault> {
+    let (_, certificate) = X509Certificate::from_der(certificate).map_err(failed)?;
+    let (from, until) =
+        (certificate.validity().not_before.to_datetime(), certificate.validity().not_after.to_datetime());
+    let now = time::OffsetDateTime::now_utc();
+    if until < now {
+        Err(Fault::error(sentence!("the certificate expired on {date}", date = until.date().to_string())))
+    } else if now < from {
+        Err(Fault::error(sentence!("the certificate is not valid before {date}", date = from.date().to_string())))
+    } else {
+        Ok(())
+    }
+}
