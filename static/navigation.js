@@ -16,7 +16,7 @@
 
   // The style sheet shows the pane of the address; screen readers need to know its tab.
   const markTab = () => {
-    const tabs = [...document.querySelectorAll(".tabs:has(+ .panes) a")];
+    const tabs = [...document.querySelectorAll(".tabs:has(+ .panes) a[href^='#']")];
     const current = tabs.find((tab) => tab.hash === location.hash) ?? tabs[0];
     for (const tab of tabs) tab.ariaCurrent = tab === current ? "true" : null;
   };

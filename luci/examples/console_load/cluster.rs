@@ -252,6 +252,7 @@ fn router(server: Server) -> Router {
     let mut router = Router::new()
         .route(path::NODE, get(|State(server): State<Server>| async move { Json((*server.report).clone()) }))
         .route(path::CONF, get(|State(server): State<Server>| async move { Json((*server.conf).clone()) }))
+        .route(path::USAGE, get(|| async { Json(management::usage::NodeUsage::default()) }))
         .route(path::STATUS_STREAM, get(stream))
         .route(path::WHY, get(why))
         .route(path::NODE_WHY, get(node_why))

@@ -6,6 +6,7 @@ pub mod access;
 pub mod agents;
 pub mod availability;
 pub mod balancers;
+pub mod bundle;
 pub mod checks;
 pub mod clusters;
 pub mod conf;
@@ -22,6 +23,7 @@ pub mod heartbeat;
 pub mod incidents;
 pub mod known_storage;
 pub mod login;
+pub mod logs;
 pub mod maintenance;
 pub mod nodes;
 pub mod notifications;
@@ -86,6 +88,8 @@ pub struct App {
     pub(crate) pam: Option<Arc<login::PamLogin>>,
     /// Allows one fence device test at a time, because many devices accept only one session.
     pub(crate) fence_tests: Arc<tokio::sync::Mutex<()>>,
+    /// Allows one support bundle at a time, because it is held in memory.
+    pub(crate) bundling: Arc<tokio::sync::Mutex<()>>,
     pub(crate) conf_lock: Arc<conf::ConfLocks>,
     pub(crate) conf_cache: Arc<conf_cache::ConfCache>,
     pub(crate) survival_cache: Arc<survival::SurvivalCache>,
@@ -120,6 +124,7 @@ impl App {
             pending: factors::Pending::default(),
             pam: None,
             fence_tests: Arc::default(),
+            bundling: Arc::default(),
             conf_lock: Arc::default(),
             conf_cache: Arc::default(),
             survival_cache: Arc::default(),

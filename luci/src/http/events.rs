@@ -55,7 +55,10 @@ pub(super) async fn events(State(app): State<App>, who: Who, cluster: Cluster, Q
     let panels = "head";
     render(&EventsPage {
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),
-        events: EventsPanel { chosen: !choice.is_all(), ..EventsPanel::new(&events, &incidents) },
+        events: EventsPanel {
+            chosen: !choice.is_all(),
+            ..EventsPanel::new(&events, &incidents).with_logs(&cluster.name, &who)
+        },
         subjects: choice.subjects(conf.as_deref()),
         choice,
         most: FILE_LINES,

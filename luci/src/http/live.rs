@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use super::checks::checks_panel;
 use super::error::PageError;
 use super::fence_tests::standings_panel;
+use super::logs::logs_panel;
 use super::notifications::notifications_panel;
 use super::overview::{events_panel, incidents_panel, requests_panel, trouble_panel};
 use super::pages::{known_conf, request_flash, snapshot};
@@ -30,6 +31,7 @@ use super::side::{Side, Sides};
 use super::storage::storage_panel;
 use super::survival::survival_panel;
 use super::{clusters, drills, nodes, services, tasks};
+use crate::app::logs::LogChoice;
 use crate::app::{App, AppError, Who};
 use crate::language;
 use crate::repo::clusters::Cluster;
@@ -39,6 +41,7 @@ use crate::views::FlashPanel;
 use crate::views::drafts::RolloutPanel;
 use crate::views::head::HeadPanel;
 use crate::views::matrix::{MatrixPanel, digest};
+use crate::views::usage::UsagePanel;
 use crate::watcher::Snapshot;
 
 /// Changes within this time are combined into one update.
@@ -77,6 +80,9 @@ pub(super) struct Wanted {
     /// Digest of the matrix on the page (`MatrixPanel::digest`).
     #[serde(default)]
     matrix: Option<u64>,
+    /// The other fields of the form of the logs.
+    #[serde(flatten)]
+    logs: LogChoice,
 }
 
 #[derive(Debug, Serialize)]
@@ -109,7 +115,11 @@ pub(super) async fn cluster_stream(
     let drawing = app.clone();
     // After a reconnect, the page may match neither its initial content nor the current state, so everything is sent.
     let shown = wanted.matrix.filter(|_| !headers.contains_key("last-event-id"));
-    let every = if wanted.balancer.is_some() || wanted.panels.contains("storage") { COUNTERS } else { AT_LEAST };
+    let every = if wanted.balancer.is_some() || wanted.panels.contains("storage") || wanted.panels.contains("logs") {
+        COUNTERS
+    } else {
+        AT_LEAST
+    };
     Ok(stream(app, sides, who, menu, changes, Opened { shown, every }, move |who| {
         let (app, cluster, wanted) = (drawing.clone(), cluster.clone(), wanted.clone());
         async move { cluster_parts(&app, &who, &cluster, &wanted).await }
@@ -195,7 +205,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 panel.render()?
             }
             "incidents" => {
-                let panel = incidents_panel(app, cluster).await?;
+                let panel = incidents_panel(app, cluster).await?.with_logs(&cluster.name, who);
                 let tile = panel.tile(&cluster.name);
                 parts.push(Part::Drawn { id: tile.id.to_owned(), html: tile.render()? });
                 panel.render()?
@@ -208,7 +218,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             "requests" => requests_panel(app, cluster).await?.render()?,
             "storage" => storage_panel(app, who, cluster).await?.render()?,
             "checks" => checks_panel(app, who, cluster).await?.render()?,
-            "events" => events_panel(app, cluster, &filter(wanted)).await?.render()?,
+            "events" => events_panel(app, cluster, &filter(wanted)).await?.with_logs(&cluster.name, who).render()?,
             "nodes" => nodes::nodes_panel(app, who, cluster, &snapshot).await?.render()?,
             "node" => match &wanted.node {
                 Some(node) => {
@@ -218,6 +228,17 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 }
                 None => continue,
             },
+            "graphs" => match &wanted.node {
+                Some(node) => nodes::graphs_panel(app, cluster, node, &snapshot).await?.render()?,
+                None => continue,
+            },
+            "usage" => UsagePanel::new(&snapshot, known_conf(app, cluster).await?.as_deref()).render()?,
+            // Viewers can open this stream, too.
+            "logs" if who.may(Role::Operator) => {
+                let (service, node) =
+                    (wanted.service.clone().unwrap_or_default(), wanted.node.clone().unwrap_or_default());
+                logs_panel(app, cluster, &LogChoice { service, node, ..wanted.logs.clone() }).await?.render()?
+            }
             "rollout" => match wanted.version {
                 Some(version) => RolloutPanel::new(ConfVersion(version), &snapshot).render()?,
                 None => continue,

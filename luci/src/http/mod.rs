@@ -30,6 +30,7 @@ mod guide;
 mod heartbeat;
 mod live;
 mod login;
+mod logs;
 mod maintenance;
 mod metrics;
 mod nodes;
@@ -187,6 +188,9 @@ fn cluster_pages() -> Vec<Route> {
         post("/clusters/{cluster}/lock", Rule::Cluster(OPERATOR), services::requests::lock),
         get("/clusters/{cluster}/events", Rule::Cluster(VIEWER), events::events),
         get("/clusters/{cluster}/events/file", Rule::Cluster(VIEWER), events::events_file),
+        get("/clusters/{cluster}/logs", Rule::Cluster(OPERATOR), logs::logs),
+        get("/clusters/{cluster}/support-bundle", Rule::Cluster(OPERATOR), logs::bundle_form),
+        post("/clusters/{cluster}/support-bundle", Rule::Cluster(OPERATOR), logs::bundle),
         get("/clusters/{cluster}/availability", Rule::Cluster(VIEWER), availability::availability),
         get("/clusters/{cluster}/availability/file", Rule::Cluster(VIEWER), availability::availability_file),
         get("/clusters/{cluster}/diagnosis", Rule::Cluster(VIEWER), diagnosis::diagnosis),

@@ -68,7 +68,7 @@ pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster)
         matrix,
         survival: survival_panel(&app, &cluster, &snapshot).await?,
         trouble: trouble_panel(&app, &who, &cluster, &snapshot).await?,
-        incidents: incidents_panel(&app, &cluster).await?,
+        incidents: incidents_panel(&app, &cluster).await?.with_logs(&cluster.name, &who),
         requests: requests_panel(&app, &cluster).await?,
         events: events_panel(&app, &cluster, &EventFilter::default()).await?,
         token_advice: conf.map(|conf| detection(&conf, &snapshot)).filter(|it| it.advised_token_ms.is_some()),

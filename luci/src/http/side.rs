@@ -39,6 +39,10 @@ impl Side {
             tab: tab.to_owned(),
             open_tasks: tasks.count(),
             manages: who.access.everywhere() == Some(Role::Administrator),
+            reads_logs: self
+                .clusters
+                .iter()
+                .any(|(id, cluster)| here == Some(cluster.name.as_str()) && who.access.on(*id) >= Some(Role::Operator)),
             closed: false,
         }
     }

@@ -11,7 +11,7 @@ use super::db::{Pool, Query, Tx};
 use super::{Repo, RepoError, Result};
 
 /// The tables to copy, referenced tables first. Sessions and one-time links are omitted: a move invalidates them.
-const TABLES: [&str; 33] = [
+const TABLES: [&str; 34] = [
     "users",
     "clusters",
     "nodes",
@@ -45,6 +45,7 @@ const TABLES: [&str; 33] = [
     "check_findings",
     "accepted_problems",
     "reported_problems",
+    "node_usage",
 ];
 /// Tables with a PostgreSQL sequence, which must continue after the highest copied ID.
 const NUMBERED: [&str; 9] =

@@ -28,6 +28,7 @@ pub mod retention;
 mod sentences;
 pub mod sessions;
 pub mod tasks;
+pub mod usage;
 pub mod users;
 pub mod versions;
 

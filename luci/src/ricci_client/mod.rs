@@ -3,6 +3,7 @@
 
 mod packages;
 mod stream;
+mod support;
 mod survival;
 
 use std::collections::HashMap;
@@ -252,6 +253,12 @@ fn ability(asked: &str) -> &'static str {
         "read the files of Heartbeat"
     } else if asked == path::SURVIVAL {
         "search for weak points"
+    } else if asked == path::USAGE {
+        "report its usage"
+    } else if asked == path::LOGS {
+        "read its journal"
+    } else if asked == path::BUNDLE {
+        "create a support bundle"
     } else if asked == path::HEALTH {
         "report its disk space, clock and links"
     } else if asked.starts_with(path::STORAGE) {
@@ -574,19 +581,23 @@ impl Ricci {
     }
 
     async fn read<T: DeserializeOwned>(&self, answer: reqwest::Response) -> Result<T> {
+        self.read_up_to(answer, BODY_MAX_BYTES).await
+    }
+
+    async fn read_up_to<T: DeserializeOwned>(&self, answer: reqwest::Response, max_bytes: usize) -> Result<T> {
         let status = answer.status().as_u16();
-        let body = self.body(answer).await?;
+        let body = self.body(answer, max_bytes).await?;
         serde_json::from_slice(&body).map_err(|error| {
             tracing::warn!(node = %self.node, status, %error, "an answer of ricci cannot be read");
             RicciError::Strange { node: self.node.clone(), status }
         })
     }
 
-    async fn body(&self, mut answer: reqwest::Response) -> Result<Vec<u8>> {
+    async fn body(&self, mut answer: reqwest::Response, max_bytes: usize) -> Result<Vec<u8>> {
         let status = answer.status().as_u16();
         let mut body = Vec::new();
         while let Some(chunk) = answer.chunk().await.map_err(|error| silent(&self.node, &error))? {
-            if body.len() + chunk.len() > BODY_MAX_BYTES {
+            if body.len() + chunk.len() > max_bytes {
                 return Err(RicciError::Strange { node: self.node.clone(), status });
             }
             body.extend_from_slice(&chunk);

@@ -10,6 +10,7 @@ use super::event_filter::{Choice, GROUPS};
 use super::head::HeadPanel;
 use super::incidents::IncidentView;
 use super::moves::moves;
+use crate::app::Who;
 use crate::clock;
 use crate::incidents::Incident;
 use crate::language::filters;
@@ -60,6 +61,13 @@ pub struct EventsPanel {
 }
 
 impl EventsPanel {
+    /// Links each incident to its logs.
+    pub fn with_logs(mut self, cluster: &str, who: &Who) -> Self {
+        let incidents = self.events.iter_mut().filter_map(|line| line.incident.as_mut());
+        incidents.for_each(|incident| incident.link_logs(cluster, who));
+        self
+    }
+
     /// `incidents` covers the whole cluster, so filtering the events does not affect them.
     pub fn new(events: &[Event], incidents: &[Incident]) -> Self {
         let now = clock::now_ms();

@@ -8,10 +8,12 @@ use shared::sentence::Text;
 use super::events::EventLine;
 use super::tile::Tile;
 use super::time;
+use crate::app::Who;
 use crate::clock::{self, seconds};
 use crate::incidents::{Incident, Loss, Outage, Phase};
 use crate::language::filters;
 use crate::repo::events::Event;
+use crate::repo::users::Role;
 
 /// Width of a bar.
 pub const WIDTH: i64 = 1000;
@@ -42,6 +44,10 @@ pub struct IncidentView {
     pub lanes: Vec<Lane>,
     /// Evenly spaced times since the beginning, for the parts and the lanes.
     pub axis: Vec<String>,
+    /// Start and end of the whole incident.
+    pub period: (i64, Option<i64>),
+    /// Address of its logs, if the user may read them.
+    pub logs: Option<String>,
 }
 
 /// A part of the longest outage.
@@ -125,8 +131,14 @@ impl IncidentView {
             cause: incident.outages.iter().find_map(|outage| outage.failure.clone()),
             parts: worst.map(|outage| parts(outage, incident, now)).unwrap_or_default(),
             lanes: lanes(incident, now),
+            period: (incident.from, incident.until),
+            logs: None,
             axis: (0..=4).map(|mark| seconds(duration_ms(incident, now) * mark / 4)).collect(),
         }
+    }
+
+    pub(super) fn link_logs(&mut self, cluster: &str, who: &Who) {
+        self.logs = who.may(Role::Operator).then(|| super::logs::around(cluster, self.period.0, self.period.1));
     }
 
     /// One line per kind of part, because a service that failed to start ten times has ten parts.
@@ -217,6 +229,12 @@ pub struct IncidentsPanel {
 }
 
 impl IncidentsPanel {
+    /// Links each incident to its logs.
+    pub fn with_logs(mut self, cluster: &str, who: &Who) -> Self {
+        self.cards.iter_mut().for_each(|card| card.incident.link_logs(cluster, who));
+        self
+    }
+
     /// The newest incident as a figure.
     pub fn tile(&self, cluster: &str) -> Tile {
         let (value, note) = match self.cards.first().map(|card| &card.incident) {

@@ -22,6 +22,7 @@ use super::nodes::{fencing_note, node_badge};
 use super::services::offers::{Occupancy, Offers};
 use super::services::owner_text;
 use super::time;
+use super::usage::Meters;
 use crate::app::Who;
 use crate::language::filters;
 use crate::repo::events::Event;
@@ -40,6 +41,7 @@ pub struct Column {
     pub note: String,
     /// Number of its services; `None` if that is unknown.
     pub services: Option<usize>,
+    pub meters: Option<Meters>,
 }
 
 /// The nodes. They are a separate part, because their counts change with every move.
@@ -263,7 +265,7 @@ fn bare_columns(snapshot: &Snapshot) -> Vec<Column> {
     snapshot
         .nodes
         .keys()
-        .map(|name| Column { name: name.clone(), badge, note: String::new(), services: None })
+        .map(|name| Column { name: name.clone(), badge, note: String::new(), services: None, meters: None })
         .collect()
 }
 
@@ -279,7 +281,13 @@ fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
     }
     let is_here = |service: &&ServiceStatus| service.running_on().contains(&&node.name);
     let services = snapshot.live().map(|status| status.services.iter().filter(is_here).count());
-    Column { name: node.name.clone(), badge: node_badge(Some(node), snapshot), note, services }
+    Column {
+        name: node.name.clone(),
+        badge: node_badge(Some(node), snapshot),
+        note,
+        services,
+        meters: Meters::of(snapshot.nodes.get(&node.name)),
+    }
 }
 
 /// Data shared by all rows.

@@ -31,6 +31,7 @@ pub mod head;
 pub mod heartbeat;
 pub mod incidents;
 pub mod login;
+pub mod logs;
 pub mod maintenance;
 pub mod matrix;
 pub mod moves;
@@ -55,6 +56,7 @@ pub mod tasks;
 pub mod thing_line;
 pub mod tile;
 pub mod trouble;
+pub mod usage;
 pub mod users;
 pub mod versions;
 

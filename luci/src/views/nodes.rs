@@ -17,6 +17,7 @@ use super::fence_tests::StandingsPanel;
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
 use super::node_row::NodeRowForm;
+use super::usage::{GraphsPanel, UsagePanel};
 use super::{Shell, time};
 use crate::app::Who;
 use crate::clock::duration_text;
@@ -301,6 +302,7 @@ pub struct NodesPage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub nodes: NodesPanel,
+    pub usage: UsagePanel,
 }
 
 #[derive(Debug, Template)]
@@ -309,6 +311,7 @@ pub struct NodePage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub node: NodePanel,
+    pub graphs: GraphsPanel,
     pub events: EventsPanel,
     pub name: String,
     pub cluster: String,

@@ -21,6 +21,8 @@ pub struct SidePanel {
     pub open_tasks: usize,
     /// Whether the user can manage accounts.
     pub manages: bool,
+    /// Whether the user can read the logs of the current cluster.
+    pub reads_logs: bool,
     /// Whether no cluster exists yet.
     pub closed: bool,
 }
@@ -76,6 +78,7 @@ const OF_CLUSTER: &[Page] = &[
     ("", "nodes", "node", "Nodes"),
     ("", "storage", "disk", "Storage"),
     ("History", "events", "list", "Events"),
+    ("History", "logs", "book", "Logs"),
     ("History", "availability", "pulse", "Availability"),
     ("Readiness", "checks", "shield", "Checks"),
     ("Readiness", "what-if", "fork", "What if"),
@@ -111,7 +114,8 @@ impl SidePanel {
 
     /// The entries under their headings.
     pub fn groups(&self) -> Vec<(&'static str, Vec<Entry>)> {
-        let of_cluster = OF_CLUSTER.iter().filter_map(|page| Some((page, Some(self.here.as_deref()?))));
+        let of_cluster = OF_CLUSTER.iter().filter(|page| self.reads_logs || page.1 != "logs");
+        let of_cluster = of_cluster.filter_map(|page| Some((page, Some(self.here.as_deref()?))));
         let allowed = |page: &&Page| self.manages || !matches!(page.1, "notifications" | "users");
         let mut groups: Vec<(&'static str, Vec<Entry>)> = Vec::new();
         for (page, cluster) in of_cluster.chain(OF_CONSOLE.iter().filter(allowed).map(|page| (page, None))) {

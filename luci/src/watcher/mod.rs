@@ -7,6 +7,7 @@ mod follow;
 mod reports;
 pub(crate) mod secrets;
 mod unused;
+mod usage;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
@@ -25,6 +26,8 @@ use crate::repo::clusters::Cluster;
 use crate::repo::nodes::Node;
 use crate::ricci_client::RicciClients;
 use crate::spawn::Background;
+
+pub use usage::Sample;
 
 /// The cached state of a cluster and its age.
 #[derive(Debug, Clone)]
@@ -60,6 +63,8 @@ pub struct NodeSeen {
     pub report_at: Option<i64>,
     pub silent_since: Option<i64>,
     pub silent_why: Option<String>,
+    /// `None` before the first poll, and while ricci does not respond.
+    pub usage: Option<Sample>,
 }
 
 impl NodeSeen {
@@ -70,6 +75,7 @@ impl NodeSeen {
             report_at: node.report_at,
             silent_since: node.silent_since,
             silent_why: node.silent_why.clone(),
+            usage: None,
         }
     }
 }

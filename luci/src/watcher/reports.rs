@@ -8,6 +8,7 @@ use management::api::NodeReport;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::usage::Poller;
 use super::{NodeSeen, Watcher};
 use crate::clock;
 use crate::ids::NodeRow;
@@ -26,6 +27,7 @@ type Answer = (Node, Result<NodeReport, RicciError>);
 pub(super) async fn run(watcher: Arc<Watcher>) {
     let mut asking: HashSet<NodeRow> = HashSet::new();
     let mut calls: JoinSet<Answer> = JoinSet::new();
+    let mut usage = Poller::default();
     ask_all(&watcher, &mut asking, &mut calls).await;
     // All watchers start together. Their polls would delay pages if they stayed in step.
     let offset_ms = watcher.cluster.0.unsigned_abs().wrapping_mul(STAGGER_MS) % (EVERY.as_secs() * 1000);
@@ -38,7 +40,14 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
             Some(answer) = calls.join_next() => {
                 if let Ok((node, report)) = answer {
                     asking.remove(&node.id);
+                    let corosync = report.as_ref().ok().map(|report| report.corosync.running);
                     take(&watcher, &node, report).await;
+                    usage.follow_report(&watcher, node, corosync).await;
+                }
+            }
+            Some(answer) = usage.calls.join_next() => {
+                if let Ok(answer) = answer {
+                    usage.take(&watcher, answer);
                 }
             }
         }
@@ -134,7 +143,7 @@ fn same_but_uptime(old: &NodeReport, new: &NodeReport) -> bool {
     NodeReport { uptime_s: 0, ..old.clone() } == NodeReport { uptime_s: 0, ..new.clone() }
 }
 
-fn set(watcher: &Watcher, node: &Node, tell: bool, change: impl FnOnce(&mut NodeSeen)) {
+pub(super) fn set(watcher: &Watcher, node: &Node, tell: bool, change: impl FnOnce(&mut NodeSeen)) {
     let change = |snapshot: &mut super::Snapshot| {
         if let Some(seen) = Arc::make_mut(&mut snapshot.nodes).get_mut(&node.name) {
             change(seen);

@@ -3,6 +3,9 @@
 
 #![allow(dead_code, unreachable_pub, reason = "shared by tests and an example, each of which uses only a part")]
 
+#[path = "fake_support.rs"]
+pub mod support;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -94,6 +97,8 @@ pub struct NodeState {
     pub fault: Option<fn(&mut NodeHealth)>,
     /// Runs the first release of ricci.
     pub is_old: bool,
+    /// Lines of the journal besides the events.
+    pub journal: Vec<management::logs::Record>,
     /// Overrides the default version.
     pub corosync_version: Option<String>,
     pub allows_updates: bool,
@@ -215,6 +220,7 @@ impl Fake {
         let closed = Router::new()
             .route(path::NODE, get(report))
             .route(path::HEALTH, get(health))
+            .merge(support::routes())
             .route(path::DIAGNOSIS, get(diagnosis))
             .route(path::HEARTBEAT, get(heartbeat_files))
             .route(path::BALANCER_NETWORK, get(balancer_network))

@@ -11,6 +11,7 @@ mod detection;
 mod diagnosis;
 mod heartbeat;
 mod incidents;
+mod logs;
 mod maintenance;
 mod nodes;
 mod notifications;
@@ -21,6 +22,7 @@ mod resources;
 mod storage;
 mod survival;
 mod tasks;
+mod usage;
 mod users;
 mod versions;
 
@@ -72,6 +74,8 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(incidents::routes());
     routes.extend(detection::routes());
     routes.extend(diagnosis::routes());
+    routes.extend(logs::routes());
+    routes.extend(usage::routes());
     routes.extend(checks::routes());
     routes.extend(nodes::routes());
     routes.extend(maintenance::routes());

@@ -64,7 +64,11 @@ fn needs(rule: Rule) -> String {
 }
 
 fn content(body: BodyType, schema: Value) -> Value {
-    let kind = if body.name() == "Stream" { "text/event-stream" } else { "application/json" };
+    let kind = match &*body.name() {
+        "Stream" => "text/event-stream",
+        "Archive" => "application/gzip",
+        _ => "application/json",
+    };
     json!({ kind: { "schema": schema } })
 }
 

@@ -14,6 +14,7 @@ use super::pages::{Page, at, cluster_shell, known_conf, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::{App, Who};
+use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::repo::events::EventFilter;
 use crate::url::part;
@@ -22,6 +23,7 @@ use crate::views::fence_methods::{DeviceChoice, methods};
 use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
 use crate::views::nodes::{NodePage, NodePanel, NodesPage, NodesPanel};
+use crate::views::usage::{GraphsPanel, UsagePanel};
 use crate::watcher::Snapshot;
 
 /// Number of events on a node's page.
@@ -42,8 +44,9 @@ pub(super) async fn nodes(State(app): State<App>, who: Who, cluster: Cluster) ->
     let snapshot = snapshot(&app, &cluster);
     render(&NodesPage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
+        usage: UsagePanel::new(&snapshot, known_conf(&app, &cluster).await?.as_deref()),
         nodes: nodes_panel(&app, &who, &cluster, &snapshot).await?,
-        shell: cluster_shell(&app, who, &cluster, "nodes", "head,nodes").await?,
+        shell: cluster_shell(&app, who, &cluster, "nodes", "head,usage,nodes").await?,
     })
 }
 
@@ -57,6 +60,16 @@ pub(super) async fn node_panel(
     let row = app.node(cluster, name).await?;
     let conf = known_conf(app, cluster).await?;
     Ok(NodePanel::new(&cluster.name, &row, snapshot, conf.as_deref(), who))
+}
+
+pub(super) async fn graphs_panel(
+    app: &App,
+    cluster: &Cluster,
+    name: &str,
+    snapshot: &Snapshot,
+) -> Result<GraphsPanel, PageError> {
+    let (node, now) = (app.node(cluster, name).await?, clock::now_ms());
+    Ok(GraphsPanel::new(snapshot.nodes.get(&node.name), &app.repo.usage_of(node.id, now).await?, now))
 }
 
 pub(super) async fn node_page(
@@ -85,7 +98,8 @@ pub(super) async fn node_page(
     Ok(NodePage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         node: node_panel(app, &who, &cluster, name, &snapshot).await?,
-        events: EventsPanel::new(&events, &incidents),
+        graphs: graphs_panel(app, &cluster, name, &snapshot).await?,
+        events: EventsPanel::new(&events, &incidents).with_logs(&cluster.name, &who),
         name: name.to_owned(),
         root: node_address(&cluster, name),
         methods: methods(configured, conf.as_ref()),
@@ -97,8 +111,14 @@ pub(super) async fn node_page(
         configured: configured.is_some(),
         base: version,
         errors,
-        shell: cluster_shell(app, who, &cluster, "nodes", &format!("head,node,standings,events&node={}", part(name)))
-            .await?,
+        shell: cluster_shell(
+            app,
+            who,
+            &cluster,
+            "nodes",
+            &format!("head,node,graphs,standings,events&node={}", part(name)),
+        )
+        .await?,
         cluster: cluster.name,
     })
 }

@@ -117,7 +117,7 @@ async fn service_page(
     Ok(ServicePage {
         head: HeadPanel::new(&known.cluster.name, &snapshot, &who),
         service: service_panel(app, &who, &known.cluster, name.as_str(), &snapshot).await?,
-        events: EventsPanel::new(&events, &incidents),
+        events: EventsPanel::new(&events, &incidents).with_logs(&cluster.name, &who),
         tree: spec.map(|spec| resource_nodes(&spec.resources, &now)).unwrap_or_default(),
         form,
         base: known.base(),

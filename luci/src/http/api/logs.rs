@@ -1,0 +1,58 @@
+//! Logs and the support bundle in the API.
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::response::Response;
+
+use super::{Answer, OPERATOR, says};
+use crate::app::logs::{ClusterLog, LogChoice};
+use crate::app::{App, Who};
+use crate::http::auth::{Asked, Route, get};
+use crate::http::logs::saved;
+
+const UNTIL: Asked = Asked::optional("until", "string", "End of the period, in the form of `since`; default: now");
+
+const LOGS: &[Asked] = &[
+    Asked::optional("service", "string", "Only the lines that concern this service"),
+    Asked::optional("node", "string", "Only the lines of this node"),
+    Asked::optional(
+        "since",
+        "string",
+        "An age such as `2h`, RFC 3339, or milliseconds; default: an hour before the end",
+    ),
+    UNTIL,
+    Asked::optional("words", "string", "Only lines with all these words, ignoring case"),
+    Asked::optional("problems", "boolean", "Only warnings and errors"),
+    Asked::optional("lines", "integer", "The newest so many lines, at most 2000; default: 200"),
+];
+
+const PERIOD: &[Asked] = &[
+    Asked::optional("since", "string", "An age such as `2h`, RFC 3339, or milliseconds; default: a day before the end"),
+    UNTIL,
+];
+
+pub(super) fn routes() -> Vec<Route> {
+    let read = says("Get the logs of all nodes, merged by time, with secrets masked", 200).gives::<ClusterLog>();
+    let save = says("Download a support bundle, as tar.gz", 200).gives_as::<String>("Archive");
+    vec![
+        get("/api/v1/clusters/{cluster}/logs", OPERATOR, logs).doc(read.asking(LOGS)),
+        get("/api/v1/clusters/{cluster}/support-bundle", OPERATOR, bundle).doc(save.asking(PERIOD)),
+    ]
+}
+
+async fn logs(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    Query(choice): Query<LogChoice>,
+) -> Answer<Json<ClusterLog>> {
+    Ok(Json(app.logs(&app.cluster(&name).await?, &choice).await?))
+}
+
+async fn bundle(
+    State(app): State<App>,
+    who: Who,
+    Path(name): Path<String>,
+    Query(choice): Query<LogChoice>,
+) -> Answer<Response> {
+    Ok(saved(app.support_bundle(&who, &app.cluster(&name).await?, &choice.since, &choice.until).await?))
+}

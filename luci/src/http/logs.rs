@@ -1,0 +1,83 @@
+//! The logs of a cluster, and its support bundle.
+
+use axum::extract::{Query, State};
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+
+use super::error::PageError;
+use super::pages::{Page, cluster_shell, form_errors, known_conf, render, render_refused, snapshot};
+use super::session::Posted;
+use crate::app::bundle::Archive;
+use crate::app::logs::LogChoice;
+use crate::app::{App, AppError, Who};
+use crate::repo::clusters::Cluster;
+use crate::views::form_errors::FormErrors;
+use crate::views::head::HeadPanel;
+use crate::views::logs::{BundlePage, LogsPage, LogsPanel, parameters};
+
+pub(super) async fn logs_panel(app: &App, cluster: &Cluster, choice: &LogChoice) -> Result<LogsPanel, AppError> {
+    Ok(LogsPanel::new(&cluster.name, choice, app.logs(cluster, choice).await?))
+}
+
+pub(super) async fn logs(State(app): State<App>, who: Who, cluster: Cluster, Query(choice): Query<LogChoice>) -> Page {
+    let (logs, errors) = match logs_panel(&app, &cluster, &choice).await {
+        Ok(panel) => (Some(panel), FormErrors::default()),
+        Err(error) => (None, form_errors(error)?),
+    };
+    let snapshot = snapshot(&app, &cluster);
+    let is_live = logs.is_some() && choice.is_open();
+    let panels = if is_live { format!("head,logs{}", parameters(&choice)) } else { "head".to_owned() };
+    let page = LogsPage {
+        head: HeadPanel::new(&cluster.name, &snapshot, &who),
+        services: LogsPage::services_of(known_conf(&app, &cluster).await?.as_deref(), &choice.service),
+        nodes: snapshot.nodes.keys().map(|name| (name.to_string(), name.as_str() == choice.node.trim())).collect(),
+        shell: cluster_shell(&app, who, &cluster, "logs", &panels).await?,
+        choice,
+        errors,
+        logs,
+    };
+    if page.logs.is_some() { render(&page) } else { render_refused(&page) }
+}
+
+async fn bundle_page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    (since, until): (&str, &str),
+    errors: FormErrors,
+) -> Result<BundlePage, PageError> {
+    let snapshot = snapshot(app, cluster);
+    let silent = snapshot.nodes.iter().filter(|(_, seen)| seen.silent_since.is_some() || !seen.paired);
+    Ok(BundlePage {
+        head: HeadPanel::new(&cluster.name, &snapshot, &who),
+        since: since.to_owned(),
+        until: until.to_owned(),
+        silent: silent.map(|(name, _)| name.to_string()).collect(),
+        errors,
+        shell: cluster_shell(app, who, cluster, "logs", "head").await?,
+    })
+}
+
+pub(super) async fn bundle_form(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Query(choice): Query<LogChoice>,
+) -> Page {
+    render(&bundle_page(&app, who, &cluster, (&choice.since, &choice.until), FormErrors::default()).await?)
+}
+
+pub(super) async fn bundle(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let (since, until) = (fields.text("since"), fields.text("until"));
+    match app.support_bundle(&who, &cluster, since, until).await {
+        Ok(archive) => Ok(saved(archive)),
+        Err(error) => render_refused(&bundle_page(&app, who, &cluster, (since, until), form_errors(error)?).await?),
+    }
+}
+
+/// An archive for the browser to save.
+pub(super) fn saved(Archive { name, bytes }: Archive) -> Response {
+    let disposition = format!("attachment; filename=\"{name}\"");
+    ([(header::CONTENT_TYPE, "application/gzip".to_owned()), (header::CONTENT_DISPOSITION, disposition)], bytes)
+        .into_response()
+}

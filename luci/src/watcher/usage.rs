@@ -1,0 +1,93 @@
+//! Polls the usage of each node whose ricci responds, and stores the means of five minutes. luci keeps the history, so
+//! that it is still available when a node has failed. Driven by `reports`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use management::usage::{Load, NodeUsage};
+use shared::sentence::Text;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::{NodeSeen, Watcher};
+use crate::clock;
+use crate::ids::NodeRow;
+use crate::repo::nodes::Node;
+use crate::repo::usage::{STEP_MS, UsagePoint};
+use crate::ricci_client::RicciError;
+
+/// With a report every 5 s, every third one is followed by a poll.
+const PAUSE: Duration = Duration::from_secs(13);
+
+/// The latest usage of a node, or why it is unknown.
+pub type Sample = Result<Arc<NodeUsage>, Text>;
+
+type Answer = (Node, Result<NodeUsage, RicciError>);
+
+/// The polls of one cluster.
+#[derive(Default)]
+pub(super) struct Poller {
+    nodes: HashMap<NodeRow, Polled>,
+    pub(super) calls: JoinSet<Answer>,
+}
+
+#[derive(Default)]
+struct Polled {
+    /// When the last poll began, and whether corosync was running then.
+    asked: Option<(Instant, bool)>,
+    /// The start of the current five minutes, and their samples.
+    step: i64,
+    loads: Vec<Load>,
+}
+
+impl Poller {
+    /// Called after every attempt to get a report. `corosync`: whether it runs; `None` if ricci did not respond.
+    pub(super) async fn follow_report(&mut self, watcher: &Watcher, node: Node, corosync: Option<bool>) {
+        let polled = self.nodes.entry(node.id).or_default();
+        let step = clock::now_ms() / STEP_MS * STEP_MS;
+        if step != polled.step {
+            let point = UsagePoint { at: polled.step, load: Load::mean(&polled.loads) };
+            if !polled.loads.is_empty()
+                && let Err(error) = watcher.repo.store_usage(node.id, &point).await
+            {
+                tracing::error!(error = shared::chain(&error), "cannot store the usage of a node");
+            }
+            (polled.step, polled.loads) = (step, Vec::new());
+        }
+        let Some(corosync) = corosync else {
+            polled.asked = None;
+            super::reports::set(watcher, &node, false, |seen| seen.usage = None);
+            return;
+        };
+        if polled.asked.is_none_or(|(at, was)| at.elapsed() >= PAUSE || was != corosync)
+            && let Ok(ricci) = watcher.clients.paired(&node)
+        {
+            polled.asked = Some((Instant::now(), corosync));
+            self.calls.spawn(async move { (node, ricci.usage().await) });
+        }
+    }
+
+    pub(super) fn take(&mut self, watcher: &Watcher, (node, answer): Answer) {
+        if let (Ok(usage), Some(polled)) = (&answer, self.nodes.get_mut(&node.id)) {
+            polled.loads.push(usage.load);
+        }
+        let sample: Sample = answer.map(Arc::new).map_err(|error| error.text());
+        let before = watcher.snapshot.borrow().nodes.get(&node.name).and_then(|seen| seen.usage.clone());
+        // New figures alone cause no redraw: open pages show them with their next regular one.
+        let is_news = before.as_ref().map(outline) != Some(outline(&sample));
+        super::reports::set(watcher, &node, is_news, |seen| seen.usage = Some(sample));
+    }
+}
+
+/// Which links are up; `None` without data.
+fn outline(sample: &Sample) -> Option<Vec<bool>> {
+    Some(sample.as_ref().ok()?.links.iter().map(|link| link.connected).collect())
+}
+
+impl NodeSeen {
+    /// The usage now; `None` if the node does not report it.
+    pub fn current_usage(&self) -> Option<&NodeUsage> {
+        self.usage.as_ref().filter(|_| self.silent_since.is_none())?.as_deref().ok()
+    }
+}
