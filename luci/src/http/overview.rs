@@ -23,6 +23,8 @@ use crate::watcher::Snapshot;
 
 /// Number of requests on the overview page.
 const REQUESTS: i64 = 6;
+/// Versions that are searched for the last two that a node has accepted.
+const VERSIONS: i64 = 5;
 /// Number of events on the overview page.
 const EVENTS: i64 = 12;
 
@@ -72,7 +74,7 @@ pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster)
         requests: requests_panel(&app, &cluster).await?,
         events: events_panel(&app, &cluster, &EventFilter::default()).await?,
         token_advice: conf.map(|conf| detection(&conf, &snapshot)).filter(|it| it.advised_token_ms.is_some()),
-        last_change: LastChange::new(&app.repo.confs(cluster.id).await?, now),
+        last_change: LastChange::new(&app.repo.latest_confs(cluster.id, VERSIONS).await?, now),
         set_up: (!guide.is_complete()).then(|| (guide.done(), guide.steps.len())),
         tasks: tasks
             .iter()

@@ -83,12 +83,18 @@ fn number(version: ConfVersion) -> i64 {
 impl Repo {
     /// The latest versions, newest first, without their texts, which can be a megabyte each.
     pub async fn confs(&self, cluster: ClusterId) -> Result<Vec<ConfEntry>> {
+        self.latest_confs(cluster, 1000).await
+    }
+
+    /// At most `count` versions, newest first, without their texts.
+    pub async fn latest_confs(&self, cluster: ClusterId, count: i64) -> Result<Vec<ConfEntry>> {
         let rows: Vec<Row> = self
             .query_as(
                 "SELECT version, digest, '' AS text, author, message, sentence, origin, at, accepted FROM conf_versions
-                 WHERE cluster_id = $1 ORDER BY version DESC, at DESC LIMIT 1000",
+                 WHERE cluster_id = $1 ORDER BY version DESC, at DESC LIMIT $2",
             )
             .bind(cluster)
+            .bind(count)
             .fetch_all(&self.pool)
             .await?;
         Ok(rows.into_iter().map(|row| ConfEntry::from(&StoredConf::from(row))).collect())

@@ -11,7 +11,7 @@ use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::ServiceStatus;
+use shared::status::{ResourceState, ServiceStatus};
 use shared::text::ServiceState;
 
 use super::badge::{self, Badge};
@@ -126,6 +126,8 @@ pub struct ServicePanel {
     pub flags: Vec<&'static str>,
     pub owner: Named,
     pub why: Text,
+    /// How many of its resources run; `None` if that is unknown.
+    pub resource_summary: Option<Text>,
     pub since: String,
     pub restarts: u32,
     pub request: Option<String>,
@@ -182,6 +184,7 @@ impl ServicePanel {
             flags: status.map(flags).unwrap_or_default(),
             owner: status.map_or(Named::Word("unknown"), owner_text),
             why: status.map_or_else(|| "waiting for status from the cluster".into(), why),
+            resource_summary: status.filter(|_| live.is_some()).and_then(resource_summary),
             since: status
                 .and_then(|status| status.last_transition)
                 .map_or_else(|| "never changed".into(), |at| time(i64::try_from(at.0).unwrap_or(0))),
@@ -217,6 +220,19 @@ impl ServicePanel {
         let (button, why) = if self.runs { ("Relocate", &self.offers.relocate) } else { ("Start", &self.offers.start) };
         Some((button, why.as_ref().filter(|_| !(self.runs && self.has_copies))?))
     }
+}
+
+fn resource_summary(status: &ServiceStatus) -> Option<Text> {
+    let (all, node) = (status.resources.len(), &status.owner);
+    let running = status.resources.iter().filter(|resource| resource.state == ResourceState::Started).count();
+    Some(match (node, status.state) {
+        (Some(_), _) if all > 0 => sentence!("{running} of {all} running", running, all).into(),
+        (Some(node), _) => {
+            sentence!("{node} reports no resources. The service has none, or they are not active yet.", node).into()
+        }
+        (None, ServiceState::Stopped | ServiceState::Disabled) => "Not running".into(),
+        (None, _) => return None,
+    })
 }
 
 fn ready_lines(status: &ServiceStatus) -> Vec<(NodeName, Text)> {
