@@ -249,7 +249,8 @@ fn operations() -> Vec<Story> {
             .by("verb", "lock")
             .confirmed(alpha!("/lock"), &[]),
         story(of_cluster!("/lock"), alpha!(""), alpha!("/lock"), &[], Check::World(|world| !world.locked))
-            .by("verb", "unlock"),
+            .by("verb", "unlock")
+            .confirmed(alpha!("/lock"), &[]),
         story(
             of_cluster!("/services/{service}/request"),
             alpha!("/services/service:db"),
@@ -645,26 +646,31 @@ const STEPS: &str = r#"((action, fields, button) => {
       } else if (element.tagName === "TEXTAREA" && value.startsWith("s/")) {
         const [from, to] = [value.slice(2, value.indexOf("/", 2)), value.slice(value.indexOf("/", 2) + 1)];
         if (!element.value.includes(from)) return "the text has no " + from;
-        step(element, "paste", element.value.replace(from, to));
+        step(element, "type", element.value.replace(from, to));
       } else if (element.tagName === "SELECT") {
         const option = [...element.options].find((o) => o.value === value);
         if (!option) return name + " cannot be " + value;
         step(option, "choose");
-      } else step(element, "type", value);
+      } else step(element, /date|time/.test(element.type) ? "keys" : "type", value);
     }
     unfold(press);
-    step(press, "click");
+    step(press, "submit");
     return steps;
   }
   return missing + " in the form to " + action;
 })"#;
 
-/// Whether the menu around a marked entry is clickable in place. Clicking the entry itself would not test that.
-const REACHED: &str = r#"((mark) => {
-  const menu = document.querySelector(`[data-step="${mark}"]`).closest("select");
-  menu.scrollIntoView({block: "center"});
-  const box = menu.getBoundingClientRect();
-  return document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2) === menu;
+/// The point at which a click reaches a marked control, or why there is none. An entry of a menu is reached with it.
+const POINT: &str = r#"((mark) => {
+  const marked = document.querySelector(`[data-step="${mark}"]`);
+  if (!marked) return "it was redrawn";
+  const control = marked.closest("select") ?? marked;
+  if (control.disabled || control.readOnly) return "it is disabled";
+  control.scrollIntoView({block: "center", inline: "center"});
+  const box = control.getClientRects()[0];
+  if (!box || !control.checkVisibility({visibilityProperty: true})) return "it is hidden";
+  const [x, y] = [box.x + box.width / 2, (Math.max(box.top, 0) + Math.min(box.bottom, innerHeight)) / 2];
+  return control.contains(document.elementFromPoint(x, y)) ? [x, y] : "it is covered";
 })"#;
 
 /// The browser settings of a run.
@@ -763,30 +769,38 @@ impl Play {
 
     async fn take_steps(&self, steps: &[(String, String)]) -> Result<(), String> {
         for (mark, (what, text)) in steps.iter().enumerate() {
-            let place = thirtyfour::By::Css(format!("[data-step=\"{mark}\"]"));
-            let element = self.window.driver.find(place).await.map_err(|error| error.to_string())?;
-            if what == "choose" && self.window.ask(&format!("{REACHED}({mark})")).await != Value::Bool(true) {
-                return Err(format!("step {mark}: the menu cannot be clicked"));
-            }
-            let done = match what.as_str() {
-                // Long texts are pasted, not typed.
-                "paste" => {
-                    let paste = format!("document.querySelector('[data-step=\"{mark}\"]').value = {}", json!(text));
-                    let clicked = element.click().await;
-                    self.window.ask(&paste).await;
-                    clicked
-                }
-                "type" => {
-                    async {
-                        element.click().await?;
+            let css = format!("[data-step=\"{mark}\"]");
+            // These need WebDriver: it waits for the next page, and knows the keys of date and time fields.
+            if what == "submit" || what == "keys" {
+                let done = async {
+                    let element = self.window.driver.find(thirtyfour::By::Css(css)).await?;
+                    element.click().await?;
+                    if what == "keys" {
                         element.clear().await?;
-                        element.send_keys(text.as_str()).await
+                        element.send_keys(text.as_str()).await?;
                     }
-                    .await
+                    thirtyfour::prelude::WebDriverResult::Ok(())
+                };
+                done.await.map_err(|error| format!("step {mark} ({what}): {error}"))?;
+                continue;
+            }
+            let point = self.window.ask(&format!("{POINT}({mark})")).await;
+            let (x, y): (f64, f64) =
+                serde_json::from_value(point.clone()).map_err(|_| format!("step {mark} ({what}): {point}"))?;
+            if what == "choose" {
+                let choose = "option.selected = true; for (const kind of ['input', 'change']) \
+                    option.closest('select').dispatchEvent(new Event(kind, {bubbles: true}))";
+                self.window.ask(&format!("{{ const option = document.querySelector('{css}'); {choose} }}")).await;
+                continue;
+            }
+            self.window.click_at(x, y).await;
+            if what == "type" {
+                let clear = format!("document.activeElement.matches('{css}') && !(document.activeElement.value = '')");
+                if self.window.ask(&clear).await != true {
+                    return Err(format!("step {mark}: the field does not take the focus"));
                 }
-                _ => element.click().await,
-            };
-            done.map_err(|error| format!("step {mark} ({what}): {error}"))?;
+                self.window.enter(text).await;
+            }
         }
         Ok(())
     }

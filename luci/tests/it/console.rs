@@ -786,7 +786,10 @@ async fn a_node_is_put_in_standby_and_taken_out_again() {
     assert_eq!(asked.status, StatusCode::SEE_OTHER, "{}", asked.text());
     let shown = browser.wait_for(page, "in standby: runs no services").await;
     assert!(shown.body.contains("data-test=\"unstandby\"") && !shown.body.contains("data-test=\"standby\""));
-    browser.submit(page, &format!("{page}/unstandby"), &[]).await;
+    let end = format!("{page}/unstandby");
+    assert_eq!(browser.submit(page, &end, &[]).await.location.as_deref(), Some(end.as_str()), "services return");
+    assert!(fake.change(|world| !world.standby.is_empty()));
+    browser.submit(&end, &end, &[("confirmed", "yes")]).await;
     browser.wait_for(page, "data-test=\"standby\"").await;
 }
 

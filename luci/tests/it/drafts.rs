@@ -253,6 +253,8 @@ async fn a_button_that_would_be_refused_is_disabled_and_says_why() {
     let disable = button(&shown.body, "disable");
     assert!(disable.contains("disabled>") && disable.contains("the service is already disabled"), "{disable}");
     assert!(!button(&shown.body, "start").contains("disabled"), "it can be started");
+    let restart = button(&shown.body, "restart");
+    assert!(restart.contains("disabled>") && restart.contains("the service is disabled, not started"), "{restart}");
     set(ServiceState::Disabled, true);
     let shown = anna.wait_for(page, "Start: the service is frozen; unfreeze it first").await;
     assert!(button(&shown.body, "start").contains("disabled title="));
@@ -276,7 +278,7 @@ async fn several_services_and_nodes_are_asked_at_once_and_each_answer_is_told() 
     let fields = [("verb", "disable"), ("service", "service:web"), ("service", "service:mail")];
     done(&mut anna, page, "/clusters/alpha/services-request", &fields).await;
     let told = anna.get(page).await.text();
-    assert!(told.contains("disable service:web, service:mail: in progress"), "{told}");
+    assert!(told.contains("disable web, mail: in progress"), "{told}");
     assert_eq!(fake.change(|world| world.requests.len()), 2);
 
     let page = "/clusters/alpha/nodes";
@@ -355,7 +357,7 @@ async fn two_administrators_edit_the_same_service_and_neither_loses_anything_unt
     let conf = conf_of(&fake, "node1");
     assert!(conf.contains("max_restarts=\"3\"") && !conf.contains("recovery=\"disable\""), "bert's stands: {conf}");
     // Anna sees whose change came first, and her input is preserved.
-    assert!(refused.text().contains("by bert (properties of service:web changed)"), "{}", refused.text());
+    assert!(refused.text().contains("by bert (properties of web changed)"), "{}", refused.text());
     let entered =
         refused.body.split("data-test=\"entered\"").nth(1).expect("what she entered").split("</section>").next();
     let entered = entered.expect("its end");

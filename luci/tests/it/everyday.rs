@@ -183,11 +183,12 @@ async fn create_domain(user: &mut User) {
 }
 
 async fn undo(user: &mut User) {
-    user.begin(3).await;
-    user.click(&["@tab-configure"]).await;
-    user.sees("@versions", "west").await;
-    assert_complete(&user.window, "everyday-versions").await;
-    user.click(&["@restore-3", "@bring-back"]).await;
+    user.begin(2).await;
+    user.sees("@last-change", "west").await;
+    user.click(&["@undo-change"]).await;
+    user.sees("@bring-back", "Restore version 3").await;
+    assert_complete(&user.window, "everyday-undo").await;
+    user.click(&["@bring-back"]).await;
     user.conf_has("west", false).await;
 }
 
@@ -208,13 +209,13 @@ async fn use_keyboard_only(user: &mut User) {
 }
 
 async fn move_and_drain(user: &mut User) {
-    user.begin(5).await;
+    user.begin(4).await;
     user.click(&["@service-service:web @relocate-on-node2"]).await;
     user.sees("@command", "clusvcadm -r web -m node2").await;
     assert_complete(&user.window, "everyday-effect").await;
     user.click(&["@confirm"]).await;
     user.sees("@flash", "node2").await;
-    user.click(&["@node-node2 a", "@standby"]).await;
+    user.click(&["@standby-node2"]).await;
     user.sees("main", "web will move to node1.").await;
     user.click(&["@confirm"]).await;
     user.sees("@unstandby", "").await;

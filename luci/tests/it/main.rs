@@ -48,6 +48,7 @@ mod scene;
 mod simulated_demo;
 mod sources;
 mod stage;
+mod states;
 mod storage;
 mod strangers;
 mod support;

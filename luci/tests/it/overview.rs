@@ -3,10 +3,10 @@
 
 use axum::http::StatusCode;
 use luci::repo::requests::RequestState;
-use shared::status::{FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, Reason};
+use shared::status::{FactKind, FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, Reason, Subject};
 use shared::text::ServiceState;
 
-use crate::fake::{Fake, FakeService, now};
+use crate::fake::{Fake, FakeService, World, now};
 use crate::pages::assert_complete;
 use crate::stage::{Stage, stage};
 use crate::window::{Look, Window};
@@ -46,14 +46,14 @@ async fn cluster(nodes: usize, services: usize) -> Stage {
     stage
 }
 
-/// node3 fails with its services, and its fence device rejects the login.
-fn lose_node3(fake: &Fake) {
+/// A node fails with its services, and its fence device rejects the login. The next attempt is due in ten minutes.
+pub(crate) fn lose(fake: &Fake, node: &str) {
     let output = "ERROR: Unable to connect/login to fencing device".into();
     let run =
         FenceDeviceRun { device: "apc".into(), agent: "fence_apc".into(), code: Some(1), duration_ms: 90, output };
     let last = FenceAttempt {
         at: now(),
-        by: "node1".into(),
+        by: "node2".into(),
         method: "power".into(),
         attempt: 2,
         succeeded: false,
@@ -61,22 +61,37 @@ fn lose_node3(fake: &Fake) {
     };
     let fencing = FencingStatus {
         since: now(),
-        next_attempt_at: None,
+        next_attempt_at: Some(now().plus_ms(600_000)),
         attempt: 3,
         step: FencingStep::Waiting,
-        by: Some("node1".into()),
+        by: Some("node2".into()),
         method: Some("power".into()),
         last: Some(last),
         advice: String::new(),
     };
     fake.change(|world| {
-        world.nodes.get_mut("node3").expect("node3").running = false;
-        world.fencing.insert("node3".into(), fencing);
-        for service in world.services.values_mut().filter(|service| service.owner == Some("node3".into())) {
+        world.nodes.get_mut(node).expect("a node").running = false;
+        world.fencing.insert(node.into(), fencing);
+        for service in world.services.values_mut().filter(|service| service.owner == Some(node.into())) {
             service.last = service.owner.take();
-            (service.state, service.reason) = (ServiceState::Recoverable, Reason::NodeLost { node: "node3".into() });
+            (service.state, service.reason) = (ServiceState::Recoverable, Reason::NodeLost { node: node.into() });
         }
     });
+}
+
+/// Records the events of a relocation from node2 to node1 that takes 1.5 s.
+pub(crate) fn move_web(world: &mut World, name: &str) {
+    let begin = world.facts.iter().map(|fact| fact.at).max().unwrap_or_default().max(now());
+    for (after, kind, text) in [
+        (1, FactKind::RequestAccepted, "Request relocate by anna was accepted".to_owned()),
+        (2, FactKind::ServiceStopping, format!("Stopping service {name} on node2")),
+        (500, FactKind::ServiceRecovering, format!("Service {name} is recovering")),
+        (500, FactKind::ServiceStarting, format!("Starting service {name} on node1")),
+        (1502, FactKind::ServiceStarted, format!("Service {name} is now running on node1")),
+    ] {
+        world.fact(Subject::Service(name.into()), kind, &text);
+        world.facts.last_mut().expect("a fact").at = begin.plus_ms(after);
+    }
 }
 
 async fn open(stage: &Stage, width: u32) -> Window {
@@ -116,7 +131,7 @@ async fn thirty_services_fit_a_screen_and_their_outage_fits_a_phone() {
     window.driver.refresh().await.expect("the page loads");
     assert_complete(&window, "overview-healthy").await;
 
-    lose_node3(&stage.fake);
+    lose(&stage.fake, "node3");
     let page = stage.browser.wait_for(HERE, "10 services are down").await;
     assert_eq!(page.body.matches("data-test=\"cause\"").count(), 1, "{}", page.text());
     assert!(page.body.find("row-service:web030") < page.body.find("row-service:web001"), "problems come first");
@@ -127,6 +142,11 @@ async fn thirty_services_fit_a_screen_and_their_outage_fits_a_phone() {
     assert!(said.contains("10 services are down") && said.contains("Unable to connect/login"), "{said}");
     assert_eq!(visible(&window, "#panel-head [data-test=remedy]", 844).await, 2);
     assert_eq!(visible(&window, "[data-test=recovery-steps] li", 844).await, 3);
+    let seconds = "Number(document.querySelector('[data-test=countdown] strong').textContent)";
+    let first = window.ask(seconds).await.as_u64().expect("seconds");
+    assert!((400..=600).contains(&first), "{first}");
+    let later = format!("new Promise((done) => setTimeout(() => done({seconds}), 2200))");
+    assert!(window.ask(&later).await.as_u64().is_some_and(|later| later < first), "it counts down");
     window.ask("document.getElementById('show-problems').click()").await;
     assert_eq!(visible(&window, ROWS, 9000).await, 10);
     window.driver.quit().await.expect("the window closes");
@@ -142,6 +162,76 @@ async fn seven_nodes_have_no_columns_and_a_row_stays_small() {
     assert!(page.body.contains("data-test=\"node-node7\"") && !page.body.contains("data-test=\"cell-"));
     // 500 services then need little more than a megabyte.
     assert!(rows[0].len() < 2_500, "{}", rows[0]);
+}
+
+/// `cargo xtask bench console --services 500` measures the time in an optimised build.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sixteen_nodes_and_500_services_stay_usable() {
+    const ROWS: &str = ".matrix tr[id]";
+    let mut stage = cluster(16, 500).await;
+    let start = std::time::Instant::now();
+    let page = stage.browser.get(HERE).await;
+    println!("{} bytes in {:?}", page.body.len(), start.elapsed());
+    assert_eq!(page.body.matches("<tr id=\"row-").count(), 500);
+    assert!(page.body.contains("data-test=\"node-node16\"") && !page.body.contains("data-test=\"cell-"));
+    assert!(page.body.len() < 1_300_000, "{} bytes", page.body.len());
+    let window = open(&stage, 1440).await;
+    window.picture(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/large.png"))).await;
+    let rows = visible(&window, ROWS, 900).await;
+    assert!(rows >= 14, "{rows} services on the first screen");
+    window.ask("document.querySelector('.matrix tbody a').focus()").await;
+    press(&window, "\u{e010}\u{e013}").await;
+    assert_eq!(window.ask("document.activeElement.textContent").await, "web499", "End, then Up");
+    window.ask("document.getElementById('service-filter').focus()").await;
+    press(&window, "web25").await;
+    assert_eq!(visible(&window, ROWS, 900).await, 10);
+    window.driver.quit().await.expect("the window closes");
+}
+
+#[tokio::test]
+async fn a_move_is_one_row_of_the_events_and_sets_the_cost_of_the_next() {
+    let mut stage = cluster(2, 3).await;
+    stage.fake.change(|world| move_web(world, "service:web001"));
+    let page = stage.browser.wait_for("/clusters/alpha/events", "web001 moved from node2 to node1 in 1.5 s").await;
+    let rows: Vec<&str> = page.body.split("<tr data-kind=").skip(1).filter(|row| row.contains("web001")).collect();
+    assert_eq!(rows.len(), 1, "{}", page.text());
+    assert!(rows[0].contains("Stopping web001 on node2") && !rows[0].contains("service:web001"), "{}", rows[0]);
+    let page = stage.browser.get(HERE).await;
+    assert_eq!(page.body.matches("data-test=\"cost\"").count(), 1, "only web001 has moved");
+    assert!(page.body.contains("data-test=\"cost\">1.5 s down"), "{}", page.text());
+}
+
+#[tokio::test]
+async fn disabling_a_failed_service_shows_what_to_check_first() {
+    let mut stage = cluster(2, 3).await;
+    stage.fake.change(|world| world.services.get_mut("service:web001").expect("web001").state = ServiceState::Failed);
+    let page = stage.browser.wait_for(HERE, "Disable web001…").await;
+    let form = page.body.split("Disable web001…").next().and_then(|page| page.rsplit("<form").next()).expect("a form");
+    let hidden = form.split("name=\"").skip(1).filter_map(|field| field.split_once("\" value=\""));
+    let fields: Vec<(&str, &str)> = hidden.filter_map(|(name, rest)| Some((name, rest.split('"').next()?))).collect();
+    let page = stage.browser.post("/clusters/alpha/services/service:web001/request", &fields).await;
+    assert!(page.text().contains("no longer running on its last owner"), "{}", page.text());
+    assert!(page.text().contains("clusvcadm -d web001") && stage.fake.change(|world| world.requests.is_empty()));
+}
+
+#[tokio::test]
+async fn joining_a_node_asks_first_only_if_a_service_fails_back() {
+    let (luci, fake) = (crate::support::TestApp::new().await, Fake::new());
+    let (mut browser, _) = crate::scene::cluster(&luci, &fake).await;
+    // The failover domain of web prefers node1, and does not include node3.
+    for (node, asks) in [("node3", false), ("node1", true)] {
+        fake.change(|world| {
+            world.nodes.get_mut(node).expect("a node").running = false;
+            world.services.get_mut("service:web").expect("web").owner = Some("node2".into());
+        });
+        let (page, join) = (format!("{HERE}/nodes/{node}"), format!("{HERE}/nodes/{node}/join"));
+        browser.wait_for(&page, "data-test=\"join\"").await;
+        browser.wait_for("/clusters/alpha/services/service:web", "web is running on node2").await;
+        let answer = browser.submit(&page, &join, &[]).await;
+        assert_eq!(answer.location.as_deref() == Some(join.as_str()), asks, "{node}");
+        assert_eq!(fake.change(|world| world.nodes[node].running), !asks);
+        assert_eq!(browser.get(&join).await.text().contains("web will move to node1."), asks);
+    }
 }
 
 #[tokio::test]
@@ -161,6 +251,7 @@ async fn buttons_show_the_effect_before_they_stop_or_move_a_service() {
         (one, &[("ask", "disable")], "clusvcadm -d web001"),
         ("/clusters/alpha/services-request", &several, "clusvcadm -R web001 clusvcadm -R web002"),
         ("/clusters/alpha/lock", &[("verb", "lock")], "clusvcadm -l"),
+        ("/clusters/alpha/lock", &[("verb", "unlock")], "clusvcadm -u"),
     ] {
         let page = stage.browser.submit(HERE, to, &[fields, &[("preview", "on")]].concat()).await;
         assert_eq!(page.status, StatusCode::OK);

@@ -1,14 +1,15 @@
 //! Opens every page in a real browser at two widths, in both themes, in all languages, with and without JavaScript;
-//! `cargo xtask test --all` covers every combination. Fails on untranslated text, horizontal overflow or a serious WCAG
-//! violation (axe-core). The pages come from the route table, so a new page without a URL here fails. Screenshots go to
+//! `cargo xtask test --all` covers every combination. Fails on untranslated text, horizontal overflow or any finding
+//! of axe-core. The pages come from the route table, so a new page without a URL here fails. Screenshots go to
 //! `target/screenshots/pages`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
+use std::sync::Mutex;
 
 use crate::fake::Fake;
 use crate::support::TestApp;
-use crate::window::{Look, Window, axe_core, said};
+use crate::window::{Look, Window, said};
 use axum::http::{Method, StatusCode};
 use luci::http::{Route, routes};
 use luci::language::Language;
@@ -113,7 +114,7 @@ fn addresses(route: &Route, task: &str) -> Vec<String> {
 }
 
 /// All pages of an administrator.
-fn pages(task: &str) -> Vec<String> {
+pub(crate) fn pages(task: &str) -> Vec<String> {
     let draws = |route: &&Route| {
         route.method == Method::GET
             && !route.path.starts_with("/api/")
@@ -126,8 +127,8 @@ fn pages(task: &str) -> Vec<String> {
     pages
 }
 
-/// A cluster with everything that pages can show; its third node does not answer.
-async fn stage(luci: &TestApp, fake: &Fake) -> String {
+/// A healthy cluster with an object of every type.
+pub(crate) async fn furnish(luci: &TestApp, fake: &Fake) -> String {
     fake.change(|world| world.resource_agents.insert("ocf:acme:website".into(), WEBSITE.into()));
     let (mut browser, task) = crate::scene::cluster(luci, fake).await;
     luci.login("operator", Role::Operator).await;
@@ -141,6 +142,13 @@ async fn stage(luci: &TestApp, fake: &Fake) -> String {
     browser.wait_for("/clusters/alpha/add-resource", "agent-ocf:acme:website").await;
     fake.change(|world| world.failover("web"));
     browser.wait_for("/clusters/alpha/events", "data-test=\"lanes\"").await;
+    task
+}
+
+/// A cluster with everything that pages can show; its third node does not answer.
+async fn stage(luci: &TestApp, fake: &Fake) -> String {
+    let task = furnish(luci, fake).await;
+    let mut browser = luci.login_again("admin").await;
     fake.change(|world| world.nodes.get_mut("node2").expect("node").fault = Some(crate::checks::wear_out));
     browser.submit("/clusters/alpha/checks", "/clusters/alpha/checks", &[]).await;
     browser.wait_for("/clusters/alpha/checks", "data-test=\"finding\"").await;
@@ -148,12 +156,17 @@ async fn stage(luci: &TestApp, fake: &Fake) -> String {
     task
 }
 
-/// Returns the serious findings of axe-core, for all rules or the named ones. axe-core yields through timers, which
-/// never fire with JavaScript disabled, so in that case their callbacks run immediately.
+/// Returns the findings of axe-core, for all rules or the named ones. axe-core yields through timers, which never fire
+/// with JavaScript disabled, so in that case their callbacks run immediately. The menu and the top bar are skipped if
+/// this window has checked exactly the same ones with these rules, width and theme.
 const AXE: &str = r#"((rules, timers) => {
   if (!timers) window.setTimeout = (work) => { Promise.resolve().then(work); return 0; };
-  return axe.run(document, {resultTypes: ["violations"], rules: {"target-size": {enabled: true}, ...(rules.off || {})}, ...(rules.only ? {runOnly: rules.only} : {})}).then((r) => r.violations
-  .filter((v) => v.impact === "serious" || v.impact === "critical")
+  const frame = [...document.querySelectorAll(".frame > :is(.side, .top)")];
+  const key = JSON.stringify([rules, timers, innerWidth, matchMedia("(prefers-color-scheme: dark)").matches, frame.map((e) => e.outerHTML)]);
+  const digest = "checked " + [...key].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)) % 2147483647, 0);
+  const context = frame.length && digest in sessionStorage ? {exclude: frame} : document;
+  sessionStorage[digest] = "";
+  return axe.run(context, {resultTypes: ["violations"], rules: {"target-size": {enabled: true}, ...(rules.off || {})}, ...(rules.only ? {runOnly: rules.only} : {})}).then((r) => r.violations
   .map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160) + " (" + (n.any[0] || n.all[0] || n.none[0] || {message: ""}).message + ")").join(" | ")));
 })"#;
 
@@ -209,11 +222,12 @@ const COMPLETE: &[Round] = &[
     Round { script: false, languages: [Language::Traditional; 2], looks: IN_EVERY_WAY },
 ];
 
-/// Number of browser windows that run in parallel.
-const WINDOWS: usize = 2;
+/// Number of rounds that run in parallel, each in two windows. Pages that query the hung node wait for up to 35 s, and
+/// the other windows use that time.
+const AT_ONCE: usize = 3;
 
 /// The screenshot file name of a page.
-fn file_name(page: &str) -> String {
+pub(crate) fn file_name(page: &str) -> String {
     let plain = |letter: char| if letter.is_ascii_alphanumeric() || letter == '-' { letter } else { '_' };
     // Task names differ between runs.
     let page = if page.starts_with("/tasks/") { "/tasks/one" } else { page };
@@ -237,12 +251,11 @@ async fn inspect(
     page: &str,
     (language, script): (Language, bool),
     looks: Looks,
-    axe: &str,
     complaints: &mut Complaints,
 ) {
     let pictures = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/pages"));
     if looks.iter().any(|(_, rules)| rules.is_some()) {
-        window.ask(axe).await;
+        window.load_axe().await;
     }
     for (look, rules) in looks {
         window.look(*look).await;
@@ -260,24 +273,45 @@ async fn inspect(
 
 /// Checks an open English page that has no URL of its own, and saves screenshots of it.
 pub(crate) async fn assert_complete(window: &Window, name: &str) {
-    let (axe, mut complaints) = (format!("{}; undefined", axe_core()), Complaints::default());
-    inspect(window, name, (Language::English, true), IN_ENGLISH, &axe, &mut complaints).await;
+    let mut complaints = Complaints::default();
+    inspect(window, name, (Language::English, true), IN_ENGLISH, &mut complaints).await;
     window.look(WIDE).await;
     assert!(complaints.0.is_empty(), "{:#?}", complaints.0);
 }
 
-async fn look_over(window: &Window, base: &str, pages: &[String], rounds: &[Round], axe: &str) -> Complaints {
-    let mut complaints = Complaints::default();
-    for round in rounds {
-        window.allow_script(round.script).await;
-        for (page, &language) in pages.iter().zip(round.languages.iter().cycle()) {
-            window.accept_language(language.tag()).await;
-            window.visit(&format!("{base}{page}")).await;
-            inspect(window, page, (language, round.script), round.looks, axe, &mut complaints).await;
+/// Checks the pages that `next` hands out, each with its position in the list.
+async fn look_over(base: &str, round: &Round, next: impl Fn() -> Option<(usize, String)>) -> Complaints {
+    let (window, mut complaints) = (Window::open().await, Complaints::default());
+    let mut is_logged_in = false;
+    while let Some((place, page)) = next() {
+        if page != "/login" && !std::mem::replace(&mut is_logged_in, true) {
+            window.allow_script(true).await;
+            crate::scene::log_in(&window, base).await;
         }
+        let language = round.languages[place % 2];
+        window.allow_script(round.script).await;
+        window.accept_language(language.tag()).await;
+        let began = std::time::Instant::now();
+        window.visit(&format!("{base}{page}")).await;
+        let loaded = began.elapsed();
+        inspect(&window, &page, (language, round.script), round.looks, &mut complaints).await;
+        println!("{page}: loaded in {loaded:.1?}, checked in {:.1?}", began.elapsed() - loaded);
     }
-    window.allow_script(true).await;
+    window.driver.quit().await.expect("the window closes");
     complaints
+}
+
+/// Two windows work from both ends of the list, so neither is idle, and each sees few variants of the menu.
+async fn run_round(base: &str, round: &Round, pages: &[String]) -> [Complaints; 2] {
+    let all = std::iter::once("/login".to_owned()).chain(pages.iter().cloned()).enumerate();
+    let mut all: VecDeque<(usize, String)> = all.collect();
+    // The login page is only shown to a window that has not logged in.
+    let login = Mutex::new(all.pop_front());
+    let left = Mutex::new(all);
+    let first = || login.lock().expect("lock").take().or_else(|| left.lock().expect("lock").pop_front());
+    let last = || left.lock().expect("lock").pop_back();
+    let (front, back) = tokio::join!(look_over(base, round, first), look_over(base, round, last));
+    [front, back]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -296,24 +330,12 @@ async fn every_page_is_complete(rounds: &[Round]) {
     let luci = TestApp::new().await;
     let task = stage(&luci, &fake).await;
     let base = crate::scene::serve(&luci).await;
-    let axe = format!("{}; undefined", axe_core());
     let pages = pages(&task);
-    let parts: Vec<&[String]> = pages.chunks(pages.len().div_ceil(WINDOWS)).collect();
-    let looks = parts.into_iter().enumerate().map(|(part, pages)| {
-        let (base, axe) = (&base, &axe);
-        async move {
-            let window = Window::open().await;
-            let mut complaints = Complaints::default();
-            if part == 0 {
-                complaints = look_over(&window, base, &["/login".to_owned()], rounds, axe).await;
-            }
-            crate::scene::log_in(&window, base).await;
-            complaints.0.extend(look_over(&window, base, pages, rounds, axe).await.0);
-            window.driver.quit().await.expect("the window closes");
-            complaints
-        }
-    });
-    let complaints = futures_util::future::join_all(looks).await;
+    let mut complaints = Vec::new();
+    for rounds in rounds.chunks(AT_ONCE) {
+        let rounds = rounds.iter().map(|round| run_round(&base, round, &pages));
+        complaints.extend(futures_util::future::join_all(rounds).await.into_iter().flatten());
+    }
     let told: BTreeSet<String> = complaints.into_iter().flat_map(|complaints| complaints.0).collect();
     let told: Vec<String> = told.into_iter().collect();
     assert!(told.is_empty(), "{} findings on {} pages:\n{}", told.len(), pages.len(), told.join("\n"));
@@ -325,7 +347,6 @@ async fn the_pages_of_a_second_factor_are_complete_in_every_language_width_and_t
     let luci = TestApp::new().await;
     luci.login("admin", Role::Administrator).await;
     let base = crate::scene::serve(&luci).await;
-    let axe = format!("{}; undefined", axe_core());
     let window = Window::open().await;
     let mut complaints = Complaints::default();
     crate::scene::log_in(&window, &base).await;
@@ -335,16 +356,16 @@ async fn the_pages_of_a_second_factor_are_complete_in_every_language_width_and_t
         luci.app.repo.demand_factor(Some(Role::Viewer)).await.expect("database");
         window.visit(&format!("{base}/clusters")).await;
         window.driver.find(thirtyfour::By::Css("[data-test=factor-demanded]")).await.expect("it is demanded");
-        inspect(&window, "/account/second-factor/demanded", (language, true), looks, &axe, &mut complaints).await;
+        inspect(&window, "/account/second-factor/demanded", (language, true), looks, &mut complaints).await;
         luci.app.repo.demand_factor(None).await.expect("database");
         crate::scene::begin_factor(&window, &base).await;
-        inspect(&window, "/account/second-factor/begin", (language, true), looks, &axe, &mut complaints).await;
+        inspect(&window, "/account/second-factor/begin", (language, true), looks, &mut complaints).await;
         crate::scene::confirm_factor(&window).await;
-        inspect(&window, "/account/second-factor/confirm", (language, true), looks, &axe, &mut complaints).await;
+        inspect(&window, "/account/second-factor/confirm", (language, true), looks, &mut complaints).await;
         window.visit(&format!("{base}/account/second-factor")).await;
-        inspect(&window, "/account/second-factor/on", (language, true), looks, &axe, &mut complaints).await;
+        inspect(&window, "/account/second-factor/on", (language, true), looks, &mut complaints).await;
         crate::scene::begin_login(&window, &base).await;
-        inspect(&window, "/login/code", (language, true), looks, &axe, &mut complaints).await;
+        inspect(&window, "/login/code", (language, true), looks, &mut complaints).await;
         let admin = luci.app.repo.user_by_name("admin").await.expect("database").expect("admin").id;
         assert!(luci.app.repo.remove_factor(admin).await.expect("database"), "it was on");
     }
@@ -358,12 +379,20 @@ async fn every_page_of_the_table_answers() {
     let fake = Fake::new();
     let luci = TestApp::new().await;
     let task = stage(&luci, &fake).await;
-    let mut browser = luci.login_again("admin").await;
-    for page in pages(&task) {
-        let answer = browser.get(&page).await;
-        let expected = if page.contains("no-such") { StatusCode::NOT_FOUND } else { StatusCode::OK };
-        assert_eq!(answer.status, expected, "give {page} an address in this test: {}", answer.text());
+    let pages = pages(&task);
+    // In parallel, because some pages wait for the hung node.
+    let ask = |pages: Vec<String>, mut browser: crate::support::Browser| async move {
+        for page in pages {
+            let answer = browser.get(&page).await;
+            let expected = if page.contains("no-such") { StatusCode::NOT_FOUND } else { StatusCode::OK };
+            assert_eq!(answer.status, expected, "give {page} an address in this test: {}", answer.text());
+        }
+    };
+    let mut asking = Vec::new();
+    for pages in pages.chunks(8) {
+        asking.push(ask(pages.to_vec(), luci.login_again("admin").await));
     }
+    futures_util::future::join_all(asking).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -38,8 +38,9 @@ async fn every_state_and_every_cell_leads_to_its_reason() {
     let (_luci, fake, _nodes, mut anna) = stage().await;
     let overview = anna.get("/clusters/alpha").await;
     assert!(overview.body.contains(&format!("href=\"{}/why\"", WEB.replace(':', "%3A"))), "{}", overview.body);
-    assert!(overview.body.contains("/why#node-node1\""), "the owner's cell is a link");
-    // The other cells are buttons.
+    for node in ["node1", "node2", "node3"] {
+        assert!(overview.body.contains(&format!("/why#node-{node}\"")), "no reason for {node}");
+    }
     assert_eq!(overview.body.matches("title=\"can run here\"").count(), 2, "{}", overview.body);
     let why = anna.get(&format!("{WEB}/why")).await;
     assert_eq!(why.status, StatusCode::OK, "{}", why.text());

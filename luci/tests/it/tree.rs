@@ -139,7 +139,7 @@ async fn the_agents_own_words_are_heard_before_anything_is_written() {
     assert_eq!(answer.status, StatusCode::OK, "{}", answer.text());
     let word = between(&answer.body, "data-test=\"agent-word\"", "</section>");
     assert!(word.contains("big &#38; (secret) do not fit &#60;here&#62;"), "{word}");
-    assert!(word.contains("The agent returned 2: invalid argument(s)"), "{word}");
+    assert!(word.contains("The agent rejects these settings: invalid argument(s)"), "{word}");
     let asked = stage.fake.change(|world| world.validated.clone());
     assert_eq!(asked.len(), 2, "every node can run the service: {asked:?}");
     assert!(asked[0].2.contains(&("name".into(), "big".into())), "by the agent's own names: {asked:?}");
@@ -461,14 +461,16 @@ async fn a_resource_of_a_draft_says_that_it_is_not_applied_and_a_running_service
     let mut stage = with_service().await;
     let request = format!("{SERVICE}/request");
     stage.done(SERVICE, &request, &[("verb", "enable"), ("node", "node2")]).await;
-    stage.browser.wait_for(SERVICE, "web is running on node2").await;
+    let page = stage.browser.wait_for(SERVICE, "node2 reports no resources").await;
+    assert!(page.text().contains("web is running on node2") && !page.body.contains("Not running"), "{}", page.text());
     let fields = [("parent", ""), ("kind", "script"), ("a-name", "one"), ("a-file", "/etc/init.d/one")];
     stage.done(&format!("{ADD}?parent=&kind=script"), ADD, &fields).await;
     let page = stage.browser.get(SERVICE).await;
     let state = between(&page.body, "id=\"state-script:one\">", "</li>");
     assert!(state.contains("not applied yet"), "{state}");
     stage.done(SERVICE, &request, &[("verb", "disable")]).await;
-    stage.browser.wait_for(SERVICE, "web: disabled").await;
+    let page = stage.browser.wait_for(SERVICE, "Not running").await;
+    assert!(page.text().contains("web: disabled") && !page.body.contains("reports no resources"), "{}", page.text());
     // It still exists only in the draft, regardless of the service's state.
     let page = stage.browser.get(SERVICE).await;
     assert!(between(&page.body, "id=\"state-script:one\">", "</li>").contains("not applied yet"));

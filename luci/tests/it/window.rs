@@ -51,6 +51,11 @@ impl Window {
             "--disable-component-update",
             "--disable-sync",
             "--hide-scrollbars",
+            // Fewer processes, and none that is started in advance for the next page.
+            "--in-process-gpu",
+            "--disable-site-isolation-trials",
+            "--enable-features=NetworkServiceInProcess2",
+            "--disable-features=BackForwardCache,RenderDocument,PaintHolding,SpareRendererForSitePerProcess",
         ] {
             capabilities.add_arg(argument).expect("argument");
         }
@@ -105,12 +110,33 @@ impl Window {
         said["result"]["value"].clone()
     }
 
+    /// Clicks at a point of the window. WebDriver's click costs three times as much, but it waits for the next page.
+    pub(crate) async fn click_at(&self, x: f64, y: f64) {
+        for kind in ["mousePressed", "mouseReleased"] {
+            let click = json!({"type": kind, "x": x, "y": y, "button": "left", "clickCount": 1});
+            self.tell("Input.dispatchMouseEvent", click).await;
+        }
+    }
+
+    /// Enters a text in the field that has the focus.
+    pub(crate) async fn enter(&self, text: &str) {
+        self.tell("Input.insertText", json!({"text": text})).await;
+    }
+
+    /// Loads axe-core into the open page. Its half megabyte is sent to the window only once.
+    pub(crate) async fn load_axe(&self) {
+        const LOAD: &str = "(0, eval)(sessionStorage.axe ?? ''); 'axe' in sessionStorage";
+        if self.ask(LOAD).await != true {
+            self.ask(&format!("sessionStorage.axe = {}; {LOAD}", json!(axe_core()))).await;
+        }
+    }
+
     /// Translation and layout problems of the open page.
     pub(crate) async fn findings(&self, language: Language, script: bool) -> Vec<String> {
         said(&self.ask(&format!("{INSPECT}('{}', {script})", language.tag())).await)
     }
 
-    /// Takes a full-page screenshot if `SCREENSHOTS` is set.
+    /// Saves a full-page screenshot and the page's HTML if `SCREENSHOTS` is set.
     pub(crate) async fn picture(&self, to: &Path) {
         if std::env::var_os("SCREENSHOTS").is_none() {
             return;
@@ -120,6 +146,9 @@ impl Window {
         let bytes = base64::engine::general_purpose::STANDARD.decode(said["data"].as_str().expect("a picture"));
         std::fs::create_dir_all(to.parent().expect("a folder")).expect("the folder of pictures");
         std::fs::write(to, bytes.expect("base64")).expect("the picture is written");
+        // For work on the style sheet without a running luci.
+        let page = self.ask("'<!doctype html>' + document.documentElement.outerHTML").await;
+        std::fs::write(to.with_extension("html"), page.as_str().expect("a page")).expect("the page is written");
     }
 }
 
@@ -183,7 +212,7 @@ async fn port_of(chromedriver: &mut Child) -> Option<u16> {
 }
 
 /// axe-core checks pages against WCAG. It has its own licence, so it is not in the repository.
-pub(crate) fn axe_core() -> String {
+fn axe_core() -> String {
     let path = std::env::var_os("AXE_CORE").map_or_else(
         || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/axe-core/package/axe.min.js")),
         PathBuf::from,

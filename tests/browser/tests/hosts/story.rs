@@ -216,12 +216,9 @@ async fn stays_away(stage: &Stage) -> Result<()> {
     window.go("[data-test=tab-events]").await?;
     window.pictures("20-events").await?;
     let text = window.page_text().await;
-    for said in [
-        "node2 stopped responding",
-        "node2 was fenced from",
-        "service:web is now running on node1",
-        "node2 joined the cluster",
-    ] {
+    for said in
+        ["node2 stopped responding", "node2 was fenced from", "web is now running on node1", "node2 joined the cluster"]
+    {
         ensure!(text.contains(said), "the event list does not say {said:?}:\n{text}");
     }
     window.go("[data-test=tab-nodes]").await?;
