@@ -6,7 +6,7 @@ use std::time::Duration;
 use shared::ids::{NodeName, RequestId};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{Command, Refusal, Request};
+use shared::status::{Command, Outcome, Refusal, Request};
 use tokio::sync::oneshot;
 
 use super::{App, AppError, Who};
@@ -29,7 +29,7 @@ const FOLLOW_MS: i64 = 3600 * 1000;
 const ROUND: Duration = Duration::from_secs(2);
 
 /// How a request ended. The cluster reports a success if the service runs, even if it failed on the requested node.
-fn result(command: &Command, outcome: &shared::status::Outcome) -> (RequestState, Text) {
+fn result(command: &Command, outcome: &Outcome) -> (RequestState, Text) {
     let wanted = match command {
         Command::Relocate { to: node, .. } | Command::Enable { on: node, .. } => node.as_ref(),
         _ => None,

@@ -1,5 +1,9 @@
 //! Events in, incidents out.
 
+use serde_json::{Value, json};
+use shared::status::ClusterStatus;
+
+use super::progress::QUIET_MS;
 use super::*;
 use crate::repo::events::EventData;
 
@@ -44,7 +48,7 @@ fn events(lines: &str) -> Vec<Event> {
 }
 
 /// `web 29000-37400: Noticed 3000, Fenced 2000, Started 400`, one line per outage; losses without one as `(n1 …)`.
-fn told(events: &[Event], live: Option<&ClusterStatus>, now: i64) -> Vec<String> {
+fn line(incident: &Incident) -> String {
     let span = |from: i64, until: Option<i64>| match until {
         Some(until) => format!("{from}-{until}"),
         None => format!("{from}-"),
@@ -53,11 +57,14 @@ fn told(events: &[Event], live: Option<&ClusterStatus>, now: i64) -> Vec<String>
         let parts = one.parts.iter().map(|part| format!("{:?} {}", part.phase, part.until - part.from));
         format!("{} {}: {}", one.service, span(one.from, one.until), parts.collect::<Vec<_>>().join(", "))
     };
-    let told = |incident: &Incident| match incident.outages.as_slice() {
+    match incident.outages.as_slice() {
         [] => format!("({} {})", incident.losses[0].node, span(incident.from, incident.until)),
         outages => outages.iter().map(outage).collect::<Vec<_>>().join("; "),
-    };
-    incidents(events, TIMING, live, now).iter().map(told).collect()
+    }
+}
+
+fn told(events: &[Event], live: Option<&ClusterStatus>, now: i64) -> Vec<String> {
+    incidents(events, TIMING, live, now).iter().map(line).collect()
 }
 
 #[test]
@@ -212,4 +219,179 @@ fn fencing_test_and_deleted_service_are_no_incidents() {
         15000 n1 fenced n1 was fenced from n2 with method power",
     );
     assert_eq!(told(&events, None, 99_000), [""; 0]);
+}
+
+#[test]
+fn move_whose_stop_fails_is_an_outage_from_the_stop() {
+    let events = events(
+        "1600 service:web service-started Service service:web is now running on n1
+        10000 service:web service-stopping Stopping service service:web on n1 [relocate was requested by root]
+        13000 service:web service-failed Service service:web is failed: stop returned 1",
+    );
+    assert_eq!(told(&events, None, 20_000), ["service:web 10000-: Ongoing 10000"]);
+}
+
+#[test]
+fn loss_of_quorum_on_a_node_that_was_cut_off_ends_when_a_service_starts() {
+    let events = events(
+        "1000 service:db service-started Service service:db is now running on n2
+        9000 - quorum-lost Quorum Dissolved
+        20000 service:web service-starting Starting service service:web on n2
+        900000 - quorum-regained Quorum Regained",
+    );
+    assert_eq!(told(&events, None, 999_000), ["( 9000-9000)"]);
+}
+
+/// Stands in for the database around `Progress`.
+#[derive(Default)]
+struct Store {
+    progress: String,
+    events: Vec<Event>,
+    settled: Vec<Incident>,
+    provisional: Vec<Incident>,
+}
+
+impl Store {
+    fn add(&mut self, events: impl IntoIterator<Item = Event>) {
+        for mut event in events {
+            event.id = self.events.last().map_or(1, |last| last.id + 1);
+            event.data.timing = Some(TIMING);
+            self.events.push(event);
+        }
+    }
+
+    fn happen(&mut self, lines: &str) {
+        self.add(events(lines).into_iter().rev());
+    }
+
+    /// Records everything, and returns the outages, oldest first.
+    fn pass(&mut self, live: Option<&ClusterStatus>, now: i64) -> Vec<String> {
+        for _ in 0..20 {
+            let mut progress: Progress = serde_json::from_str(&self.progress).unwrap_or_default();
+            let new = self.events.iter().filter(|event| event.id > progress.last_event());
+            let batch: Vec<Event> = new.take(BATCH).cloned().collect();
+            let found = progress.advance(&batch, live, now);
+            let is_done = batch.len() < BATCH && found.events.is_empty();
+            (self.progress, self.provisional) = (serde_json::to_string(&progress).unwrap(), found.provisional);
+            self.settled.extend(found.settled);
+            self.add(found.events);
+            if is_done {
+                let mut all: Vec<Incident> = self.settled.iter().chain(&self.provisional).cloned().collect();
+                all.sort_by_key(|incident| incident.from);
+                return all.into_iter().map(|incident| line(&incident.as_of(now))).collect();
+            }
+        }
+        panic!("the passes do not end: {:#?}", self.events.last());
+    }
+}
+
+/// web on n2 with one client check. `gap`: the last answer, the first failure and the first answer.
+fn checked(state: &str, check: &str, gap: Value) -> ClusterStatus {
+    let gap = gap.get(1).map(|from| json!({ "last_answer": gap[0], "first_failure": from, "first_answer": gap[2] }));
+    let check = json!({ "name": "http", "kind": "http", "target": "", "state": check, "gap": gap });
+    let web = json!({ "name": "service:web", "state": state, "frozen": false, "partial": false, "owner": "n2",
+        "restarts": 0, "reason": { "code": "autostart" }, "resources": [], "checks": [check] });
+    let status = json!({ "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "quorum": { "quorate": true },
+        "locked": false, "nodes": [], "services": [web], "waits_for_fencing_of": [] });
+    serde_json::from_value(status).unwrap()
+}
+
+/// n1 fails at `at` - 3,000, and web runs again at `at` + 2,400.
+fn failover(at: i64) -> String {
+    format!(
+        "{at} n1 node-lost n1 stopped responding
+        {0} n1 fenced n1 was fenced from n2 with method power
+        {0} service:web service-recovering Service service:web is recovering, was on n1
+        {1} service:web service-started Service service:web is now running on n2",
+        at + 2_000,
+        at + 2_400
+    )
+}
+
+#[test]
+fn incident_is_settled_once_after_a_quiet_minute_and_takes_late_events_until_then() {
+    let (mut store, status) = (Store::default(), checked("started", "passed", Value::Null));
+    let failover = failover(35_000);
+    let (lost, rest) = failover.split_once('\n').unwrap();
+    store.happen(rest);
+    assert_eq!(store.pass(Some(&status), 40_000), ["service:web 37000-37400: Started 400"]);
+    store.happen(lost);
+    let whole = ["service:web 32000-37400: Noticed 3000, Fenced 2000, Started 400"];
+    assert_eq!(store.pass(Some(&status), 50_000), whole);
+    for (live, settled) in [(None, 0), (Some(&status), 1), (Some(&status), 1)] {
+        assert_eq!(store.pass(live, 50_000 + QUIET_MS), whole);
+        assert_eq!((store.settled.len(), store.provisional.len()), (settled, 1 - settled));
+    }
+}
+
+#[test]
+fn long_history_is_converted_in_batches_and_an_old_outage_stays_open() {
+    let mut store = Store::default();
+    store.happen(&failover(10_000));
+    store.happen(
+        "50000 n3 node-lost n3 stopped responding
+        51000 n3 fenced n3 was fenced from n2 with method power
+        51000 service:db service-recovering Service service:db is recovering, was on n3
+        52000 service:db service-failed Service service:db is failed",
+    );
+    // One more event, so that batches end inside an incident.
+    store.happen("60000 n3 node-joined n3 joined the cluster");
+    (1..=1_200).for_each(|round| store.happen(&failover(round * 100_000)));
+    let (now, mut all) = (200_000_000, store.events.clone());
+    all.reverse();
+    let mut at_once = told(&all, None, now);
+    at_once.reverse();
+    assert_eq!((at_once.len(), &store.pass(None, now)), (1_202, &at_once));
+    assert!(at_once[1].starts_with("service:db 47000-: ") && store.settled.len() > 990, "{}", at_once[1]);
+    assert!(store.progress.len() < 4_000, "{}", store.progress);
+}
+
+#[test]
+fn client_check_bounds_the_beginning_and_gives_the_end_of_a_failover() {
+    for (last_answer, expected) in [
+        (25_000, "service:web 32000-39000: Noticed 3000, Fenced 2000, Started 400, Answered 1600"),
+        (32_500, "service:web 32500-39000: Noticed 2500, Fenced 2000, Started 400, Answered 1600"),
+    ] {
+        let mut store = Store::default();
+        store.happen(&failover(35_000));
+        let waiting = store.pass(Some(&checked("started", "waiting", json!([last_answer, 33_000]))), 38_000);
+        assert!(waiting[0].ends_with("Started 400, Ongoing 600"), "{waiting:?}");
+        let answered = checked("started", "passed", json!([last_answer, 33_000, 39_000]));
+        assert_eq!(store.pass(Some(&answered), 40_000), [expected]);
+        // Neither the end of the quiet time nor the gap of a planned move changes it.
+        assert_eq!(store.pass(Some(&answered), 40_000 + QUIET_MS), [expected]);
+        let moved = checked("started", "passed", json!([200_000, 200_100, 200_900]));
+        assert_eq!((store.pass(Some(&moved), 201_000), store.settled.len()), (vec![expected.to_owned()], 1));
+    }
+}
+
+#[test]
+fn hanging_server_is_down_from_its_first_failed_check_in_one_incident() {
+    let mut store = Store::default();
+    let hangs = checked("started", "no-answer", json!([1_000, 11_000]));
+    assert_eq!(store.pass(Some(&hangs), 16_000), ["service:web 11000-: Ongoing 5000"]);
+    let id = store.provisional[0].id();
+    assert!(store.provisional[0].is_only_of_clients());
+    store.happen(
+        "26000 service:web resource-failed client check http failed [http failed its check on n2]
+        27000 service:web service-recovering Service service:web is recovering
+        28000 service:web service-started Service service:web is now running on n2",
+    );
+    let answered = checked("started", "passed", json!([1_000, 11_000, 27_900]));
+    assert_eq!(
+        store.pass(Some(&answered), 30_000),
+        ["service:web 11000-27900: Noticed 15000, Stopped 1000, Started 900"]
+    );
+    assert!(store.provisional[0].id() == id && !store.provisional[0].is_only_of_clients());
+}
+
+#[test]
+fn check_that_never_passed_and_time_while_disabled_are_no_outage() {
+    let mut store = Store::default();
+    assert_eq!(store.pass(Some(&checked("started", "no-answer", json!([null, 1_000]))), 9_000), [""; 0]);
+    store.happen("20000 service:web service-disabled Service service:web is disabled [disable was requested by anna]");
+    let gap = json!([19_000, 19_500]);
+    assert_eq!(store.pass(Some(&checked("disabled", "idle", gap.clone())), 30_000), [""; 0]);
+    store.happen("500000 service:web service-started Service service:web is now running on n2");
+    assert_eq!(store.pass(Some(&checked("started", "no-answer", gap)), 507_000), ["service:web 500000-: Ongoing 7000"]);
 }

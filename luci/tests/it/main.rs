@@ -24,6 +24,7 @@ mod forms;
 mod guide;
 mod health;
 mod heartbeat;
+mod incidents;
 mod kept_api;
 mod killed;
 mod language;

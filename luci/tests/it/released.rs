@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use axum::http::StatusCode;
 use luci::backup;
+use luci::incidents::{Outage, Phase};
 use luci::repo::events::EventFilter;
 use serde_json::Value;
 
@@ -58,6 +59,37 @@ async fn backup_of_each_release_opens_whole() {
             for word in words {
                 assert!(answer.text().contains(word), "{page} does not show {word}: {}", answer.text());
             }
+        }
+    }
+}
+
+#[tokio::test]
+async fn history_of_each_release_is_converted_to_incidents() {
+    // Service and milliseconds of each outage, newest first. The planned moves and the reloads are none.
+    for (release, expected) in [
+        ("0.1.0", [("service:web", 2_926), ("service:broken", 12_471)]),
+        ("0.2.0", [("service:web", 412), ("service:broken", 2_339)]),
+    ] {
+        let dir = tempfile::tempdir().expect("folder");
+        backup::restore(dir.path(), &fixture(release, "luci-backup")).await.expect("restored");
+        let luci = TestApp::on(dir).await;
+        let mut admin = luci.browser();
+        let token = admin.get("/login").await.hidden("csrf").expect("token");
+        admin.post("/login", &[("csrf", token.as_str()), ("name", "admin"), ("password", PASSWORD)]).await;
+        admin.wait_for("/clusters/demo/events", " was down for ").await;
+        let cluster = luci.app.cluster("demo").await.expect("the cluster demo");
+        let incidents = luci.app.incidents_since(&cluster, 0, 100).await.expect("incidents");
+        let outages: Vec<_> = incidents.iter().flat_map(|incident| &incident.outages).collect();
+        // From the first event on, because the time to notice a lost node depends on the configuration.
+        let after_notice = |outage: &Outage| {
+            let parts = outage.parts.iter().filter(|part| part.phase != Phase::Noticed);
+            parts.map(|part| part.until - part.from).sum::<i64>()
+        };
+        let found: Vec<_> = outages.iter().map(|one| (one.service.as_str(), after_notice(one))).collect();
+        assert_eq!(found, expected, "{incidents:#?}");
+        assert!(incidents.iter().all(|incident| incident.until.is_some()), "{incidents:#?}");
+        if release == "0.2.0" {
+            assert_eq!((outages[0].from, outages[0].until), (1_798_302_186_706, Some(1_798_302_191_338)));
         }
     }
 }

@@ -159,6 +159,20 @@ fn failed_start_is_explained_with_the_last_failure_of_the_service() {
 }
 
 #[test]
+fn failure_on_the_requested_node_is_explained_although_the_service_runs_elsewhere() {
+    const WHY: &str = "start on systemd \"nginx\" returned 1 (generic error) on node2: port 80 is in use by apache2";
+    let rgmanager = FakeRgmanager::start(|ask| match ask {
+        Ask::Status => status_reply(&three_nodes()),
+        Ask::Request { .. } => Say::Reply(Reply::Answer { answer: Answer::Accepted }),
+        Ask::Await { .. } => outcome(ResultCode::Success, Some("node1"), WHY),
+        other => panic!("{other:?}"),
+    });
+    let ran = rgmanager.run("clusvcadm", &["-r", "web", "-m", "node2"]);
+    let out = "Trying to relocate service:web to node2...Success\nWarning: service:web is now running on node1\n";
+    assert_eq!((ran.code, ran.out.as_str(), ran.err.trim_end()), (0, out, WHY));
+}
+
+#[test]
 fn service_on_another_node_than_requested_gives_a_warning() {
     let rgmanager = accepting(ResultCode::Success, Some("node1"));
     rgmanager

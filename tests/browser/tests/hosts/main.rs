@@ -1,9 +1,11 @@
 //! luci in Chromium, with a cluster on hosts in namespaces.
 
+mod agreement;
 mod fencing;
 mod fencing_xvm;
 mod maintenance;
 mod monitoring;
+mod observers;
 mod outages;
 mod story;
 mod tour;

@@ -5,10 +5,12 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
+use browser::chromium::Script;
 use browser::console::Console;
 use browser::person::until;
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, SERVICE, Stage, USER, host_of, tell};
-use lab::{Cut, Nic, Place};
+use lab::cluster::{ClusterOptions, web_service};
+use lab::{Cut, LabOptions, Nic, Place};
 use serde_json::Value;
 
 /// Tolerance between the durations on an idle machine.
@@ -108,4 +110,88 @@ async fn luci_reports_outage_duration() -> Result<()> {
 #[ignore = "`cargo xtask test --all` runs it"]
 async fn luci_is_right_to_0_3_seconds_in_fifty_outages() -> Result<()> {
     hold_against_a_client(50, 0.0).await
+}
+
+/// Four nodes, of which the first three can run web, and a client check with the default times.
+fn checked_service(options: &mut ClusterOptions) {
+    let nodes: String = (1..=3).map(|host| format!("<failoverdomainnode name=\"node{host}\"/>")).collect();
+    let domain = format!("<failoverdomain name=\"three\" restricted=\"1\">{nodes}</failoverdomain>");
+    let service = web_service(" domain=\"three\"").replace("</service>", "<clientcheck type=\"http\"/></service>");
+    options.rm = format!("<failoverdomains>{domain}</failoverdomains>\n{service}");
+}
+
+async fn api(console: &Console, path: &str) -> Option<Value> {
+    serde_json::from_str(&console.page(&format!("/api/v1/clusters/{CLUSTER}{path}")).await.ok()?.html).ok()
+}
+
+/// The outages in the incidents and the unplanned downtimes, oldest first, once all are over.
+async fn recorded(console: &Console) -> Option<[Vec<(i64, i64)>; 2]> {
+    let (incidents, availability) = (api(console, "/incidents").await?, api(console, "/availability").await?);
+    let outages = incidents.as_array()?.iter().rev().filter_map(|incident| incident["outages"].as_array()).flatten();
+    let outages = outages.map(|one| one["from"].as_i64().zip(one["until"].as_i64()));
+    let downtimes = availability["downtimes"].as_array()?.iter().filter(|one| one["kind"] == "unplanned");
+    let downtimes = downtimes.map(|one| one["from_at"].as_i64().zip(one["until_at"].as_i64()));
+    Some([outages.collect::<Option<_>>()?, downtimes.collect::<Option<_>>()?])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn ten_outages_keep_their_durations_when_the_token_and_the_number_of_nodes_change() -> Result<()> {
+    tell(Stage::with_service_on(LabOptions::hosts(4), Script::On, checked_service), async |stage| {
+        let console = stage.console()?;
+        console.log_in(USER, PASSWORD).await?;
+        let client = stage.poll_service()?;
+        let is_checked = async || {
+            let state = api(&console, "").await?["status"]["services"][0]["checks"][0]["state"].clone();
+            (state == "passed").then_some(())
+        };
+        let mut seen = Vec::new();
+        for fault in FAULTS.into_iter().cycle().take(10) {
+            let owner = host_of(&stage.wait_matrix("web runs", |row| row.state == "started").await?.owner)?;
+            for host in 1..=4 {
+                stage.wait_badge(host, "Cluster member").await?;
+            }
+            until("the client check to pass", FAILOVER, is_checked).await?;
+            let struck = SystemTime::now();
+            client.wait_page(struck, FAILOVER, |_| true)?;
+            strike(stage, fault, owner)?;
+            let is_over = async || recorded(&console).await.filter(|[outages, _]| outages.len() > seen.len());
+            until("luci to know of the end of the outage", FAILOVER, is_over)
+                .await
+                .with_context(|| format!("{fault:?}"))?;
+            client.wait_page(SystemTime::now(), FAILOVER, |_| true)?;
+            let (from, until) = client.outage_at(struck).context("the client has seen no outage")?;
+            seen.push((fault, seconds((ms(from), ms(until)))));
+            stage.suite.lab.mend(owner, &Nic::ALL)?;
+        }
+        for host in 1..=4 {
+            stage.wait_badge(host, "Cluster member").await?;
+        }
+        until("the client check to pass", FAILOVER, is_checked).await?;
+        let agreeing = async || recorded(&console).await.filter(|[outages, downtimes]| outages == downtimes);
+        let before = until("incidents and downtimes to agree", FAILOVER, agreeing).await?;
+
+        let delete = format!("/clusters/{CLUSTER}/nodes/node4/delete");
+        let task = console.submit(&delete, &delete, &[("confirmed", "yes"), ("type-name", "node4")]).await?;
+        console.see_task_through(&task.path).await?;
+        console.change_conf(CLUSTER, "a longer token", |text| text.replace("token=\"2000\"", "token=\"9000\"")).await?;
+        let changed = "grep -q 'token: 9000' /etc/corosync/corosync.conf && ! grep node4 /etc/corosync/corosync.conf";
+        until("the new token", FAILOVER, async || stage.suite.lab.sh_ok(Place::Host(1), changed).ok()).await?;
+        stage.suite.kill_luci()?;
+        until("luci to follow the cluster again", FAILOVER, is_checked).await?;
+        let after = recorded(&console).await.context("no outages")?;
+        ensure!(
+            after == before && after[0].len() == seen.len(),
+            "before: {before:?}\nafter: {after:?}\nclient: {seen:?}"
+        );
+
+        let mut wrong = 0;
+        for (&outage, (fault, client_s)) in after[0].iter().zip(&seen) {
+            eprintln!("{fault:?}: client {client_s:.3} s, luci {:.3} s", seconds(outage));
+            wrong += usize::from((seconds(outage) - client_s).abs() > APART_S);
+        }
+        ensure!(wrong == 0, "{wrong} are too far apart: {:#}", api(&console, "/incidents").await.unwrap_or_default());
+        Ok(())
+    })
+    .await
 }

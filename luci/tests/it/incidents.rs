@@ -1,0 +1,45 @@
+//! Incidents are stored when they happen, and the history of earlier releases is converted.
+
+use serde_json::Value;
+
+use crate::fake::Fake;
+use crate::stage::stage;
+
+const API: &str = "/api/v1/clusters/alpha/incidents";
+
+#[tokio::test]
+async fn incident_is_stored_with_its_phases_and_outlives_its_events() {
+    let mut stage = stage(Fake::new(), &["node1", "node2"]).await;
+    stage.add_service("web").await;
+    stage.browser.wait_for("/clusters/alpha/availability", "availability-service:web").await;
+    stage.fake.change(|world| world.failover("web"));
+    let before = stage.browser.wait_for(API, "\"phase\":\"started\"").await.body;
+    let told: Value = serde_json::from_str(&before).expect("JSON");
+    let parts = told[0]["outages"][0]["parts"].as_array().expect("parts");
+    let phases: Vec<&str> = parts.iter().filter_map(|part| part["phase"].as_str()).collect();
+    assert_eq!((phases, &told[0]["losses"][0]["node"]), (vec!["noticed", "fenced", "started"], &"node2".into()));
+    assert_eq!(stage.browser.get(&format!("{API}?days=0")).await.status, 422);
+
+    // As if the cluster had been quiet for a minute.
+    let quiet = "UPDATE incident_progress SET data = json_set(data, '$.newest_since', 0)";
+    let (app, repo) = (stage.luci.app.clone(), stage.luci.app.repo.clone());
+    let cluster = app.cluster("alpha").await.expect("a cluster");
+    let settled = async {
+        let mut changes = app.watchers.subscribe_any();
+        while !repo.unsettled_incidents(cluster.id).await.expect("incidents").is_empty() {
+            stage.luci.execute(quiet).await.expect("updated");
+            app.watchers.touch(Some(cluster.id));
+            changes.mark_unchanged();
+            let _ = tokio::time::timeout(std::time::Duration::from_secs(2), changes.changed()).await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(60), settled).await.expect("the incident is settled");
+
+    stage.fake.change(|world| world.facts.clear());
+    stage.luci.execute("DELETE FROM events").await.expect("deleted");
+    let luci = stage.luci.restart().await;
+    let mut browser = luci.login_again("anna").await;
+    browser.wait_for("/api/v1/clusters/alpha", "\"known\":\"live\"").await;
+    assert_eq!(browser.get(API).await.body, before);
+    assert!(browser.get("/clusters/alpha").await.text().contains("was down for"));
+}
