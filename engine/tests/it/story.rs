@@ -262,6 +262,25 @@ fn a_service_starts_on_one_node_and_survives_its_owner() {
 }
 
 #[test]
+fn every_member_reports_when_a_delayed_fencing_begins() {
+    let mut bus = Bus::boot(3);
+    let text = CONF
+        .replace("version=\"1\">", "version=\"2\">")
+        .replace("<fence_daemon", "<fence_daemon post_fail_delay=\"20\"");
+    bus.queue.push_back((NodeId(1), Event::ConfOffered { offer: OfferId(1), text, origin: "test".into() }));
+    bus.settle();
+    bus.lose(NodeId(1));
+    let due = bus.now.plus_ms(20_000);
+    bus.wait_ms(19_900);
+    for engine in bus.engines.values() {
+        let fencing = engine.status(bus.now).nodes.remove(0).fencing.expect("node1 is not fenced yet");
+        assert_eq!(fencing.next_attempt_at, Some(due));
+    }
+    bus.wait_ms(200);
+    assert_eq!(bus.owners(), [NodeId(2)], "it was fenced when it was due");
+}
+
+#[test]
 fn requests_move_stop_and_start_a_service() {
     let mut bus = Bus::boot(3);
     let service = ServiceName::from("service:web");
