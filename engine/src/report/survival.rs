@@ -70,8 +70,13 @@ impl Engine {
         }
         let mut survival = Survival { services: running.len(), ..Survival::default() };
         for trial in trials {
-            let found = self.try_failure(&before, &trial, &running);
-            if found.is_empty() {
+            let mut found = self.try_failure(&before, &trial, &running);
+            if let ([lost], false) = (trial.lost.as_slice(), found.is_empty()) {
+                // What the failure of the node alone does is listed once.
+                let alone = Fault::Node { node: node_name(&before.conf, *lost) };
+                let known: Vec<&WeakPoint> = survival.weak_points.iter().filter(|it| it.failure == alone).collect();
+                found.retain(|new| !known.iter().any(|it| it.cause == new.cause && it.services == new.services));
+            } else if found.is_empty() {
                 survival.survived.push(trial.fault);
             }
             survival.weak_points.extend(found);

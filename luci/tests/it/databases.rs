@@ -556,6 +556,22 @@ async fn devices(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: No
     assert_eq!(said!(out, repo.schema_digests(cluster, AgentClass::Fence))["fence_apc"], "two");
 }
 
+async fn drills(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
+    use luci::repo::drills::DrillResult;
+    let mut drill = crate::survival::sample(cluster);
+    said!(out, repo.add_drill(&drill));
+    assert!(said!(out, repo.mark_drill_caused(&drill.id)));
+    assert!(!said!(out, repo.mark_drill_caused(&drill.id)));
+    drill.report.detected_ms = Some(5);
+    said!(out, repo.set_drill_report(&drill.id, &drill.report));
+    assert!(said!(out, repo.end_drill(&drill.id, DrillResult::Aborted)));
+    assert!(!said!(out, repo.end_drill(&drill.id, DrillResult::Failed)));
+    said!(out, repo.add_drill(&drill));
+    assert_eq!(said!(out, repo.drill(&drill.id)).expect("drill").report, drill.report);
+    assert_eq!(said!(out, repo.drills(cluster, 5)).len(), 1);
+    assert_eq!(said!(out, repo.last_drill(cluster)), Some((drill.id, drill.at, DrillResult::Aborted)));
+}
+
 /// Runs each of luci's database operations once.
 async fn exercise(repo: &Repo) -> Vec<String> {
     let mut transcript = Transcript::default();
@@ -570,6 +586,7 @@ async fn exercise(repo: &Repo) -> Vec<String> {
     check_results(repo, out, cluster).await;
     work(repo, out, cluster, node).await;
     devices(repo, out, cluster, node).await;
+    drills(repo, out, cluster).await;
     transcript.lines
 }
 

@@ -54,6 +54,7 @@ use shared::status::{
     Reason, Refusal, Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus, StreamItem,
     StreamPosition, Subject,
 };
+use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, Weakness};
 use shared::text::{ResultCode, ServiceState};
 use shared::watch::{Source, Watch};
 use shared::why::{Assumption, Explanation, NodeExplanation, PredictedChange, Prediction, Test, Verdict};
@@ -166,6 +167,10 @@ pub struct World {
     pub update_error: Option<String>,
     /// Standbys, updates and reboots in their order, such as `reboot node1`.
     pub maintenance: Vec<String>,
+    /// The number of searches for weak points.
+    pub searches: usize,
+    /// After the fencing of a drill, nothing happens until `World::recover` is called.
+    pub recovers_late: bool,
 }
 
 /// The shared state and the nodes' servers.
@@ -237,6 +242,8 @@ impl Fake {
             .route(path::WHY, get(why))
             .route(path::NODE_WHY, get(node_why))
             .route(path::PREDICT, post(predict))
+            .route(path::SURVIVAL, post(survival))
+            .route(path::FAIL_SERVICE, post(fail_service))
             .route(path::CONF, get(conf).put(put_conf))
             .route(path::COROSYNC_KEY, get(key).put(put_key).post(make_key))
             .route(path::SECRET, get(secret).put(put_secret))
@@ -521,6 +528,26 @@ impl World {
 
     fn boot_id(&self, name: &str) -> BootId {
         BootId(format!("boot-{}", self.boots.get(name).copied().unwrap_or(1)))
+    }
+
+    /// Reports the fencing of a node, and starts its services on another one.
+    pub fn recover(&mut self, node: &str, to: &str) {
+        let fenced =
+            sentence!("{name} was fenced from {by} with method {method}", name = node, by = to, method = "power");
+        self.facts.push(Fact { text: fenced.into(), ..fact_of(Subject::Node(node.into()), FactKind::Fenced, "") });
+        let owned = self.services.iter().filter(|(_, one)| one.owner == Some(node.into()));
+        for service in owned.map(|(name, _)| ServiceName::parse(name)).collect::<Vec<_>>() {
+            self.restart(&service, to.into(), Reason::OwnerFenced { node: node.into() });
+        }
+    }
+
+    fn restart(&mut self, service: &ServiceName, node: NodeName, reason: Reason) {
+        let text = sentence!("Service {service} is now running on {node}", service, node).into();
+        let fact = Fact { text, ..fact_of(Subject::Service(service.clone()), FactKind::ServiceStarted, "") };
+        let known = self.services.get_mut(service.as_str()).expect("a running service");
+        known.last = known.owner.replace(node);
+        (known.reason, known.at) = (reason, fact.at);
+        self.facts.push(fact);
     }
 
     /// Power-cycles the node instantly.
@@ -1094,6 +1121,16 @@ async fn request(State(server): State<Server>, Json(request): Json<ClusterReques
         world.requests.push(request.clone());
         let outcome = world.carry_out(&request.command, &request.origin)?;
         world.outcomes.insert(request.id.0.clone(), outcome);
+        // A drill fences a node that is not in standby.
+        if let Command::Fence { node } = &request.command
+            && request.id.0.ends_with("-fence")
+            && !world.standby.contains(node.as_str())
+            && !world.recovers_late
+        {
+            let other = world.nodes.iter().find(|(name, one)| one.running && *name != node.as_str());
+            let to = other.map(|(name, _)| name.clone()).unwrap_or_default();
+            world.recover(node.as_str(), &to);
+        }
         Ok(())
     });
     match result {
@@ -1194,6 +1231,49 @@ async fn predict(State(server): State<Server>, Json(assumption): Json<Assumption
     }
     let status = server.fake.status(&server.name);
     Json(server.fake.world.lock().expect("lock").predict(&assumption, &status)).into_response()
+}
+
+/// Tries only nodes: a service stays down if its restricted domain has no other node in service.
+async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>) -> Response {
+    if !runs(&server) {
+        return not_running();
+    }
+    let status = server.fake.status(&server.name);
+    let mut world = server.fake.world.lock().expect("lock");
+    if world.nodes[&server.name].is_old {
+        return no_path(path::SURVIVAL);
+    }
+    world.searches += 1;
+    let conf = query.conf.or_else(|| world.newest_conf()).and_then(|text| load(&text).conf);
+    let running = || status.services.iter().filter(|service| service.owner.is_some());
+    let mut found = Survival { services: running().count(), ..Survival::default() };
+    for node in &status.nodes {
+        let failure = Fault::Node { node: node.name.clone() };
+        let helps =
+            |other: &NodeName| *other != node.name && status.node(other).is_some_and(|it| it.online && !it.standby);
+        let points = running().filter(|service| service.owner.as_ref() == Some(&node.name)).filter_map(|service| {
+            let domain = conf.as_ref()?.domain(conf.as_ref()?.service(&service.name)?.domain.as_ref()?)?;
+            (domain.restricted && !domain.nodes.iter().any(|(other, _)| helps(other))).then(|| WeakPoint {
+                failure: failure.clone(),
+                services: vec![service.name.clone()],
+                cause: Weakness::NoOtherNode { domain: Some(domain.name.clone()) },
+            })
+        });
+        let points: Vec<WeakPoint> = points.collect();
+        found.survived.extend(points.is_empty().then_some(failure));
+        found.weak_points.extend(points);
+    }
+    Json(found).into_response()
+}
+
+/// The service fails and restarts in place at once.
+async fn fail_service(State(server): State<Server>, Json(asked): Json<management::api::FailService>) -> Response {
+    server.fake.change(|world| {
+        let (service, node) = (asked.service, NodeName(server.name.clone()));
+        world.fact(Subject::Service(service.clone()), FactKind::ResourceFailed, &format!("{service} is not running"));
+        world.restart(&service, node.clone(), Reason::CheckFailed { node, resource: "script:server".into() });
+    });
+    Json(shared::status::Answer::Accepted).into_response()
 }
 
 async fn key(State(server): State<Server>) -> Response {

@@ -53,6 +53,7 @@ mod states;
 mod storage;
 mod strangers;
 mod support;
+mod survival;
 mod timeline;
 mod tree;
 mod window;

@@ -27,6 +27,7 @@ const MORE: &[(&str, &[&str])] = &[
     ("/clusters", &["", "?q=web&only=problems", "?q=nothing-like-it"]),
     ("/clusters/{cluster}/events", &["", "?about=node:node1&group=fencing&words=bmc+power&problems=1"]),
     ("/clusters/{cluster}/storage", &["", "?disk=0x6001405b2", "?portal=192.0.2.1&drbd=true"]),
+    ("/clusters/{cluster}/survival", &["?pairs=on"]),
     ("/clusters/{cluster}/what-if", &["", "?lost=node1"]),
     ("/add-notification", &["?kind=mail", "?kind=webhook"]),
     ("/clusters/{cluster}/failover-domains/{name}", &["", "?lost=node1"]),
@@ -82,7 +83,7 @@ fn values(route: &str, task: &str) -> Vec<(&'static str, String)> {
     };
     [
         ("{cluster}", "alpha"),
-        ("{task}", task),
+        ("{task}", if route.contains("/drills/") { "drill-1" } else { task }),
         ("{node}", "node1"),
         ("{service}", "service:web"),
         ("{place}", "0"),
@@ -133,6 +134,8 @@ pub(crate) async fn furnish(luci: &TestApp, fake: &Fake) -> String {
     let (mut browser, task) = crate::scene::cluster(luci, fake).await;
     luci.login("operator", Role::Operator).await;
     let token = [("token-name", "backup"), ("token-role", "viewer"), ("token-cluster", "alpha")];
+    let drill = crate::survival::sample(luci.app.cluster("alpha").await.expect("alpha").id);
+    luci.app.repo.add_drill(&drill).await.expect("drill");
     browser.submit("/account", "/account/tokens", &token).await;
     let hook = [("kind", "webhook"), ("name", "ops"), ("url", "http://127.0.0.1:1/hook")];
     browser.submit("/add-notification", "/add-notification", &hook).await;

@@ -8,6 +8,7 @@ mod monitoring;
 mod observers;
 mod outages;
 mod story;
+mod survival;
 mod tour;
 mod troubles;
 mod walkthrough;

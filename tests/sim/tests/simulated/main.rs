@@ -8,3 +8,4 @@ mod predictions;
 mod scenarios;
 mod seeds;
 mod sharing;
+mod survival;

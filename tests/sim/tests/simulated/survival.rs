@@ -1,0 +1,304 @@
+//! Weak points: the engine's answer for known configurations, and its agreement with real failures in the simulator.
+
+use engine::{Engine, Event, law};
+use shared::ids::{NodeId, ServiceName, Time};
+use shared::status::{Command, FactKind};
+use shared::survival::{Fault, Survival, SurvivalQuery};
+use shared::text::ServiceState;
+use shared::why::Assumption;
+use sim::conf::Spec;
+use sim::params::Params;
+use sim::rng::Rng;
+use sim::sim::{Sim, Task};
+
+const WEB: &str = "<service name='web'><script name='web' file='/web'/></service>";
+const ONLY_N1: &str = "<failoverdomains><failoverdomain name='east' restricted='1'><failoverdomainnode name='n1'/>\
+                       </failoverdomain></failoverdomains>";
+const TWO_NODE: &str = "<cman two_node='1' expected_votes='1'/>";
+/// A management board, and two power switches in one method. `#` stands for the node ID.
+const BOARD: &str = "<method name='board'><device name='bmc#'/></method>";
+const SWITCHES: &str = "<method name='switches'><device name='left' port='#'/><device name='right' port='#'/></method>";
+
+struct Cluster {
+    nodes: u32,
+    top: &'static str,
+    links: u32,
+    methods: String,
+    rm: String,
+}
+
+impl Cluster {
+    /// Without a weak point.
+    fn sound() -> Self {
+        Self { nodes: 3, top: "", links: 2, methods: format!("{BOARD}{SWITCHES}"), rm: WEB.into() }
+    }
+
+    fn text(&self, version: u32) -> String {
+        let Self { top, rm, .. } = self;
+        let altname = if self.links == 2 { "<altname name='second#'/>" } else { "" };
+        let each = |text: String| (1..=self.nodes).map(|id| text.replace('#', &id.to_string())).collect::<String>();
+        let nodes =
+            each(format!("<clusternode name='n#' nodeid='#'>{altname}<fence>{}</fence></clusternode>", self.methods));
+        let boards = each("<fencedevice name='bmc#' agent='fence_ipmilan' ip='192.0.2.#'/>".into());
+        format!(
+            "<cluster name='c' config_version='{version}'>{top}<clusternodes>{nodes}</clusternodes><fencedevices>{boards}\
+             <fencedevice name='left' agent='fence_apc' ip='192.0.2.101'/>\
+             <fencedevice name='right' agent='fence_apc' ip='192.0.2.102'/>\
+             <fencedevice name='dump' agent='fence_kdump'/><fencedevice name='cloud' agent='fence_aws'/>\
+             </fencedevices><rm>{rm}</rm></cluster>"
+        )
+    }
+
+    fn start(&self) -> Sim {
+        boot(self.nodes, self.top == TWO_NODE, &sim::conf::from_text(&self.text(1)))
+    }
+}
+
+fn boot(nodes: u32, two_node: bool, conf: &engine::ConfText) -> Sim {
+    let mut params = Params::calm(two_node);
+    params.reboot_ms = (1_000_000_000, 1_000_000_000);
+    let mut sim = Sim::new(params, Rng::calm(), law::check, nodes, conf);
+    for id in 1..=nodes {
+        sim.later(0, Task::Boot(NodeId(id)));
+    }
+    settle(&mut sim);
+    sim
+}
+
+fn settle(sim: &mut Sim) {
+    let until = sim.now + 200_000;
+    while sim.now < until {
+        sim.step();
+    }
+    assert_eq!(sim.violation, None);
+}
+
+fn engine_of(sim: &Sim, id: u32) -> &Engine {
+    &sim.daemon(NodeId(id)).expect("the node is up").engine
+}
+
+fn search(sim: &Sim, query: &SurvivalQuery) -> Survival {
+    let survival = engine_of(sim, 1).survival(Time(sim.now), query);
+    assert_eq!(survival.refused, None);
+    survival
+}
+
+fn told(survival: &Survival) -> Vec<String> {
+    survival.weak_points.iter().map(|it| format!("{}. {} {}", it.summary(), it.why(), it.remedy())).collect()
+}
+
+fn single(sim: &Sim) -> Vec<String> {
+    told(&search(sim, &SurvivalQuery::default()))
+}
+
+/// Reports votes to n1, as corosync does with a quorum device.
+fn count(sim: &mut Sim, votes: u32, expected: u32) {
+    let (ring_seq, votes, votes_expected) = (sim.nodes[&NodeId(1)].quorum.0, Some(votes), Some(expected));
+    sim.happen(NodeId(1), Event::QuorumChanged { ring_seq, quorate: true, votes, votes_expected, members: Vec::new() });
+}
+
+#[test]
+fn sound_cluster_survives_every_single_failure_but_no_pair() {
+    let sim = Cluster::sound().start();
+    let survival = search(&sim, &SurvivalQuery::default());
+    assert_eq!(survival.headline().text(), "No single failure stops a service");
+    let tried: Vec<String> = survival.survived.iter().map(|fault| fault.sentence().text()).collect();
+    assert_eq!(tried.len(), 3 + 3 + 4 + 2, "{tried:#?}");
+    for one in [
+        "n3 fails",
+        "n1 fails together with its fence device bmc1",
+        "fence device left fails",
+        "the network of link 1 fails",
+    ] {
+        assert!(tried.iter().any(|text| text == one), "{one}: {tried:#?}");
+    }
+    let pairs = told(&search(&sim, &SurvivalQuery { pairs: true, conf: None }));
+    let no_quorum = "web stays down. The remaining nodes have no quorum. Add a node or a working quorum device.";
+    assert_eq!(pairs, ["n1 and n2", "n1 and n3", "n2 and n3"].map(|pair| format!("If {pair} fail, {no_quorum}")));
+    let five = Cluster { nodes: 5, ..Cluster::sound() }.start();
+    assert_eq!(told(&search(&five, &SurvivalQuery { pairs: true, conf: None })), [""; 0]);
+}
+
+#[test]
+fn each_weakness_is_named_with_its_remedy() {
+    let with_methods = |methods: &str| Cluster { methods: methods.into(), ..Cluster::sound() };
+    let with_rm = |rm: String| Cluster { rm, ..Cluster::sound() };
+    let second = "No remaining fence method can fence n1. Add a second fence method for n1 that uses another device.";
+    let domain =
+        "No other node of the restricted failover domain east is available. Add a node to failover domain east";
+    let pinned = WEB.replace("name='web'>", "name='web' domain='east'>");
+    let follower = "<service name='app' depend='service:web'><script name='app' file='/app'/></service>";
+    let alone = |name: &str| WEB.replace("name='web'>", "name='web' exclusive='1'>").replace("web", name);
+    for (cluster, expected) in [
+        (
+            with_methods(BOARD),
+            vec![format!("If n1 fails together with its fence device bmc1, web stays down. {second}")],
+        ),
+        (with_methods(SWITCHES), vec![]),
+        (with_methods("<method name='api'><device name='cloud' port='#'/></method>"), vec![]),
+        (
+            with_methods("<method name='dump'><device name='dump'/></method>"),
+            vec![format!("If n1 fails, web stays down. {second}")],
+        ),
+        (with_methods(""), vec!["If n1 fails, web stays down. n1 has no fence method. Add a fence method".into()]),
+        (
+            Cluster { top: "<fence_daemon require_witness='1'/>", ..Cluster::sound() },
+            vec!["If n1 fails, web stays down. Recovery waits until n1 has rebooted".into()],
+        ),
+        (Cluster { top: "<fence_daemon post_fail_delay='300'/>", ..Cluster::sound() }, vec![]),
+        (
+            Cluster { links: 1, ..Cluster::sound() },
+            vec![
+                "If the network of link 0 fails, web stays down. The remaining nodes have no quorum. Add a second"
+                    .into(),
+            ],
+        ),
+        (Cluster { nodes: 2, top: TWO_NODE, links: 1, ..Cluster::sound() }, vec![]),
+        (
+            Cluster { nodes: 1, methods: String::new(), ..Cluster::sound() },
+            vec!["If n1 fails, web stays down. No other node is available.".into()],
+        ),
+        (with_rm(format!("{ONLY_N1}{pinned}")), vec![format!("If n1 fails, web stays down. {domain}")]),
+        (with_rm(format!("{ONLY_N1}{pinned}{follower}")), vec![format!("If n1 fails, 2 services stay down. {domain}")]),
+        (with_rm(WEB.replace("name='web'>", "name='web' copies='all'>")), vec![]),
+        (
+            with_rm(format!("{ONLY_N1}{}", pinned.replace("domain=", "copies='all' domain="))),
+            vec![format!("If n1 fails, web stays down. {domain}")],
+        ),
+        (
+            with_rm(["a", "b", "c"].map(alone).concat()),
+            [(1, "a"), (2, "b"), (3, "c")]
+                .map(|(id, name)| format!("If n{id} fails, {name} stays down. Recovery is blocked"))
+                .into(),
+        ),
+    ] {
+        let found = single(&cluster.start());
+        let agrees =
+            found.len() == expected.len() && found.iter().zip(&expected).all(|(is, want)| is.starts_with(want));
+        assert!(agrees, "{}\nfound {found:#?}\nexpected {expected:#?}", cluster.text(1));
+    }
+}
+
+#[test]
+fn weak_points_follow_the_state_of_the_cluster() {
+    let mut sim = Cluster::sound().start();
+    let web = ServiceName::parse("web");
+    sim.request(NodeId(1), Command::Freeze { service: web.clone() });
+    settle(&mut sim);
+    let frozen = single(&sim);
+    assert!(matches!(&frozen[..], [only] if only.ends_with("Unfreeze the service after maintenance.")), "{frozen:#?}");
+    sim.request(NodeId(1), Command::Unfreeze { service: web });
+    settle(&mut sim);
+    sim.power_off(NodeId(3));
+    settle(&mut sim);
+    let no_quorum = |id| format!("If n{id} fails, web stays down. The remaining nodes have no quorum. Start n3.");
+    assert_eq!(single(&sim), [1, 2].map(no_quorum));
+    sim.power_off(NodeId(2));
+    settle(&mut sim);
+    assert!(engine_of(&sim, 1).survival(Time(sim.now), &SurvivalQuery::default()).refused.is_some());
+}
+
+#[test]
+fn quorum_device_counts_while_it_votes_and_in_a_new_configuration() {
+    let witnessed = Cluster { nodes: 2, top: "<qdevice host='witness'/>", ..Cluster::sound() };
+    let mut sim = witnessed.start();
+    count(&mut sim, 3, 3);
+    let survival = search(&sim, &SurvivalQuery::default());
+    assert_eq!(told(&survival), [""; 0]);
+    assert!(survival.survived.contains(&Fault::Witness { host: "witness".into() }));
+    count(&mut sim, 2, 3);
+    assert_eq!(single(&sim).len(), 2, "the device has no vote: {:#?}", single(&sim));
+
+    let without = Cluster { nodes: 2, ..Cluster::sound() }.start();
+    assert_eq!(single(&without).len(), 2);
+    assert_eq!(told(&search(&without, &SurvivalQuery { pairs: false, conf: Some(witnessed.text(2)) })), [""; 0]);
+}
+
+#[test]
+fn new_configuration_is_tried_with_the_services_that_it_starts() {
+    let sim = Cluster::sound().start();
+    let added = "<service name='mail' domain='east'><script name='mail' file='/mail'/></service>";
+    let next = Cluster { rm: format!("{ONLY_N1}{WEB}{added}"), ..Cluster::sound() };
+    let query = |version| SurvivalQuery { pairs: false, conf: Some(next.text(version)) };
+    assert_eq!(search(&sim, &query(2)).headline().text(), "If n1 fails, mail stays down");
+    assert!(engine_of(&sim, 1).survival(Time(sim.now), &query(1)).refused.is_some());
+}
+
+#[test]
+fn services_that_stay_down_after_a_real_loss_are_the_predicted_ones() {
+    let (mut weak, mut survived) = (0, 0);
+    for seed in 0..40 {
+        let spec = Spec::draw(&mut Rng::new(seed));
+        let mut sim = boot(spec.nodes, spec.nodes == 2, &spec.render(false));
+        let victim = 1 + u32::try_from(seed).expect("small") % spec.nodes;
+        let Some(observer) = (1..=spec.nodes).find(|id| *id != victim) else { continue };
+        let running = |sim: &Sim| -> Vec<ServiceName> {
+            let services = engine_of(sim, observer).status(Time(sim.now)).services.into_iter();
+            let lost = format!("n{victim}");
+            let is_up = sim.daemon(NodeId(victim)).is_some();
+            services
+                .filter(|one| one.state == ServiceState::Started)
+                .filter(|one| is_up || one.running_on().iter().any(|node| node.as_str() != lost))
+                .map(|one| one.name)
+                .collect()
+        };
+        let survival = engine_of(&sim, observer).survival(Time(sim.now), &SurvivalQuery::default());
+        let fault = Fault::Node { node: format!("n{victim}").into() };
+        let points = survival.weak_points.iter().filter(|point| point.failure == fault);
+        let mut predicted: Vec<ServiceName> = points.flat_map(|point| point.services.clone()).collect();
+        predicted.sort();
+        let mut down = running(&sim);
+        sim.power_off(NodeId(victim));
+        settle(&mut sim);
+        let after = running(&sim);
+        down.retain(|name| !after.contains(name));
+        assert_eq!(predicted, down, "seed {seed}, n{victim}: {}", spec.render(false).text);
+        assert_eq!(survival.survived.contains(&fault), down.is_empty(), "seed {seed}");
+        if down.is_empty() { survived += 1 } else { weak += 1 }
+    }
+    assert!(weak >= 3 && survived >= 10, "{weak} weak, {survived} survived");
+}
+
+#[test]
+fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
+    let service = ServiceName::parse("web");
+    let start = |inside: &str, attributes: &str, more: &str| {
+        let rm = format!("<service name='web' {attributes}>{inside}</service>{more}");
+        Cluster { rm, ..Cluster::sound() }.start()
+    };
+    let predict =
+        |sim: &Sim| engine_of(sim, 2).predict(Time(sim.now), &Assumption::ServiceFails { service: service.clone() });
+    let tree = "<script name='app' file='/app'/><ip address='192.0.2.50'/>";
+    for (policy, expected) in [
+        ("restart", None),
+        ("relocate", Some((ServiceState::Started, Some("n2".into())))),
+        ("disable", Some((ServiceState::Disabled, None))),
+    ] {
+        let sim = start(tree, &format!("recovery='{policy}'"), "");
+        let prediction = predict(&sim);
+        assert_eq!(prediction.changes.first().map(|change| change.to.clone()), expected, "{prediction:#?}");
+        let starts = prediction.steps.iter().any(|step| step.kind == FactKind::ServiceStarted);
+        assert_eq!(starts, policy != "disable", "{prediction:#?}");
+        assert_eq!(
+            engine_of(&sim, 1).drill_stop(&service).expect("n1 is the owner").resource.name.as_str(),
+            "script:app"
+        );
+        assert!(engine_of(&sim, 2).drill_stop(&service).is_err());
+    }
+    let shared =
+        "<resources><script name='app' file='/app'/></resources><service name='other'><script ref='app'/></service>";
+    for (inside, attributes, more, why) in [
+        (tree, "autostart='0'", "", "is not running"),
+        ("", "", "", "has no resource"),
+        ("<script ref='app'/>", "", shared, "other also uses"),
+        ("<script name='app' file='/app' __independent_subtree='1'/>", "", "", "repaired in place"),
+        ("<script name='app' file='/app' __max_failures='2' __failure_expire_time='60'/>", "", "", "is tolerated"),
+    ] {
+        let refusal = predict(&start(inside, attributes, more)).refused;
+        assert!(refusal.as_ref().is_some_and(|refusal| refusal.text.contains(why)), "{why}: {refusal:?}");
+    }
+    let mut sim = start(tree, "", "");
+    sim.request(NodeId(1), Command::Freeze { service: service.clone() });
+    settle(&mut sim);
+    assert!(predict(&sim).refused.is_some_and(|refusal| refusal.text.contains("frozen")));
+}
