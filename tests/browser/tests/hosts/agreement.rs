@@ -140,6 +140,16 @@ impl Case<'_> {
                 }
                 self.everywhere("systemctl daemon-reload")?;
                 self.insert("<clusternodes", &format!("<qdevice host=\"{}\"/>", Place::Luci.address())).await?;
+                // corosync counts the votes of a device only after a restart.
+                self.everywhere(
+                    "timeout 30 sh -c 'until grep -q device /etc/corosync/corosync.conf; do sleep 0.1; done'",
+                )?;
+                self.everywhere("systemctl stop corosync-qdevice")?;
+                self.everywhere("systemctl stop rgmanager")?;
+                self.everywhere("systemctl stop corosync-qdevice corosync")?;
+                self.everywhere("systemctl start corosync")?;
+                wait("corosync to have all nodes", "corosync-quorumtool -s | grep -E 'Nodes: +3'").await?;
+                self.everywhere("systemctl start --no-block rgmanager")?;
                 wait("the witness to vote", "corosync-quorumtool -s | grep -E 'Total votes: +4'").await
             }
             _ => Ok(()),
