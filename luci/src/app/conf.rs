@@ -168,7 +168,8 @@ impl Change<'_> {
         }
         app.touch(self.cluster.id);
         let missed = handed?;
-        let warnings = app.new_agent_differences(self.cluster, &current.loaded, &loaded_now).await?;
+        let mut warnings = app.new_agent_differences(self.cluster, &current.loaded, &loaded_now).await?;
+        warnings.extend(Box::pin(app.missing_programs(self.cluster, &current.loaded, &loaded_now)).await?);
         Ok(Changed { version: stored.version, missed, warnings, draft: None, still_wrong: wrong_before })
     }
 }
@@ -473,6 +474,19 @@ pub(crate) async fn delete_node(
         Change { cluster, user, who: None, message: sentence!("node {name} deleted", name).into(), base: None };
     let edits = [Edit::RemoveNode { name: name.clone(), from_domains: true }];
     change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| Some(changed.version))
+}
+
+/// Adds the service of a template.
+pub(crate) async fn add_service(
+    app: &App,
+    cluster: &Cluster,
+    user: &str,
+    service: &edit::ServiceSpec,
+) -> Result<ConfVersion, AppError> {
+    let message = sentence!("{subject} added", subject = service.name).into();
+    let edits = [Edit::AddService { service: service.clone() }];
+    let change = Change { cluster, user, who: None, message, base: None };
+    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
 }
 
 /// Adds a newly created volume to its service; `None` if it is already there.

@@ -34,6 +34,7 @@ pub mod secrets;
 pub mod storage;
 pub mod survival;
 pub mod tasks;
+pub mod templates;
 pub mod users;
 
 use std::sync::Arc;

@@ -8,12 +8,13 @@ use management::api::PairRequest;
 use management::storage;
 use serde::{Deserialize, Serialize};
 use shared::conf::Edit;
-use shared::ids::NodeName;
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use tokio::sync::Notify;
 
 use super::clusters::check_host_name;
 use super::conf::{first_version, names_node};
+use super::templates::Creation;
 use super::{App, AppError, Who};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
@@ -108,6 +109,12 @@ pub enum Input {
     Drill {
         report: Box<DrillReport>,
     },
+    CreateService(Box<Creation>),
+    /// `nodes`: where the service starts, in this order.
+    Rehearse {
+        service: ServiceName,
+        nodes: Vec<NodeRow>,
+    },
     /// `stages`: which node does what, as planned when the storage was checked.
     Storage {
         plan: storage::Plan,
@@ -160,6 +167,8 @@ impl Plan {
             Input::DeleteNode { node, .. } => {
                 vec![(Leave, vec![*node]), (ClusterConf, vec![WHOLE_CLUSTER]), (Forget, vec![*node])]
             }
+            Input::CreateService(creation) => creation.stages.clone(),
+            Input::Rehearse { nodes, .. } => nodes.iter().map(|node| (StepKind::ServiceStart, vec![*node])).collect(),
             Input::Storage { stages, .. } => {
                 let rows = |stage: &Vec<(NodeRow, storage::Step)>| stage.iter().map(|(node, _)| *node).collect();
                 stages

@@ -36,6 +36,8 @@ pub enum TaskKind {
     ProveFencing,
     Storage,
     Maintenance,
+    CreateService,
+    Rehearse,
     Drill,
 }
 
@@ -114,6 +116,16 @@ pub enum StepKind {
     Storage,
     /// Verify that all nodes see the same storage, and add the new volume to the configuration.
     StorageCompare,
+    /// Stop the server of a new service, and disable it at boot.
+    ServerStop,
+    /// Copy its data to the shared disk, and create its account.
+    ServerData,
+    /// Change its configuration.
+    ServerConfigure,
+    /// Add the service to the configuration.
+    ServiceSave,
+    /// Start the service, and wait for its client checks.
+    ServiceStart,
     /// Put the node in standby for its maintenance, and wait until its services have moved.
     Standby,
     /// Update all packages of the node.

@@ -2,6 +2,7 @@
 //! `tasks` and `watcher`. Every call has a deadline; errors say what to do next.
 
 mod packages;
+mod servers;
 mod stream;
 mod support;
 mod survival;
@@ -263,6 +264,8 @@ fn ability(asked: &str) -> &'static str {
         "report its disk space, clock and links"
     } else if asked.starts_with(path::STORAGE) {
         "manage storage"
+    } else if asked == path::SERVER_INSPECTION || asked == path::SERVER_STEP {
+        "check or prepare servers"
     } else if asked.starts_with(path::BALANCER) {
         "report or test load balancers"
     } else {

@@ -7,6 +7,7 @@ pub mod deliver;
 mod drills;
 pub mod fence_tests;
 mod maintenance;
+mod services;
 mod steps;
 mod storage;
 

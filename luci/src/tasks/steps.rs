@@ -10,7 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Membership;
 
-use super::{drills, fence_tests, maintenance, storage};
+use super::{drills, fence_tests, maintenance, services, storage};
 use crate::app::tasks::{Input, WHOLE_CLUSTER, input};
 use crate::app::{App, AppError, conf};
 use crate::clock;
@@ -37,6 +37,9 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
     }
     if step.step == StepKind::StorageCompare {
         return storage::compare(app, task).await;
+    }
+    if matches!(step.step, StepKind::ServiceSave | StepKind::ServiceStart) {
+        return Box::pin(services::perform(app, task, step)).await;
     }
     if step.node == WHOLE_CLUSTER {
         return cluster_conf(app, task).await;
@@ -71,6 +74,11 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         StepKind::Standby | StepKind::UpdatePackages | StepKind::Reboot | StepKind::Healthy | StepKind::EndStandby => {
             Box::pin(maintenance::perform(app, task, step, &node)).await
         }
+        StepKind::ServerStop
+        | StepKind::ServerData
+        | StepKind::ServerConfigure
+        | StepKind::ServiceSave
+        | StepKind::ServiceStart => Box::pin(services::perform(app, task, step)).await,
         StepKind::Storage | StepKind::StorageCompare => storage::perform(app, task, &node, step.stage).await,
     }
 }

@@ -1,6 +1,7 @@
 //! Tasks: the list, and a single task with its progress on each node and what it is waiting for.
 
 use askama::Template;
+use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -67,8 +68,25 @@ fn title(task: &Task, cluster: Option<&str>) -> Text {
         },
         TaskKind::Maintenance => sentence!("Rolling maintenance of {cluster}", cluster).into(),
         TaskKind::Drill => sentence!("Drill in {cluster}", cluster).into(),
+        TaskKind::CreateService => {
+            sentence!("Creating the service {name} in {cluster}", name = bare_service(task), cluster).into()
+        }
+        TaskKind::Rehearse => sentence!("Rehearsing {name} in {cluster}", name = bare_service(task), cluster).into(),
         TaskKind::Storage => sentence!("Changing the storage of {cluster}", cluster).into(),
     }
+}
+
+/// The service that a task creates or rehearses, and whether the task has generated a password.
+fn service_of(task: &Task) -> Option<(ServiceName, bool)> {
+    match app::tasks::input(task).ok()? {
+        Input::CreateService(creation) => Some((creation.service.name, creation.setup.account.is_some())),
+        Input::Rehearse { service, .. } => Some((service, false)),
+        _ => None,
+    }
+}
+
+fn bare_service(task: &Task) -> String {
+    service_of(task).map(|(name, _)| name.bare().to_owned()).unwrap_or_default()
 }
 
 /// Label of a step.
@@ -99,6 +117,11 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::AwaitNode => "Wait for the node to return",
         StepKind::RestorePlacement => "Restore the placement",
         StepKind::Storage => "Prepare the storage",
+        StepKind::ServerStop => "Stop the server",
+        StepKind::ServerData => "Prepare the data",
+        StepKind::ServerConfigure => "Configure the server",
+        StepKind::ServiceSave => "Save the service",
+        StepKind::ServiceStart => "Start and test the service",
         StepKind::StorageCompare => "Compare the nodes",
     }
 }
@@ -140,6 +163,11 @@ pub struct TaskPanel {
     pub administrator: bool,
     pub done_steps: usize,
     pub all_steps: usize,
+    /// The service that the task creates or rehearses.
+    pub service: Option<String>,
+    pub has_password: bool,
+    /// The result of the last step that has ended.
+    pub outcome: Text,
     /// An administrator has asked the task to stop.
     pub stopping: bool,
 }
@@ -172,6 +200,9 @@ impl TaskPanel {
             administrator,
             done_steps: steps.iter().filter(|step| step.state == StepState::Done).count(),
             all_steps: steps.len(),
+            service: service_of(task).map(|(name, _)| name.to_string()),
+            has_password: service_of(task).is_some_and(|(_, has_password)| has_password),
+            outcome: outcome(steps),
             stopping: false,
         }
     }
@@ -193,6 +224,10 @@ impl TaskPanel {
         self.state == TaskState::Failed
     }
 
+    pub fn creates_service(&self) -> bool {
+        self.kind == TaskKind::CreateService
+    }
+
     pub fn tests_fencing(&self) -> bool {
         self.kind == TaskKind::ProveFencing
     }
@@ -208,6 +243,12 @@ impl TaskPanel {
     pub fn is_done(&self) -> bool {
         self.state == TaskState::Done
     }
+}
+
+fn outcome(steps: &[Step]) -> Text {
+    let last = |state| steps.iter().rfind(|step| step.state == state);
+    let Some(step) = last(StepState::Failed).or(last(StepState::Done)) else { return Text::default() };
+    sentence!("{^text}.", text = step.said()).into()
 }
 
 fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> NodeProgress {

@@ -263,7 +263,13 @@ impl App {
     pub async fn check_resource(&self, cluster: &Cluster, sketch: Sketch<'_>) -> Result<(), AppError> {
         let schema = self.resource_schema(cluster, sketch.kind, sketch.attributes).await?;
         let fields = sketch.faults(schema.as_ref());
-        if fields.is_empty() { Ok(()) } else { Err(AppError::Invalid { fields }) }
+        if !fields.is_empty() {
+            return Err(AppError::Invalid { fields });
+        }
+        match sketch.attributes.get("unit").filter(|_| sketch.kind == "systemd" && !sketch.is_reference) {
+            Some(unit) => Box::pin(self.check_unit(cluster, unit.trim())).await,
+            None => Ok(()),
+        }
     }
 
     /// Runs the agent's validation on these nodes at the same time. Starts and saves nothing.

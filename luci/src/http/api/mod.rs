@@ -22,6 +22,7 @@ mod resources;
 mod storage;
 mod survival;
 mod tasks;
+mod templates;
 mod usage;
 mod users;
 mod versions;
@@ -84,6 +85,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(resources::routes());
     routes.extend(balancers::routes());
     routes.extend(storage::routes());
+    routes.extend(templates::routes());
     routes.extend(tasks::routes());
     routes.extend(notifications::routes());
     routes

@@ -9,6 +9,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::{service_address, service_page, templates};
+use crate::app::templates::ServiceTemplate;
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
@@ -21,7 +22,6 @@ use crate::repo::clusters::Cluster;
 use crate::views::confirm::ConfirmPage;
 use crate::views::form_errors::FormErrors;
 use crate::views::services::form::{NewServicePage, ServiceForm};
-use crate::views::services::templates::TEMPLATES;
 
 /// Rows for shared resources in the form of a new service.
 const SHARED_PLACES: usize = 5;
@@ -83,7 +83,7 @@ async fn new_page(
         shell,
         head,
         form,
-        templates: TEMPLATES,
+        templates: ServiceTemplate::ALL,
         shared: choices(&known.conf),
         chosen,
         base: known.base(),
@@ -124,7 +124,7 @@ pub(crate) fn reference(text: &str) -> Result<ResourceSpec, AppError> {
     })
 }
 
-pub(super) fn check_service_name(name: &str) -> Result<(), AppError> {
+pub(in crate::http) fn check_service_name(name: &str) -> Result<(), AppError> {
     let ok = !name.is_empty() && !name.contains(|c: char| is_invisible(c) || "<>&\"'/:".contains(c));
     if ok { Ok(()) } else { Err(AppError::field("name", "enter a service name without < > & \" ' / or :")) }
 }
@@ -141,7 +141,7 @@ fn nest(specs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
 
 pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     if fields.checked("template") {
-        return templates::create(State(app), cluster, Posted { who, fields }).await;
+        return Box::pin(templates::create(State(app), cluster, Posted { who, fields })).await;
     }
     let bare = fields.text("name").to_owned();
     let name = ServiceName::from(format!("service:{bare}"));

@@ -2,7 +2,7 @@
 
 pub(super) mod form;
 pub(super) mod requests;
-mod templates;
+pub(super) mod templates;
 
 use std::sync::Arc;
 

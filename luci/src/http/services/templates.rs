@@ -1,39 +1,40 @@
-//! A new service from a template. Its resources are checked like those of the resource forms.
+//! A new service from a template, the password that it generated, and the rehearsal of a service.
 
-use axum::extract::State;
-use shared::conf::edit::{Attributes, Edit, ServiceSpec};
-use shared::ids::ServiceName;
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Redirect};
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
+use shared::sentence::Text;
 
 use super::form::check_service_name;
 use super::service_address;
-use crate::app::conf::Changed;
-use crate::app::resources::Sketch;
+use crate::app::templates::{Created, Review, ServiceTemplate, Submitted, Wanted};
 use crate::app::{App, AppError, Who};
-use crate::http::conf::{WorkingConf, frame, known};
+use crate::http::conf::{changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, render};
+use crate::http::pages::{Page, at, form_errors, render, render_refused, shell};
 use crate::http::session::Posted;
-use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;
+use crate::views::confirm::ConfirmPage;
 use crate::views::form_errors::FormErrors;
-use crate::views::services::templates::{Part, ServiceTemplate, ServiceTemplatePage, nested, template};
+use crate::views::services::templates::{ENTRIES, ReviewPanel, ServiceLoginPage, ServiceTemplatePage, template_fields};
 
-fn found(id: &str) -> Result<&'static ServiceTemplate, AppError> {
-    template(id).ok_or_else(|| AppError::NoSuch { what: "template", name: id.to_owned() })
+fn found(id: &str) -> Result<ServiceTemplate, AppError> {
+    ServiceTemplate::parse(id).ok_or_else(|| AppError::NoSuch { what: "template", name: id.to_owned() })
 }
 
 async fn page(
     app: &App,
     who: Who,
-    known: WorkingConf,
-    template: &'static ServiceTemplate,
-    sent: Option<(&Fields, FormErrors)>,
+    cluster: &str,
+    template: ServiceTemplate,
+    sent: Option<&Fields>,
 ) -> Result<ServiceTemplatePage, PageError> {
+    let known = known(app, &who, cluster).await?;
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
-    let base = known.base();
-    let text = |name: &str| sent.as_ref().map(|(fields, _)| fields.text(name).to_owned()).unwrap_or_default();
+    let text = |name: &str| sent.map(|fields| fields.text(name).to_owned()).unwrap_or_default();
+    let [main, more] = template_fields(template, text);
     Ok(ServiceTemplatePage {
         shell,
         head,
@@ -41,82 +42,117 @@ async fn page(
         name: text("name"),
         domain: text("domain"),
         domains: known.conf.domains.iter().map(|domain| domain.name.to_string()).collect(),
-        sections: template.forms(|part| match &sent {
-            Some((fields, _)) => entered(part, fields),
-            None => part.suggestions(),
-        }),
-        base,
+        main,
+        more,
+        base: known.base(),
+        save: text("save"),
         cluster: known.cluster.name,
-        errors: sent.map(|(_, errors)| errors).unwrap_or_default(),
+        errors: FormErrors::default(),
+        review: None,
     })
 }
 
-fn entered(part: &Part, fields: &Fields) -> Attributes {
-    part.entered(|name| fields.text(name).to_owned())
+pub(super) async fn form(app: &App, who: Who, cluster: &str, id: &str) -> Page {
+    render(&page(app, who, cluster, found(id)?, None).await?)
 }
 
-pub(super) async fn form(app: &App, who: Who, cluster: &str, id: &str) -> Page {
-    let known = known(app, &who, cluster).await?;
-    render(&page(app, who, known, found(id)?, None).await?)
+fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError> {
+    check_service_name(fields.text("name"))?;
+    Ok(Wanted {
+        template,
+        name: fields.text("name").to_owned(),
+        domain: fields.optional("domain"),
+        address: fields.optional("a-ip-address"),
+        device: fields.optional("a-fs-device"),
+        mountpoint: fields.optional("a-fs-mountpoint"),
+        source: fields.optional("source").map(NodeName::from),
+        unit: fields.optional("a-program-unit"),
+        file: fields.optional("a-program-file"),
+        port: fields.number("a-program-port", "the port")?,
+        target: fields.optional("a-client-target"),
+        options: fields.optional("a-client-options"),
+        xmlfile: fields.optional("a-vm-xmlfile"),
+        accept: false,
+    })
+}
+
+/// Moves errors from the fields of `Wanted` to those of the form.
+fn in_form(mut errors: FormErrors) -> FormErrors {
+    for (field, _) in &mut errors.0 {
+        if let Some((_, name, _)) = ENTRIES.iter().find(|(key, ..)| *key == field.as_str()) {
+            *field = format!("a-{name}");
+        }
+    }
+    errors
 }
 
 pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     let template = found(fields.text("template"))?;
-    let added = add(&app, &who, &cluster, template, &fields).await;
-    let bare = fields.text("name");
-    let next = added.map(|(service, done)| {
-        let to =
-            if done.draft.is_some() { at(&cluster, "/draft") } else { service_address(&cluster, service.as_str()) };
-        Next::version(to, sentence!("Service {bare} created", bare), done)
-    });
-    let form = async |who, errors| {
-        let known = known(&app, &who, &cluster.name).await?;
-        page(&app, who, known, template, Some((&fields, errors))).await
+    let created = async {
+        let form = Submitted { base: fields.base_of_tree()?, accepted: fields.text("accept") };
+        Box::pin(app.create_service(&who, &cluster, wanted(template, &fields)?, Some(form))).await
     };
-    respond(&app, who, next, form).await
-}
-
-async fn add(
-    app: &App,
-    who: &Who,
-    cluster: &Cluster,
-    template: &ServiceTemplate,
-    fields: &Fields,
-) -> Result<(ServiceName, Changed), AppError> {
-    let bare = fields.text("name");
-    check_service_name(bare)?;
-    let resources = template.resources(bare, |part| entered(part, fields));
-    for (part, spec) in &resources {
-        let sketch = Sketch { kind: &spec.kind, attributes: &spec.attributes, actions: &[], is_reference: false };
-        app.check_resource(cluster, sketch).await.map_err(|error| at_part(part, error))?;
-    }
-    let domain = fields.optional("domain").map(|domain| ("domain".to_owned(), domain));
-    let mut attributes: Attributes = domain.into_iter().collect();
-    attributes.insert("recovery".to_owned(), "relocate".to_owned());
-    let service = if template.is_machine() {
-        attributes.extend(resources.into_iter().flat_map(|(_, spec)| spec.attributes));
-        attributes.remove("name");
-        ServiceSpec { name: ServiceName::from(format!("vm:{bare}")), attributes, resources: Vec::new() }
-    } else {
-        ServiceSpec { name: ServiceName::from(format!("service:{bare}")), attributes, resources: nested(resources) }
-    };
-    let (name, message) = (service.name.clone(), sentence!("{subject} added", subject = service.name));
-    let edit = Edit::AddService { service };
-    let done = app.change_conf(who, cluster, fields.base_of_tree()?, &message, |_| Ok(vec![edit])).await?;
-    Ok((name, done))
-}
-
-/// Maps a resource's errors to the fields of its template part.
-fn at_part(part: &Part, error: AppError) -> AppError {
-    match error {
-        AppError::Invalid { mut fields } => {
-            for fault in &mut fields {
-                if let Some(attribute) = fault.field.strip_prefix("a-") {
-                    fault.field = format!("a-{}", part.field(attribute));
-                }
-            }
-            AppError::Invalid { fields }
+    let created = created.await;
+    let (review, errors): (Option<Box<Review>>, _) = match created {
+        Ok(Created::Task(task, _)) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
+        Ok(Created::Saved(service, done)) => {
+            let to =
+                if done.draft.is_some() { at(&cluster, "/draft") } else { service_address(&cluster, service.as_str()) };
+            return changed(&app, &who, &to, sentence!("Service {bare} created", bare = service.bare()), &done).await;
         }
-        other => other,
+        Ok(Created::Review(review)) => (Some(review), FormErrors::default()),
+        Err(error) => (None, in_form(form_errors(error)?)),
+    };
+    let page = page(&app, who, &cluster.name, template, Some(&fields)).await?;
+    let page = ServiceTemplatePage { errors, review: review.as_deref().map(ReviewPanel::new), ..page };
+    if review.is_some_and(|review| !review.has_errors()) { render(&page) } else { render_refused(&page) }
+}
+
+pub(crate) async fn login(State(app): State<App>, who: Who, Path(task): Path<String>) -> Page {
+    let login = app.service_login(&who, &task).await?;
+    let shell = shell(&app, who, "Login for clients", "tasks").await?;
+    render(&ServiceLoginPage { shell, task, login })
+}
+
+pub(crate) async fn rehearse_form(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    let service = ServiceName::parse(&service);
+    let (nodes, absent) = app.rehearsal_nodes(&cluster, &service).await?;
+    let list = |nodes: &[NodeName]| nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
+    let name = service.bare();
+    let mut paragraphs: Vec<Text> = vec![
+        sentence!("{name} moves to these nodes in turn: {nodes}.", name, nodes = list(&nodes)).into(),
+        "Clients are interrupted at each move. The rehearsal stops at the first node where they get no answer.".into(),
+    ];
+    if !absent.is_empty() {
+        paragraphs.push(sentence!("Left out, because offline or in standby: {nodes}.", nodes = list(&absent)).into());
     }
+    let (heading, back) = (Text::from(sentence!("Rehearse {name}", name)), service_address(&cluster, service.as_str()));
+    render(&ConfirmPage {
+        shell: shell(&app, who, &heading, "clusters").await?,
+        button: heading.clone(),
+        heading,
+        paragraphs,
+        action: format!("{back}/rehearse"),
+        danger: false,
+        type_name: None,
+        base: None,
+        hidden: Vec::new(),
+        back,
+        error: None,
+    })
+}
+
+pub(crate) async fn rehearse(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, .. }: Posted,
+) -> Page {
+    let task = app.rehearse(&who, &cluster, &ServiceName::parse(&service)).await?;
+    Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
 }

@@ -4,7 +4,7 @@ use askama::Template;
 use shared::conf::edit::Attributes;
 use shared::conf::model::{Conf, Recovery, Service};
 
-use super::templates::ServiceTemplate;
+use crate::app::templates::ServiceTemplate;
 use crate::language::filters;
 use crate::views::Shell;
 use crate::views::form_errors::FormErrors;

@@ -1,0 +1,91 @@
+//! Service templates and rehearsals in the API.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use schemars::JsonSchema;
+use serde::Serialize;
+use shared::ids::ServiceName;
+use shared::sentence::Text;
+
+use super::{ADMINISTRATOR, Answer, Body, says};
+use crate::app::templates::{Created, Review, ServiceLogin, Wanted};
+use crate::app::{App, AppError, FieldError, Who};
+use crate::http::auth::{Route, Rule, get, post};
+use crate::http::services::form::check_service_name;
+use crate::repo::clusters::Cluster;
+use crate::repo::users::Role;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        post("/api/v1/clusters/{cluster}/template-review", ADMINISTRATOR, review).doc(
+            says("Check a service from a template on all nodes; nothing is changed", 200)
+                .takes_as::<Wanted>("ServiceFromTemplate")
+                .gives_as::<Review>("TemplateReview"),
+        ),
+        post("/api/v1/clusters/{cluster}/template-services", ADMINISTRATOR, create).doc(
+            says("Prepare the nodes and create a service from a template; the response names the task", 202)
+                .takes_as::<Wanted>("ServiceFromTemplate")
+                .gives_as::<CreatedBody>("TemplateTask"),
+        ),
+        post("/api/v1/clusters/{cluster}/services/{service}/rehearse", ADMINISTRATOR, rehearse).doc(
+            says("Start a service on each node of its failover domain in turn; the response names the task", 202)
+                .gives_as::<RehearsalBody>("RehearsalTask"),
+        ),
+        get("/api/v1/tasks/{task}/login", Rule::Task(Role::Administrator), login)
+            .doc(says("Get the password that a template has generated", 200).gives_as::<ServiceLogin>("ServiceLogin")),
+    ]
+}
+
+#[derive(Serialize, JsonSchema)]
+struct CreatedBody {
+    task: String,
+    review: Box<Review>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RehearsalBody {
+    task: String,
+}
+
+async fn review(State(app): State<App>, cluster: Cluster, Body(wanted): Body<Wanted>) -> Answer<Json<Review>> {
+    check_service_name(wanted.name.trim())?;
+    Ok(Json(app.review_service(&cluster, wanted).await?))
+}
+
+/// Why a review did not lead to a task: its errors, or else what must be accepted.
+fn refusal(review: &Review) -> AppError {
+    let field = if review.has_errors() { "template" } else { "accept" };
+    let findings =
+        review.findings.iter().map(|finding| Text::sentences([finding.text.clone(), finding.remedy.clone()]));
+    let corrections = review.corrections.iter().filter(|_| !review.has_errors()).cloned();
+    AppError::Invalid { fields: findings.chain(corrections).map(|text| FieldError::new(field, text)).collect() }
+}
+
+async fn create(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Body(wanted): Body<Wanted>,
+) -> Answer<(StatusCode, Json<CreatedBody>)> {
+    check_service_name(wanted.name.trim())?;
+    match Box::pin(app.create_service(&who, &cluster, wanted, None)).await? {
+        Created::Task(task, review) => Ok((StatusCode::ACCEPTED, Json(CreatedBody { task, review }))),
+        Created::Review(review) => Err(refusal(&review).into()),
+        Created::Saved(..) => Err(AppError::Internal("only a form saves a service without a task".into()).into()),
+    }
+}
+
+async fn rehearse(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+) -> Answer<(StatusCode, Json<RehearsalBody>)> {
+    let task = app.rehearse(&who, &cluster, &ServiceName::parse(&service)).await?;
+    Ok((StatusCode::ACCEPTED, Json(RehearsalBody { task })))
+}
+
+async fn login(State(app): State<App>, who: Who, Path(task): Path<String>) -> Answer<Json<ServiceLogin>> {
+    Ok(Json(app.service_login(&who, &task).await?))
+}
