@@ -32,6 +32,7 @@ mod link;
 mod live;
 mod load;
 mod login;
+mod logs;
 mod maintenance;
 mod manual;
 mod metrics;

@@ -10,6 +10,7 @@ mod diagnosis;
 mod health;
 mod host;
 mod legacy;
+mod logs;
 mod never;
 mod packaged;
 mod pairing;

@@ -9,6 +9,7 @@ mod heartbeat;
 mod kernel;
 mod ldirectord;
 mod lines;
+mod logs;
 mod secrets;
 mod servers;
 mod values;
@@ -34,7 +35,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 12] = [
+pub const PARSERS: [Parser; 13] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -118,6 +119,17 @@ pub const PARSERS: [Parser; 12] = [
         samples: answers::samples,
         large: answers::large,
         sources: &["ricci/rgmanager/src/client_checks/protocols"],
+    },
+    Parser {
+        name: "logs",
+        check: logs::check,
+        samples: logs::samples,
+        large: logs::large,
+        sources: &[
+            "shared/management/src/logs.rs",
+            "shared/management/src/masking.rs",
+            "shared/management/src/period.rs",
+        ],
     },
     Parser {
         name: "values",

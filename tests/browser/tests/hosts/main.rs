@@ -8,6 +8,7 @@ mod monitoring;
 mod observers;
 mod outages;
 mod story;
+mod support;
 mod survival;
 mod tour;
 mod troubles;

@@ -1,0 +1,46 @@
+//! Entries of the journal, the secrets in them, the times that select them, and the usage tables of the kernel.
+
+use management::logs::{LogQuery, Record, Selection};
+use management::masking::Mask;
+use management::period::{Clock, HOUR_US, Period, time_text};
+use management::usage::{Counters, Tables};
+
+const CANARY: &str = "Zq7-canary";
+
+const SAMPLES: [&str; 7] = [
+    r#"{"__REALTIME_TIMESTAMP":"1797617137309999","PRIORITY":"4","_SYSTEMD_UNIT":"rgmanager.service","MESSAGE":"service:web: \u001b[1mpasswd='a'"}"#,
+    r#"{"__REALTIME_TIMESTAMP":"17","_PID":"1","UNIT":"a.service","SYSLOG_IDENTIFIER":["a","b"],"MESSAGE":[104,255]}"#,
+    r#"run --password x {\"api_key\": \"y\"} to postgres://me:z@db/x secret=&quot;w&quot;"#,
+    "2026-11-21T03:00:00.25+08:00",
+    "2 hours ago",
+    "1797617137309",
+    "cpu  1 2 3 4 5 6 7 8\ncpu0 1\nMemTotal: 9 kB\nMemAvailable: 3 kB\npgpgin 7\n  eth0: 1 2 3 4 5 6 7 8 9\n",
+];
+
+pub(crate) fn samples() -> Vec<String> {
+    SAMPLES.map(str::to_owned).to_vec()
+}
+
+pub(crate) fn check(text: &str) {
+    let mask = Mask::of([CANARY]);
+    let (before, after) = text.split_at(text.floor_char_boundary(text.len() / 2));
+    assert!(!mask.hide(&format!("{before}{CANARY}{after}")).contains(CANARY));
+
+    let query = LogQuery { service: Some("service:web".into()), lines: 5, ..LogQuery::default() };
+    let mut selection = Selection::new(&query, None, mask);
+    let _complete = text.lines().filter_map(|line| Record::parse(line.as_bytes())).all(|record| selection.take(record));
+    assert!(selection.finish().entries.iter().all(|entry| !entry.text.contains(['\x1b', '\r'])));
+
+    let until = |text: &str| Period::parse("", text, HOUR_US, Clock::utc(1_797_617_137_309_999)).ok()?.until_us;
+    if let Some(at_us) = until(text) {
+        assert_eq!(until(&time_text(at_us)), Some(at_us), "what was written is read otherwise");
+    }
+
+    let counters = Counters::read(Tables { stat: text, meminfo: text, vmstat: text, net_dev: text }, |_| true);
+    let load = counters.usage(&Counters::default(), 0, Vec::new()).load;
+    assert!(load.processor_permille <= 1000 && load.memory_permille <= 1000);
+}
+
+pub(crate) fn large(parts: usize) -> String {
+    SAMPLES.join("\n").repeat(parts)
+}
