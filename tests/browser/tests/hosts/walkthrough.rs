@@ -4,10 +4,12 @@
 
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
-use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, Told, USER, tell};
-use browser::suite::RICCI_PASSWORD;
+use browser::stage::{FAILOVER, PASSWORD, Stage, Told, USER, tell};
+use browser::suite::{RICCI_PASSWORD, Suite};
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{Place, host_name};
+
+const CLUSTER: &str = "shop";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_steps_of_the_article_give_its_results() -> Result<()> {
@@ -18,7 +20,8 @@ async fn the_steps_of_the_article_give_its_results() -> Result<()> {
         a_domain_prefers_the_first_node(stage).await?;
         an_address_and_apache_are_one_service(stage).await?;
         the_service_is_moved_by_command_and_the_page_changes(stage).await?;
-        the_active_node_crashes(stage).await
+        the_active_node_crashes(stage).await?;
+        everything_is_green(stage).await
     })
     .await
 }
@@ -136,30 +139,26 @@ async fn a_domain_prefers_the_first_node(stage: &Stage) -> Result<()> {
     window.go_well("[data-test=submit-domain]").await
 }
 
-/// "First the virtual address, … then apache"; "add a service group, put both in".
+/// "First the virtual address, … then apache"; "add a service group, put both in". The template does all three.
 async fn an_address_and_apache_are_one_service(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
-    let apache = [("name", "www"), ("config_file", "/etc/apache2/apache2.conf"), ("server_root", "/etc/apache2")];
-    let address = format!("{SERVICE_ADDRESS}/24");
-    for (kind, fields) in [("ip", vec![("address", address.as_str())]), ("apache", apache.to_vec())] {
-        window.go("[data-test=tab-resources]").await?;
-        window.go("[data-test=add-resource]").await?;
-        window.go(&format!("[data-test=kind-{kind}]")).await?;
-        for (field, value) in fields {
-            window.fill(&format!("#a-{field}"), value).await?;
-        }
-        window.go_well("[data-test=submit-resource]").await?;
-    }
-    picture(stage, "6-resources").await?;
-    window.go("[data-test=tab-services]").await?;
-    window.go("[data-test=add-service]").await?;
-    window.fill("#name", "web").await?;
-    window.choose("#domain", "webfail").await?;
-    window.choose("#recovery", "relocate").await?;
-    window.choose("#shared-0", &format!("ip:{address}")).await?;
-    window.choose("#shared-1", "apache:www").await?;
-    picture(stage, "7-service-group").await?;
-    window.go_well("[data-test=submit-service]").await?;
+    let fill_template = async || {
+        window.go("[data-test=tab-services]").await?;
+        window.go("[data-test=add-service]").await?;
+        window.go("[data-test=template-apache]").await?;
+        window.fill("#name", "web").await?;
+        window.choose("#domain", "webfail").await?;
+        window.fill("#a-ip-address", &format!("{SERVICE_ADDRESS}/24")).await
+    };
+    window.illustrate_both("walkthrough-template", 560, fill_template).await?;
+    picture(stage, "6-template").await?;
+    window.go("[data-test=submit-service]").await?;
+    // The pages stay on the local disks.
+    window.wait("[data-test=template-review]").await?;
+    picture(stage, "7-review").await?;
+    window.go_well("[data-test=accept-review]").await?;
+    window.wait_within("[data-test=task-done]", FAILOVER).await?;
+    window.go("[data-test=task-service]").await?;
     window.go("[data-test=tab-overview]").await?;
     stage.wait_matrix("web runs on node1", |row| row.state == "started" && row.owner == "node1").await?;
     picture(stage, "8-running").await?;
@@ -202,6 +201,22 @@ async fn the_active_node_crashes(stage: &Stage) -> Result<()> {
     agree(stage, "node1").await?;
     window.go("[data-test=tab-events]").await?;
     picture(stage, "12-events").await
+}
+
+/// The cluster has no problem, and no step of its setup is left.
+async fn everything_is_green(stage: &Stage) -> Result<()> {
+    let window = &stage.browser;
+    let overview = format!("{}/clusters/{CLUSTER}", Suite::inner_url());
+    until("the setup to be complete", SOON, async || {
+        window.visit(&format!("{overview}/set-up")).await.ok()?;
+        window.has("[data-test=guide-complete]").await.then_some(())
+    })
+    .await?;
+    let open_overview = async || {
+        window.visit(&overview).await?;
+        window.wait("[data-test=cluster-head][data-kind=ok]").await.map(drop)
+    };
+    window.illustrate_both("walkthrough-done", 720, open_overview).await
 }
 
 /// `clustat` agrees on both nodes.
