@@ -1,11 +1,14 @@
 //! Users and their permissions: roles on all clusters and on single clusters, restricted by the token in use. Only
-//! `http::auth` rejects requests because of a missing role.
+//! `http::auth` and `operators` reject requests because of a missing role.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use shared::conf::model::Service;
 
 use super::{App, AppError};
 use crate::ids::{ClusterId, UserId};
 use crate::repo::RepoError;
+use crate::repo::tags::TagGrants;
 use crate::repo::tasks::Task;
 use crate::repo::users::{Preferences, Role};
 
@@ -15,6 +18,8 @@ pub struct Access {
     everywhere: Option<Role>,
     clusters: BTreeMap<ClusterId, Role>,
     limit: Option<Limit>,
+    /// On these clusters the account is at least a viewer, and an operator of the services with one of the tags.
+    tags: TagGrants,
 }
 
 /// Restrictions of a token.
@@ -28,7 +33,24 @@ pub struct Limit {
 
 impl Access {
     pub fn new(everywhere: Option<Role>, clusters: BTreeMap<ClusterId, Role>, limit: Option<Limit>) -> Self {
-        Self { everywhere, clusters, limit }
+        Self { everywhere, clusters, limit, tags: TagGrants::new() }
+    }
+
+    #[must_use]
+    pub fn with_tags(self, tags: TagGrants) -> Self {
+        Self { tags, ..self }
+    }
+
+    /// The tags of the services that the user can operate, if the user cannot operate all of them.
+    pub fn operator_tags(&self, cluster: ClusterId) -> Option<&BTreeSet<String>> {
+        let is_limited = self.on(cluster) == Some(Role::Viewer);
+        self.tags.get(&cluster).filter(|_| is_limited && self.limit.is_none_or(|limit| limit.role >= Role::Operator))
+    }
+
+    /// The highest role of the account on anything.
+    fn highest_own(&self) -> Option<Role> {
+        let by_tag = (!self.tags.is_empty()).then_some(Role::Operator);
+        self.everywhere.max(self.clusters.values().copied().max()).max(by_tag)
     }
 
     /// Whether a token with this role and scope has no more rights than the user who creates it.
@@ -38,7 +60,7 @@ impl Access {
 
     /// Whether the token in use has all rights of the account.
     pub fn is_whole(&self) -> bool {
-        let own = self.everywhere.max(self.clusters.values().copied().max());
+        let own = self.highest_own();
         self.limit.is_none_or(|limit| limit.cluster.is_none() && Some(limit.role) >= own)
     }
 
@@ -55,6 +77,7 @@ impl Access {
     pub fn on(&self, cluster: ClusterId) -> Option<Role> {
         // `None` is lower than any role, so the higher of the two applies.
         let own = self.everywhere.max(self.clusters.get(&cluster).copied());
+        let own = own.max(self.tags.contains_key(&cluster).then_some(Role::Viewer));
         match self.limit {
             Some(Limit { cluster: Some(only), .. }) if only != cluster => None,
             Some(limit) => own.map(|role| role.min(limit.role)),
@@ -64,7 +87,7 @@ impl Access {
 
     /// The highest role on anything.
     pub fn highest(&self) -> Option<Role> {
-        let anywhere = self.everywhere.max(self.clusters.values().copied().max());
+        let anywhere = self.highest_own();
         self.limit.map_or(anywhere, |limit| anywhere.map(|role| role.min(limit.role)))
     }
 
@@ -124,6 +147,20 @@ impl Who {
         self.role() >= Some(needs)
     }
 
+    /// The tags to which the user's role of an operator is limited on the subject.
+    pub fn operator_tags(&self) -> Option<&BTreeSet<String>> {
+        match self.scope {
+            Scope::Luci => None,
+            Scope::Cluster(cluster) => self.access.operator_tags(cluster),
+        }
+    }
+
+    /// Whether to show the buttons of a service; `None`: it is not configured. `App::check_request` decides.
+    pub fn may_operate(&self, service: Option<&Service>) -> bool {
+        let tagged = self.operator_tags().zip(service);
+        self.may(Role::Operator) || tagged.is_some_and(|(tags, service)| !service.tags.is_disjoint(tags))
+    }
+
     /// The name of the role, for the page frame.
     pub fn role_name(&self) -> &'static str {
         self.role().map_or("some clusters", Role::name)
@@ -172,7 +209,8 @@ impl App {
         Ok(Some(Who {
             id: session.user_id,
             name: session.user_name,
-            access: Access::new(session.everywhere, grants, None),
+            access: Access::new(session.everywhere, grants, None)
+                .with_tags(self.repo.tag_grants_of(session.user_id).await?),
             scope: Scope::Luci,
             address: address.to_owned(),
             proof: Proof::Session { token_hash: token_hash.to_owned(), csrf: session.csrf },
@@ -189,7 +227,8 @@ impl App {
         Ok(Some(Who {
             id: user.id,
             name: user.name,
-            access: Access::new(user.everywhere, grants, Some(limit)),
+            access: Access::new(user.everywhere, grants, Some(limit))
+                .with_tags(self.repo.tag_grants_of(user.id).await?),
             scope: Scope::Luci,
             address: address.to_owned(),
             proof: Proof::Token { token_hash: token_hash.to_owned(), name: token.name },

@@ -3,6 +3,7 @@
 use shared::ids::NodeName;
 use shared::sentence;
 
+use super::setup::Setup;
 use super::tasks::{Input, PairSecret, Plan};
 use super::{App, AppError, FieldError, Who, conf};
 use crate::ids::{ClusterId, NodeRow};
@@ -65,8 +66,16 @@ fn check_entries(entries: &[NodeEntry]) -> Vec<FieldError> {
 
 impl App {
     /// Starts creating a cluster; returns the task ID.
-    pub async fn create_cluster(&self, who: &Who, name: &str, entries: Vec<NodeEntry>) -> Result<String, AppError> {
+    pub async fn create_cluster(
+        &self,
+        who: &Who,
+        name: &str,
+        entries: Vec<NodeEntry>,
+        setup: &Setup,
+    ) -> Result<String, AppError> {
+        let names: Vec<NodeName> = entries.iter().map(|entry| entry.node.name.clone()).collect();
         let mut wrong = check_entries(&entries);
+        wrong.extend(setup.check(&names));
         wrong.extend(check_cluster_name(name).err());
         if entries.is_empty() {
             wrong.push(FieldError::new("node-0-name", "enter at least one node"));
@@ -77,8 +86,7 @@ impl App {
         if !wrong.is_empty() {
             return Err(AppError::Invalid { fields: wrong });
         }
-        let names: Vec<NodeName> = entries.iter().map(|entry| entry.node.name.clone()).collect();
-        let first = conf::first_version(name, &names, &who.name)?;
+        let first = conf::first_version(name, &names, setup, &who.name)?;
         let Some(cluster) = self.repo.add_cluster(name, ClusterState::Creating).await? else {
             return Err(AppError::field("name", sentence!("luci already manages a cluster named {name}", name)));
         };

@@ -129,6 +129,7 @@ impl Change<'_> {
         let wrong_before = errors_of(&loaded.findings).count();
         let loaded_now = loaded.clone();
         let (new, _) = loaded.accept_after(&current.stored.text).map_err(AppError::Findings)?;
+        app.check_releases(self.cluster, &new)?;
         if new.version <= current.stored.version {
             return Err(AppError::field(
                 "text",
@@ -411,8 +412,15 @@ pub(super) fn raise_version(text: &str, than: ConfVersion) -> Result<String, App
 }
 
 /// The first version for a new cluster.
-pub(super) fn first_version(name: &str, nodes: &[NodeName], user: &str) -> Result<StoredConf, AppError> {
-    let text = edit::new_document(name, nodes).map_err(refused)?.print();
+pub(super) fn first_version(
+    name: &str,
+    nodes: &[NodeName],
+    setup: &super::setup::Setup,
+    user: &str,
+) -> Result<StoredConf, AppError> {
+    let mut document = edit::new_document(name, nodes).map_err(refused)?;
+    edit::apply_all(&mut document, &setup.edits()).map_err(|(_, error)| refused(error))?;
+    let text = document.print();
     let loaded = conf::load(&text);
     let digest = conf::digest(&text);
     let conf = loaded.accept().map_err(AppError::Findings)?;

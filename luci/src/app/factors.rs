@@ -233,7 +233,7 @@ impl App {
     pub async fn without_demanded_factor(&self) -> Result<Vec<String>, RepoError> {
         let Some(from) = self.repo.factor_demanded_from().await? else { return Ok(Vec::new()) };
         let lacks = |account: Listed| {
-            let access = Access::new(account.user.everywhere, account.grants, None);
+            let access = Access::new(account.user.everywhere, account.grants, None).with_tags(account.tags);
             (access.highest() >= Some(from) && !account.has_factor).then_some(account.user.name)
         };
         Ok(self.accounts().await?.into_iter().filter_map(lacks).collect())

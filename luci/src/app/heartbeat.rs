@@ -80,7 +80,7 @@ impl App {
         if import.report.has_errors() && !ignore_errors {
             return Err(AppError::field("form", "correct the errors in the files, or import the rest"));
         }
-        let task = self.create_cluster(who, name, entries).await?;
+        let task = self.create_cluster(who, name, entries, &super::setup::Setup::default()).await?;
         let cluster = self.cluster(name).await?;
         let first = self.current_conf(&cluster).await?.stored.version;
         self.change_in_draft(who, &cluster, first, MESSAGE, |_| Ok(import.edits.clone())).await?;

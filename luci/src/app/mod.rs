@@ -11,6 +11,7 @@ pub mod checks;
 pub mod clusters;
 pub mod conf;
 mod conf_cache;
+mod destroy;
 pub mod detach;
 pub mod diagnosis;
 pub mod drafts;
@@ -27,12 +28,16 @@ pub mod logs;
 pub mod maintenance;
 pub mod nodes;
 pub mod notifications;
+mod operators;
 pub mod predictions;
 pub mod requests;
 pub mod resources;
 pub mod secrets;
+pub mod services;
+pub mod setup;
 pub mod storage;
 pub mod survival;
+pub mod tags;
 pub mod tasks;
 pub mod templates;
 pub mod users;
@@ -183,6 +188,9 @@ impl App {
 pub enum AppError {
     #[error("{}", self.text())]
     NotAllowed { needs: Role },
+    /// An operator who is limited to these tags would affect a service without them.
+    #[error("{}", self.text())]
+    NotTagged { service: shared::ids::ServiceName, tags: String },
     /// A token with fewer rights than its owner would change the owner's account.
     #[error("permission denied: this token is limited; use a token without limits, or log in")]
     LimitedToken,
@@ -238,6 +246,12 @@ impl AppError {
             Self::NotAllowed { needs } => {
                 sentence!("permission denied: this requires the {role} role", role = needs.name()).into()
             }
+            Self::NotTagged { service, tags } => sentence!(
+                "permission denied: this affects {service}, and you can operate only services with the tags {tags}",
+                service = service.bare(),
+                tags
+            )
+            .into(),
             Self::NoSuch { what, name } => sentence!("{what} {name} not found", what, name).into(),
             Self::Invalid { fields } => Text::clauses(fields.iter().map(|field| field.text.clone())),
             Self::Conflict(text) | Self::Unreachable(text) | Self::TooMany(text) => text.clone(),

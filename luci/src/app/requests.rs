@@ -52,6 +52,7 @@ fn result(command: &Command, outcome: &Outcome) -> (RequestState, Text) {
 impl App {
     /// Sends a request to the cluster. Returns the stored request, which is updated until it finishes.
     pub async fn request(&self, who: &Who, cluster: &Cluster, command: Command) -> Result<StoredRequest, AppError> {
+        self.check_request(who, cluster, &command).await?;
         let request = StoredRequest {
             id: RequestId(uuid::Uuid::new_v4().to_string()),
             cluster: cluster.id,

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use super::clusters::check_host_name;
 use super::conf::{first_version, names_node};
+use super::setup::Setup;
 use super::templates::Creation;
 use super::{App, AppError, Who};
 use crate::clock;
@@ -92,6 +93,11 @@ pub enum Input {
         name: NodeName,
         out_of_reach: bool,
     },
+    /// The names outlive the cluster's records.
+    DestroyCluster {
+        name: String,
+        nodes: Vec<(NodeRow, NodeName)>,
+    },
     /// `testers`: the nodes that may have to fence it. `power`: up to a real power cycle.
     ProveFencing {
         node: NodeRow,
@@ -169,6 +175,10 @@ impl Plan {
             }
             Input::CreateService(creation) => creation.stages.clone(),
             Input::Rehearse { nodes, .. } => nodes.iter().map(|node| (StepKind::ServiceStart, vec![*node])).collect(),
+            Input::DestroyCluster { nodes, .. } => {
+                let rows: Vec<NodeRow> = nodes.iter().map(|(row, _)| *row).collect();
+                vec![(Leave, rows.clone()), (Forget, rows)]
+            }
             Input::Storage { stages, .. } => {
                 let rows = |stage: &Vec<(NodeRow, storage::Step)>| stage.iter().map(|(node, _)| *node).collect();
                 stages
@@ -351,8 +361,12 @@ impl App {
             return Ok(());
         }
         let names: Vec<NodeName> = nodes.into_iter().map(|node| node.name).collect();
+        let new_name =
+            |name: NodeName| changed.iter().find(|(old, _)| *old == name).map_or(name, |(_, node)| node.name.clone());
+        let stored = self.repo.newest_conf(cluster.id).await?;
+        let setup = stored.map(|stored| Setup::read(&stored.text, new_name)).unwrap_or_default();
         let first = (task.kind == TaskKind::CreateCluster)
-            .then(|| first_version(&cluster.name, &names, &task.user_name))
+            .then(|| first_version(&cluster.name, &names, &setup, &task.user_name))
             .transpose()?;
         let corrected: Vec<&Node> = changed.iter().map(|(_, node)| node).collect();
         if !self.repo.correct_task_nodes(&task, &corrected, first.as_ref()).await? {

@@ -11,6 +11,7 @@ use super::{App, AppError, Who};
 use crate::ids::{ClusterId, SessionId, TokenId, UserId};
 use crate::repo::RepoError;
 use crate::repo::access::NewApiToken;
+use crate::repo::tags::TagGrants;
 use crate::repo::users::{Preferences, Role, User};
 use crate::tokens;
 
@@ -28,6 +29,8 @@ const TOKEN_NAME_MAX: usize = 64;
 pub struct Roles {
     pub everywhere: Option<Role>,
     pub clusters: BTreeMap<String, Role>,
+    /// By cluster: the tags of the services that the account can operate, separated by commas.
+    pub operator_tags: BTreeMap<String, String>,
 }
 
 impl Roles {
@@ -35,7 +38,9 @@ impl Roles {
     fn text(&self) -> Text {
         let everywhere = self.everywhere.map_or_else(|| sentence!("no role on all clusters"), role_everywhere);
         let clusters = self.clusters.iter().map(|(cluster, role)| role_on(*role, cluster));
-        Text::clauses(std::iter::once(everywhere).chain(clusters).map(Text::from))
+        let tagged = self.operator_tags.iter().filter(|(_, tags)| !tags.is_empty());
+        let tagged = tagged.map(|(cluster, tags)| sentence!("operator of the tags {tags} on {cluster}", tags, cluster));
+        Text::clauses(std::iter::once(everywhere).chain(clusters).chain(tagged).map(Text::from))
     }
 }
 
@@ -56,14 +61,17 @@ pub struct Listed {
     pub user: User,
     /// Roles on single clusters.
     pub grants: BTreeMap<ClusterId, Role>,
+    pub tags: TagGrants,
     pub has_factor: bool,
 }
 
 impl App {
-    /// All accounts by name; always three queries, regardless of their number.
+    /// All accounts by name; always four queries, regardless of their number.
     pub async fn accounts(&self) -> Result<Vec<Listed>, RepoError> {
         let (mut grants, factors) = (self.repo.grants().await?, self.repo.users_with_factor().await?);
+        let mut tags = self.repo.tag_grants().await?;
         let listed = |user: User| Listed {
+            tags: tags.remove(&user.id).unwrap_or_default(),
             grants: grants.remove(&user.id).unwrap_or_default(),
             has_factor: factors.contains(&user.id),
             user,
@@ -85,17 +93,37 @@ impl App {
         Ok(found)
     }
 
+    async fn operator_tags(&self, roles: &Roles) -> Result<TagGrants, AppError> {
+        let mut found = TagGrants::new();
+        for (name, text) in &roles.operator_tags {
+            let field = format!("tags-{name}");
+            let tags = super::tags::parse(&field, text)?;
+            if tags.is_empty() {
+                continue;
+            }
+            // The account would not be limited, although its page says so.
+            if roles.everywhere.max(roles.clusters.get(name).copied()) >= Some(Role::Operator) {
+                let text =
+                    sentence!("the account can operate all services of {name}; make it a viewer to limit it", name);
+                return Err(AppError::field(field, text));
+            }
+            found.insert(self.cluster(name).await?.id, tags);
+        }
+        Ok(found)
+    }
+
     /// Creates an account.
     pub async fn add_user(&self, who: &Who, name: &str, password: String, roles: &Roles) -> Result<(), AppError> {
         check_user_name(name)?;
         check_password(&password)?;
-        let clusters = self.cluster_roles(roles).await?;
+        let (clusters, tags) = (self.cluster_roles(roles).await?, self.operator_tags(roles).await?);
         let hash = hash_password(password).await?;
         if !self.repo.add_user(name, &hash, roles.everywhere).await? {
             return Err(AppError::field("name", sentence!("an account named {name} already exists", name)));
         }
         let user = self.account(name).await?;
         self.repo.set_roles(user.id, roles.everywhere, &clusters).await?;
+        self.repo.set_tag_grants(user.id, &tags).await?;
         Ok(self.audit(who, None, "add-user", name, &roles.text(), "done").await?)
     }
 
@@ -105,12 +133,13 @@ impl App {
         if !self.has_pam() {
             return Err(AppError::field("login", "PAM login is disabled; set LUCI_PAM_SERVICE to enable it"));
         }
-        let clusters = self.cluster_roles(roles).await?;
+        let (clusters, tags) = (self.cluster_roles(roles).await?, self.operator_tags(roles).await?);
         if !self.repo.add_pam_user(name, roles.everywhere).await? {
             return Err(AppError::field("name", sentence!("an account named {name} already exists", name)));
         }
         let user = self.account(name).await?;
         self.repo.set_roles(user.id, roles.everywhere, &clusters).await?;
+        self.repo.set_tag_grants(user.id, &tags).await?;
         Ok(self.audit(who, None, "add-user", name, &format!("{BY_PAM}; {}", roles.text()), "done").await?)
     }
 
@@ -121,8 +150,9 @@ impl App {
         if user.id == who.id {
             return Err(AppError::Conflict("you cannot change the roles of your own account".into()));
         }
-        let clusters = self.cluster_roles(roles).await?;
+        let (clusters, tags) = (self.cluster_roles(roles).await?, self.operator_tags(roles).await?);
         self.repo.set_roles(user.id, roles.everywhere, &clusters).await?;
+        self.repo.set_tag_grants(user.id, &tags).await?;
         self.watchers.touch_rights();
         Ok(self.audit(who, None, "set-roles", &user.name, &roles.text(), "done").await?)
     }

@@ -16,6 +16,7 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use axum_extra::extract::CookieJar;
 use management::api::schemas::BodyType;
 use schemars::JsonSchema;
+use shared::ids::ServiceName;
 
 use super::api::{ApiError, once};
 use super::error::PageError;
@@ -43,6 +44,11 @@ pub enum Rule {
     Luci(Role),
     /// This role on the cluster in the path parameter `{cluster}`.
     Cluster(Role),
+    /// Like `Cluster`, and for an operator with a tag of the service in the path parameter `{service}`.
+    Service(Role),
+    /// Like `Cluster`, and for every operator who is limited to tags. The handler must call `App::request` or
+    /// `App::check_service` for each service.
+    SomeServices(Role),
     /// This role on the cluster of the task in the path parameter `{task}`.
     Task(Role),
 }
@@ -241,13 +247,19 @@ async fn admit(auth: &Door, params: &RawPathParams, parts: &Parts, api: bool) ->
         Rule::Owner if who.access.is_whole() => {}
         Rule::Owner => return Err(AppError::LimitedToken.into()),
         Rule::Luci(needs) => check_role(who.access.everywhere(), needs)?,
-        Rule::Cluster(needs) => {
+        Rule::Cluster(needs) | Rule::Service(needs) | Rule::SomeServices(needs) => {
             let cluster = auth.app.cluster(param("cluster")).await?;
             who.scope = Scope::Cluster(cluster.id);
             if who.role().is_none() {
                 return Err(AppError::NoSuch { what: "cluster", name: cluster.name }.into());
             }
-            check_role(who.role(), needs)?;
+            match auth.rule {
+                Rule::Service(Role::Operator) => {
+                    auth.app.check_service(&who, &cluster, &ServiceName::parse(param("service"))).await?;
+                }
+                Rule::SomeServices(Role::Operator) if who.operator_tags().is_some() => {}
+                _ => check_role(who.role(), needs)?,
+            }
         }
         Rule::Task(needs) => {
             let id = param("task");

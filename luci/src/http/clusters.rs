@@ -9,12 +9,14 @@ use shared::sentence::Text;
 
 use super::bulk::{Tally, chosen};
 use super::error::PageError;
+use super::forms::Fields;
 use super::pages::{Page, at, go, render, render_refused, shell};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::access::check_role;
 use crate::app::nodes::NodeOrder;
-use crate::app::{App, AppError, Who};
+use crate::app::setup::{Setup, Timeouts};
+use crate::app::{App, AppError, Who, tags};
 use crate::repo::clusters::Cluster;
 use crate::repo::tasks::Task;
 use crate::repo::users::Role;
@@ -42,13 +44,15 @@ pub(super) struct Asked {
     /// `problems` or empty.
     #[serde(default)]
     only: String,
+    #[serde(default)]
+    tag: String,
 }
 
 pub(super) async fn clusters(State(app): State<App>, who: Who, Query(asked): Query<Asked>) -> Page {
     let panel = clusters_panel(&app, &who, &asked).await?;
     let mut shell = shell(&app, who, "Manage clusters", "clusters").await?;
-    let (q, only) = (encode(&asked.q), encode(&asked.only));
-    shell.live = shell.live.map(|live| format!("{live}&q={q}&only={only}"));
+    let (q, only, tag) = (encode(&asked.q), encode(&asked.only), encode(&asked.tag));
+    shell.live = shell.live.map(|live| format!("{live}&q={q}&only={only}&tag={tag}"));
     render(&ClustersPage { shell, clusters: panel, query: asked.q })
 }
 
@@ -61,8 +65,14 @@ pub(super) async fn clusters_panel(app: &App, who: &Who, asked: &Asked) -> Resul
     let mut hits = Vec::new();
     let clusters = app.repo.clusters().await?;
     let counts = app.repo.node_counts().await?;
+    let mut all_tags = std::collections::BTreeSet::new();
     for cluster in &clusters {
         let Some(role) = who.access.on(cluster.id) else { continue };
+        let own_tags = shared::conf::tags::read(&cluster.tags);
+        all_tags.extend(own_tags.iter().cloned());
+        if !tags::matches(&asked.tag, &own_tags) {
+            continue;
+        }
         let task = tasks.iter().find(|task| task.cluster_id == Some(cluster.id)).map(|task| task.id.clone());
         let snapshot = app.watchers.snapshot(cluster.id);
         let nodes = counts.get(&cluster.id).copied().and_then(|count| usize::try_from(count).ok()).unwrap_or(0);
@@ -82,13 +92,37 @@ pub(super) async fn clusters_panel(app: &App, who: &Who, asked: &Asked) -> Resul
     }
     let name_of = |task: &Task| clusters.iter().find(|c| Some(c.id) == task.cluster_id).map(|c| c.name.as_str());
     let tasks = tasks.iter().map(|task| TaskLine::new(task, name_of(task))).collect();
-    Ok(ClustersPanel::new(lines, tasks, who.may(Role::Administrator)).with_search(sought, hits))
+    Ok(ClustersPanel::new(lines, tasks, who.may(Role::Administrator))
+        .with_search(sought, hits)
+        .with_tags(all_tags, &asked.tag))
 }
 
 pub(super) async fn create_form(State(app): State<App>, who: Who) -> Page {
     let shell = shell(&app, who, "Create cluster", "clusters").await?;
     let rows = vec![NodeRowForm::empty(); EMPTY_ROWS];
-    render(&CreatePage { shell, name: String::new(), same_secret: false, rows, errors: FormErrors::default() })
+    render(&CreatePage {
+        shell,
+        name: String::new(),
+        same_secret: false,
+        rows,
+        sent: Vec::new(),
+        errors: FormErrors::default(),
+    })
+}
+
+fn sent_setup(fields: &Fields) -> Result<Setup, AppError> {
+    let second = fields.node_rows().into_iter().enumerate().filter_map(|(place, row)| {
+        let name = [row.name, row.host].into_iter().find(|name| !name.is_empty())?;
+        Some((name.into(), fields.optional(&format!("setup-address-{place}"))?))
+    });
+    let number = |name: &str| fields.number(&format!("setup-{name}"), "the timeout");
+    let timeouts = Timeouts {
+        token_ms: number("token")?,
+        consensus_ms: number("consensus")?,
+        post_fail_delay_s: number("post_fail_delay")?,
+        post_join_delay_s: number("post_join_delay")?,
+    };
+    Ok(Setup { second_addresses: second.collect(), timeouts })
 }
 
 pub(super) async fn create(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
@@ -97,16 +131,14 @@ pub(super) async fn create(State(app): State<App>, Posted { who, fields }: Poste
         let mut rows = fields.node_rows();
         rows.extend(more.then(NodeRowForm::empty));
         let shell = shell(&app, who, "Create cluster", "clusters").await?;
-        Ok(CreatePage { shell, name: name.clone(), same_secret: fields.checked("same-secret"), rows, errors })
+        let sent = fields.prefixed("setup-");
+        Ok(CreatePage { shell, name: name.clone(), same_secret: fields.checked("same-secret"), rows, sent, errors })
     };
     if fields.checked("more") {
         return render(&form(who, true, FormErrors::default()).await?);
     }
-    let result = match fields.node_entries() {
-        Ok(entries) => app.create_cluster(&who, &name, entries).await,
-        Err(error) => Err(error),
-    };
-    let next = result.map(|task| Next::task(&task));
+    let result = async { app.create_cluster(&who, &name, fields.node_entries()?, &sent_setup(&fields)?).await };
+    let next = result.await.map(|task| Next::task(&task));
     respond(&app, who, next, async |who, errors| form(who, false, errors).await).await
 }
 
@@ -144,6 +176,7 @@ async fn remove_page(app: &App, who: Who, cluster: &Cluster, error: Option<Text>
         type_name: Some(name.to_owned()),
         base: None,
         hidden: Vec::new(),
+        commands: Vec::new(),
         back: "/clusters".into(),
         error,
     })
@@ -202,7 +235,16 @@ pub(super) async fn order_clusters(State(app): State<App>, Posted { who, fields 
     };
     if order == NodeOrder::Leave && !fields.checked("confirmed") {
         let heading = Text::from(sentence!("Stop {clusters}", clusters = clusters.join(", ")));
+        let mut commands = Vec::new();
+        for name in &clusters {
+            let cluster = app.repo.cluster_by_name(name).await?;
+            let Some(cluster) = cluster.filter(|cluster| who.access.on(cluster.id).is_some()) else { continue };
+            let first = app.repo.nodes_of(cluster.id).await?.into_iter().next();
+            commands
+                .extend(first.map(|node| management::commands::line(["ccs", "-h", node.name.as_str(), "--stopall"])));
+        }
         return render(&ConfirmPage {
+            commands,
             shell: shell(&app, who, "Manage clusters", "clusters").await?,
             paragraphs: vec![
                 "This stops all services and the cluster software on every node, and disables the cluster software at \

@@ -36,6 +36,13 @@ impl WorkingConf {
         self.stored.version.to_string()
     }
 
+    /// The `ccs` commands for edits; none if the edits are not possible.
+    pub(super) fn commands_of(&self, edits: &[shared::conf::Edit]) -> Vec<String> {
+        let mut edited = self.document.clone();
+        let done = shared::conf::edit::apply_all(&mut edited, edits);
+        done.map(|()| management::commands::of_change(&self.document, &edited)).unwrap_or_default()
+    }
+
     /// Attributes of the only element at a path.
     pub(super) fn attributes(&self, path: &str) -> Attributes {
         let element = self.document.select(path).into_iter().next();

@@ -24,6 +24,7 @@ async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors)
         tokio::join!(Box::pin(draft_prediction(app, &who, cluster)), Box::pin(app.draft_weak_points(&who, cluster)));
     let (predictions, weak_points) = (predictions?, DraftWeakPoints::new(weak_points?));
     let (shell, head) = frame(app, who, cluster, "configure").await?;
+    let parse = |text: &str| shared::conf::Document::parse(text).0;
     Ok(ReviewPage {
         shell,
         head,
@@ -31,6 +32,7 @@ async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors)
         base: review.draft.base.to_string(),
         steps: review.draft.steps.iter().map(|step| step.said()).collect(),
         rows: diff_rows(&review.before, &review.after),
+        commands: management::commands::of_change(&parse(&review.before), &parse(&review.after)),
         words: review.words,
         blocked: crate::app::errors_of(&review.findings).count(),
         findings: review.findings.iter().map(FindingLine::new).collect(),

@@ -64,6 +64,7 @@ async fn confirmation(app: &App, who: Who, cluster: &Cluster, target: &DrillTarg
         DrillTarget::Service(service) => ("service", service.to_string()),
     };
     let page = ConfirmPage {
+        commands: Vec::new(),
         shell: cluster_shell(app, who, cluster, "drills", "").await?,
         heading: title(target),
         paragraphs: announcement(&plan),

@@ -81,7 +81,7 @@ fn told(status: StatusCode, title: &'static str, text: impl Into<Text>, next: &'
 pub(super) fn tell(error: &AppError) -> Told {
     let text = error.text();
     match error {
-        AppError::NotAllowed { .. } => told(
+        AppError::NotAllowed { .. } | AppError::NotTagged { .. } => told(
             StatusCode::FORBIDDEN,
             "Permission denied",
             text,

@@ -67,6 +67,9 @@ pub(super) struct Wanted {
     service: Option<String>,
     #[serde(default)]
     node: Option<String>,
+    /// The filter of the list of services.
+    #[serde(default)]
+    tag: String,
     /// Name of a load balancer of `service`.
     #[serde(default)]
     balancer: Option<String>,
@@ -243,7 +246,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 Some(version) => RolloutPanel::new(ConfVersion(version), &snapshot).render()?,
                 None => continue,
             },
-            "services" => services::services_panel(app, who, cluster, &snapshot).await?.render()?,
+            "services" => services::services_panel(app, who, cluster, &snapshot, &wanted.tag).await?.render()?,
             // Each resource is a separate part: redrawing the whole tree would move its buttons while the user clicks.
             "states" => {
                 let Some(service) = &wanted.service else { continue };

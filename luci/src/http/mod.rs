@@ -10,9 +10,11 @@ mod auth;
 mod availability;
 mod bulk;
 mod checks;
+mod cluster_tags;
 mod clusters;
 mod conf;
 mod consequences;
+mod destroy;
 mod diagnosis;
 mod drafts;
 mod drills;
@@ -83,6 +85,7 @@ pub fn routes() -> Vec<Route> {
     let mut routes = entrance();
     routes.extend(cluster_pages());
     routes.extend(configuration_pages());
+    routes.extend(everyday_pages());
     routes.extend(api::routes());
     routes
 }
@@ -214,7 +217,11 @@ fn cluster_pages() -> Vec<Route> {
         get("/clusters/{cluster}/nodes/{node}/why", Rule::Cluster(VIEWER), predictions::node_why),
         get("/clusters/{cluster}/nodes", Rule::Cluster(VIEWER), nodes::nodes),
         post("/clusters/{cluster}/nodes-order", Rule::Cluster(OPERATOR), nodes::orders::order_nodes),
-        post("/clusters/{cluster}/services-request", Rule::Cluster(OPERATOR), services::requests::request_services),
+        post(
+            "/clusters/{cluster}/services-request",
+            Rule::SomeServices(OPERATOR),
+            services::requests::request_services,
+        ),
         get("/clusters/{cluster}/maintenance", Rule::Cluster(ADMINISTRATOR), maintenance::form),
         post("/clusters/{cluster}/maintenance", Rule::Cluster(ADMINISTRATOR), maintenance::start),
         get("/clusters/{cluster}/add-node", Rule::Cluster(ADMINISTRATOR), nodes::pairing::add_form),
@@ -244,7 +251,7 @@ fn cluster_pages() -> Vec<Route> {
         get("/clusters/{cluster}/add-service", Rule::Cluster(ADMINISTRATOR), services::form::create_form),
         post("/clusters/{cluster}/add-service", Rule::Cluster(ADMINISTRATOR), services::form::create),
         get("/clusters/{cluster}/services/{service}", Rule::Cluster(VIEWER), services::service),
-        post("/clusters/{cluster}/services/{service}/request", Rule::Cluster(OPERATOR), services::requests::request),
+        post("/clusters/{cluster}/services/{service}/request", Rule::Service(OPERATOR), services::requests::request),
         get(
             "/clusters/{cluster}/services/{service}/rehearse",
             Rule::Cluster(ADMINISTRATOR),
@@ -293,6 +300,23 @@ fn cluster_pages() -> Vec<Route> {
             Rule::Cluster(ADMINISTRATOR),
             resources::tree::remove_resource,
         ),
+    ]
+}
+
+fn everyday_pages() -> Vec<Route> {
+    const ADMIN: Rule = Rule::Cluster(ADMINISTRATOR);
+    vec![
+        get("/clusters/{cluster}/tags", ADMIN, cluster_tags::form),
+        post("/clusters/{cluster}/tags", ADMIN, cluster_tags::set),
+        get("/clusters/{cluster}/destroy", Rule::Luci(ADMINISTRATOR), destroy::form),
+        post("/clusters/{cluster}/destroy", Rule::Luci(ADMINISTRATOR), destroy::destroy),
+        post("/clusters/{cluster}/services-tags", ADMIN, services::tags::change_several),
+        get("/clusters/{cluster}/services/{service}/tags", ADMIN, services::tags::form),
+        post("/clusters/{cluster}/services/{service}/tags", ADMIN, services::tags::set),
+        get("/clusters/{cluster}/services/{service}/rename", ADMIN, services::naming::rename_form),
+        post("/clusters/{cluster}/services/{service}/rename", ADMIN, services::naming::rename),
+        get("/clusters/{cluster}/services/{service}/copy", ADMIN, services::naming::copy_form),
+        post("/clusters/{cluster}/services/{service}/copy", ADMIN, services::naming::copy),
     ]
 }
 

@@ -25,7 +25,7 @@ pub(super) async fn users_page(
     errors: FormErrors,
 ) -> Result<UsersPage, PageError> {
     let clusters = app.repo.clusters().await?;
-    let line = |account: &Listed| UserLine::new(&account.user, &account.grants, &clusters, account.has_factor);
+    let line = |account: &Listed| UserLine::new(account, &clusters);
     let users = app.accounts().await?.iter().map(line).collect();
     Ok(UsersPage {
         demanded_from: app.repo.factor_demanded_from().await?,
@@ -62,6 +62,7 @@ async fn user_page(app: &App, who: Who, name: &str, errors: FormErrors) -> Resul
     let user = app.account(name).await?;
     let clusters = app.repo.clusters().await?;
     let grants = app.repo.grants_of(user.id).await?;
+    let tags = app.repo.tag_grants_of(user.id).await?;
     let own_session = who.session().map(str::to_owned);
     let sessions = app.repo.sessions_of(user.id).await?;
     let tokens = app.repo.api_tokens_of(user.id).await?;
@@ -72,7 +73,11 @@ async fn user_page(app: &App, who: Who, name: &str, errors: FormErrors) -> Resul
         everywhere: user.everywhere,
         roles: clusters
             .iter()
-            .map(|cluster| ClusterRole { name: cluster.name.clone(), role: grants.get(&cluster.id).copied() })
+            .map(|cluster| ClusterRole {
+                name: cluster.name.clone(),
+                role: grants.get(&cluster.id).copied(),
+                tags: tags.get(&cluster.id).map(shared::conf::tags::write).unwrap_or_default(),
+            })
             .collect(),
         sessions: sessions.iter().map(|session| SessionLine::new(session, own_session.as_deref())).collect(),
         tokens: tokens.iter().map(|token| TokenRow::new(token, &clusters)).collect(),
@@ -86,12 +91,13 @@ pub(super) async fn user(State(app): State<App>, who: Who, Path(name): Path<Stri
     render(&user_page(&app, who, &name, FormErrors::default()).await?)
 }
 
-/// Roles from the form: `everywhere`, and `role-CLUSTER` for each cluster.
+/// Roles from the form: `everywhere`, and `role-CLUSTER` and `tags-CLUSTER` for each cluster.
 fn sent_roles(fields: &Fields) -> Roles {
     let clusters = fields.prefixed("role-").into_iter();
     Roles {
         everywhere: Role::parse(fields.text("everywhere")),
         clusters: clusters.filter_map(|(cluster, role)| Some((cluster, Role::parse(&role)?))).collect(),
+        operator_tags: fields.prefixed("tags-").into_iter().collect(),
     }
 }
 

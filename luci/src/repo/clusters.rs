@@ -14,6 +14,8 @@ pub struct Cluster {
     pub name: String,
     pub state: ClusterState,
     pub created_at: i64,
+    /// Separated by commas.
+    pub tags: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
@@ -42,14 +44,14 @@ struct StatusRow {
 impl Repo {
     pub async fn clusters(&self) -> Result<Vec<Cluster>> {
         Ok(self
-            .query_as("SELECT id, name, state, created_at FROM clusters ORDER BY name")
+            .query_as("SELECT id, name, state, created_at, tags FROM clusters ORDER BY name")
             .fetch_all(&self.pool)
             .await?)
     }
 
     pub async fn cluster(&self, id: ClusterId) -> Result<Option<Cluster>> {
         Ok(self
-            .query_as("SELECT id, name, state, created_at FROM clusters WHERE id = $1")
+            .query_as("SELECT id, name, state, created_at, tags FROM clusters WHERE id = $1")
             .bind(id)
             .fetch_optional(&self.pool)
             .await?)
@@ -57,7 +59,7 @@ impl Repo {
 
     pub async fn cluster_by_name(&self, name: &str) -> Result<Option<Cluster>> {
         Ok(self
-            .query_as("SELECT id, name, state, created_at FROM clusters WHERE name = $1")
+            .query_as("SELECT id, name, state, created_at, tags FROM clusters WHERE name = $1")
             .bind(name)
             .fetch_optional(&self.pool)
             .await?)
@@ -85,6 +87,14 @@ impl Repo {
     pub async fn remove_cluster(&self, id: ClusterId) -> Result<()> {
         self.query("DELETE FROM clusters WHERE id = $1").bind(id).execute(&self.pool).await?;
         Ok(())
+    }
+
+    /// Like `remove_cluster`, but keeps the task that destroyed the cluster.
+    pub async fn remove_destroyed_cluster(&self, id: ClusterId, task: &str) -> Result<()> {
+        let mut tx = self.pool.begin().await?;
+        self.query("UPDATE tasks SET cluster_id = NULL WHERE id = $1").bind(task).execute(&mut tx).await?;
+        self.query("DELETE FROM clusters WHERE id = $1").bind(id).execute(&mut tx).await?;
+        Ok(tx.commit().await?)
     }
 
     pub async fn store_status(&self, id: ClusterId, stored: &StoredStatus) -> Result<()> {

@@ -11,7 +11,7 @@ use super::db::{Pool, Query, Tx};
 use super::{Repo, RepoError, Result};
 
 /// The tables to copy, referenced tables first. Sessions and one-time links are omitted: a move invalidates them.
-const TABLES: [&str; 34] = [
+const TABLES: [&str; 35] = [
     "users",
     "clusters",
     "nodes",
@@ -23,6 +23,7 @@ const TABLES: [&str; 34] = [
     "audit",
     "audit_files",
     "grants",
+    "tag_grants",
     "api_tokens",
     "answers",
     "drafts",

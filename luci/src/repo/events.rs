@@ -273,7 +273,8 @@ impl Repo {
             let same: Vec<(i64,)> = self
                 .query_as(
                     "SELECT id FROM events WHERE cluster_id = $1 AND at BETWEEN $2 - $7 AND $2 + $7
-                     AND subject_kind = $3 AND subject = $4 AND kind = $5 AND text = $6 ORDER BY abs(at - $2), id",
+                     AND subject_kind = $3 AND COALESCE(reported_as, subject) = $4 AND kind = $5 AND text = $6
+                     ORDER BY abs(at - $2), id",
                 )
                 .bind(cluster)
                 .bind(at)

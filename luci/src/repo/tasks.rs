@@ -33,6 +33,7 @@ pub enum TaskKind {
     AddNode,
     PairNode,
     DeleteNode,
+    DestroyCluster,
     ProveFencing,
     Storage,
     Maintenance,

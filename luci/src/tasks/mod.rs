@@ -111,6 +111,10 @@ async fn finish(app: &App, task: &Task) -> Result<(), AppError> {
     if let (TaskKind::DeleteNode, Input::DeleteNode { node, .. }) = (task.kind, input(task)?) {
         app.repo.remove_node(node).await?;
     }
+    if let (TaskKind::DestroyCluster, Some(cluster)) = (task.kind, task.cluster_id) {
+        app.watchers.stop(cluster);
+        app.repo.remove_destroyed_cluster(cluster, &task.id).await?;
+    }
     app.repo.set_task_state(&task.id, TaskState::Done).await?;
     app.secrets.forget(&task.id);
     if let Some(cluster) = task.cluster_id {

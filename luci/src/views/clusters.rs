@@ -21,6 +21,7 @@ use crate::watcher::{Link, Snapshot};
 #[derive(Debug)]
 pub struct ClusterLine {
     pub name: String,
+    pub tags: Vec<String>,
     pub badge: Badge,
     pub sentence: Text,
     pub votes: String,
@@ -62,6 +63,7 @@ impl ClusterLine {
         };
         Self {
             name: cluster.name.clone(),
+            tags: shared::conf::tags::read(&cluster.tags).into_iter().collect(),
             badge,
             sentence: said.map_or_else(|| unknown().into(), |health| health.sentence),
             votes: status.and_then(|s| s.quorum.votes).filter(|_| live).map_or_else(unknown, |v| v.to_string()),
@@ -104,6 +106,9 @@ pub struct ClustersPanel {
     hits: Vec<Hit>,
     /// Number of matches that are not shown.
     more: usize,
+    /// The tags of all visible clusters, and the one that the rows have.
+    pub tags: Vec<String>,
+    pub tag: String,
 }
 
 impl ClustersPanel {
@@ -124,7 +129,17 @@ impl ClustersPanel {
         if known.len() < clusters.len() {
             facts.push(sentence!("Status unknown: {count}", count = clusters.len() - known.len()).into());
         }
-        Self { clusters, tasks, administrator, facts, sought: Sought::default(), hits: Vec::new(), more: 0 }
+        Self {
+            clusters,
+            tasks,
+            administrator,
+            facts,
+            sought: Sought::default(),
+            hits: Vec::new(),
+            more: 0,
+            tags: Vec::new(),
+            tag: String::new(),
+        }
     }
 
     /// As `new`, with a search.
@@ -132,6 +147,11 @@ impl ClustersPanel {
         let more = hits.len().saturating_sub(HITS);
         hits.truncate(HITS);
         Self { sought, hits, more, ..self }
+    }
+
+    /// As `new`, with a filter by tag.
+    pub fn with_tags(self, tags: impl IntoIterator<Item = String>, tag: &str) -> Self {
+        Self { tags: tags.into_iter().collect(), tag: tag.trim().to_lowercase(), ..self }
     }
 
     /// Whether there are clusters to search.
@@ -164,7 +184,31 @@ pub struct CreatePage {
     pub name: String,
     pub same_secret: bool,
     pub rows: Vec<NodeRowForm>,
+    /// The values of the fields `setup-…`.
+    pub sent: Vec<(String, String)>,
     pub errors: FormErrors,
+}
+
+impl CreatePage {
+    /// The fields for the second link and for the timeouts.
+    fn setup(&self) -> [Vec<super::short_form::Input>; 2] {
+        let input = |name: &str, label: Text| {
+            let value = self.sent.iter().find(|(sent, _)| sent == name).map_or("", |(_, value)| value.as_str());
+            super::short_form::Input::new(&format!("setup-{name}"), label, value)
+        };
+        let address = |place: usize| input(&format!("address-{place}"), sentence!("Node {n}", n = place + 1).into());
+        let timeouts = [
+            ("token", "Token timeout (milliseconds)"),
+            ("consensus", "Consensus timeout (milliseconds)"),
+            ("post_fail_delay", "Post-fail delay (seconds)"),
+            ("post_join_delay", "Post-join delay (seconds)"),
+        ];
+        [(0..self.rows.len()).map(address).collect(), timeouts.map(|(name, label)| input(name, label.into())).into()]
+    }
+
+    fn shows_setup(&self) -> bool {
+        self.errors.of("second_addresses").is_some() || self.sent.iter().any(|(_, value)| !value.is_empty())
+    }
 }
 
 #[derive(Debug, Template)]

@@ -24,6 +24,8 @@ pub struct ConfirmPage {
     pub base: Option<String>,
     /// Other fields of the form, submitted again with the confirmation.
     pub hidden: Vec<(String, String)>,
+    /// The commands that do the same.
+    pub commands: Vec<String>,
     pub back: String,
     pub error: Option<Text>,
 }

@@ -33,6 +33,8 @@ pub struct ReviewPage {
     pub steps: Vec<Text>,
     pub words: Vec<Text>,
     pub rows: Vec<DiffRow>,
+    /// The `ccs` commands that do the same.
+    pub commands: Vec<String>,
     pub findings: Vec<FindingLine>,
     /// Errors that block applying the draft.
     pub blocked: usize,

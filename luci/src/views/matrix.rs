@@ -166,7 +166,7 @@ impl MatrixPanel {
             let around = Around {
                 root: format!("/clusters/{}", part(&cluster)),
                 csrf: who.csrf().into(),
-                operator: who.may(Role::Operator) && live,
+                who,
                 live,
                 conf,
                 occupancy: Occupancy::of(status),
@@ -295,12 +295,18 @@ struct Around<'a> {
     /// Path of the cluster's pages.
     root: String,
     csrf: Arc<str>,
-    operator: bool,
+    who: &'a Who,
     live: bool,
     conf: Option<&'a Conf>,
     occupancy: Occupancy<'a>,
     /// The nodes that have a column.
     columns: &'a [NodeStatus],
+}
+
+impl Around<'_> {
+    fn may_operate(&self, service: &ServiceStatus) -> bool {
+        self.live && self.who.may_operate(self.conf.and_then(|conf| conf.service(&service.name)))
+    }
 }
 
 fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &Around<'_>) -> Row {
@@ -325,7 +331,7 @@ fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &A
         address: address(&resources),
         class: String::new(),
         csrf: Arc::clone(&around.csrf),
-        operator: around.operator,
+        operator: around.may_operate(service),
         place,
         name: service.name.to_string(),
         bare: service.name.bare().to_owned(),
@@ -376,7 +382,7 @@ fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers:
         kind,
         is_lost,
         why,
-        button: button.filter(|_| around.operator),
+        button: button.filter(|_| around.may_operate(service)),
     };
     if service.owner.as_ref() == Some(&node.name) {
         let badge = if live { badge::of_service(service) } else { badge::UNKNOWN };

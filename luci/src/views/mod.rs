@@ -49,6 +49,7 @@ pub mod search;
 pub mod services;
 pub mod sessions;
 pub mod settings;
+pub mod short_form;
 pub mod side;
 pub mod storage;
 pub mod survival;

@@ -59,6 +59,12 @@ fn title(task: &Task, cluster: Option<&str>) -> Text {
         TaskKind::ImportCluster => sentence!("Adding the existing cluster {cluster}", cluster).into(),
         TaskKind::AddNode => sentence!("Adding a node to {cluster}", cluster).into(),
         TaskKind::PairNode => sentence!("Pairing a node of {cluster}", cluster).into(),
+        TaskKind::DestroyCluster => match app::tasks::input(task) {
+            Ok(app::tasks::Input::DestroyCluster { name, .. }) => {
+                sentence!("Destroying {cluster}", cluster = name).into()
+            }
+            _ => sentence!("Destroying {cluster}", cluster).into(),
+        },
         TaskKind::DeleteNode => sentence!("Deleting a node from {cluster}", cluster).into(),
         TaskKind::ProveFencing => match app::tasks::input(task) {
             Ok(Input::ProveFencing { name, .. }) => {
@@ -252,7 +258,11 @@ fn outcome(steps: &[Step]) -> Text {
 }
 
 fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> NodeProgress {
-    let node = nodes.iter().find(|node| node.id == row);
+    let destroyed = match app::tasks::input(task) {
+        Ok(app::tasks::Input::DestroyCluster { nodes, .. }) => nodes.into_iter().find(|(known, _)| *known == row),
+        _ => None,
+    };
+    let node = nodes.iter().find(|node| node.id == row && destroyed.is_none());
     let own: Vec<&Step> = steps.iter().filter(|step| step.node == row).collect();
     let failed_pair = task.state == TaskState::Failed
         && own.iter().any(|step| step.step == StepKind::Pair && step.state == StepState::Failed);
@@ -261,7 +271,7 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
         name: match node {
             Some(node) => node.name.to_string(),
             None if row == app::tasks::WHOLE_CLUSTER => "the cluster".into(),
-            None => "a deleted node".into(),
+            None => destroyed.map_or_else(|| "a deleted node".into(), |(_, name)| name.0),
         },
         host: node.map_or_else(String::new, |node| format!("{} port {}", node.host, node.port)),
         fingerprint: node.and_then(|node| node.fingerprint.as_deref()).map(spoken_fingerprint),

@@ -1,16 +1,14 @@
 //! Accounts: the list, and a single account.
 
-use std::collections::BTreeMap;
-
 use askama::Template;
 
 use super::Shell;
 use super::form_errors::FormErrors;
 use super::sessions::{SessionLine, TokenRow};
-use crate::ids::ClusterId;
+use crate::app::users::Listed;
 use crate::language::filters;
 use crate::repo::clusters::Cluster;
-use crate::repo::users::{Role, User};
+use crate::repo::users::Role;
 
 /// Roles for a select field: value and label.
 const ROLES: &[(&str, &str)] = &[
@@ -34,8 +32,17 @@ pub struct UserLine {
 }
 
 impl UserLine {
-    pub fn new(user: &User, grants: &BTreeMap<ClusterId, Role>, clusters: &[Cluster], factor: bool) -> Self {
+    pub fn new(account: &Listed, clusters: &[Cluster]) -> Self {
+        let &Listed { ref user, ref grants, ref tags, has_factor: factor } = account;
         let named = clusters.iter().filter_map(|cluster| {
+            if let Some(tags) = tags.get(&cluster.id) {
+                return Some(format!(
+                    "{} ({}): {}",
+                    cluster.name,
+                    shared::conf::tags::write(tags),
+                    Role::Operator.name()
+                ));
+            }
             let role = grants.get(&cluster.id)?;
             Some(format!("{}: {}", cluster.name, role.name()))
         });
@@ -107,9 +114,15 @@ impl UsersPage {
 pub struct ClusterRole {
     pub name: String,
     pub role: Option<Role>,
+    /// The tags of the services that it can operate.
+    pub tags: String,
 }
 
 impl ClusterRole {
+    pub fn tags_id(&self) -> String {
+        format!("tags-{}", self.name)
+    }
+
     pub fn roles(&self) -> Vec<(&'static str, &'static str, bool)> {
         choice(self.role)
     }

@@ -4,6 +4,7 @@
 
 mod agents;
 mod follow;
+mod renames;
 mod reports;
 pub(crate) mod secrets;
 mod unused;

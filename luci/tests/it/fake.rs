@@ -787,7 +787,7 @@ async fn report(State(server): State<Server>) -> Json<NodeReport> {
     Json(NodeReport {
         hostname: server.name,
         boot_id,
-        ricci_version: "0.1.0".into(),
+        ricci_version: if node.is_old { "0.2.0" } else { env!("CARGO_PKG_VERSION") }.into(),
         uptime_s: 7200,
         corosync,
         rgmanager: DaemonState { version: Some("0.1.0".into()), ..daemon },

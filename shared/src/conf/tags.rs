@@ -12,7 +12,7 @@ pub const COUNT_MAX: usize = 20;
 
 /// The tags in a list that is separated by commas or blanks: in lower case, sorted, each once.
 pub fn read(text: &str) -> BTreeSet<String> {
-    let words = text.split(|c: char| c.is_whitespace() || [',', '，', '、'].contains(&c));
+    let words = text.split(|c: char| c.is_whitespace() || [',', '\u{ff0c}', '\u{3001}'].contains(&c));
     words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
 }
 

@@ -1,5 +1,6 @@
 //! Clusters, services, requests, events and the status stream of the API.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -20,10 +21,12 @@ use super::nodes::NodeBody;
 use super::{ADMINISTRATOR, Answer, ApiError, Body, LUCI, OPERATOR, VIEWER, made, says};
 use crate::app::clusters::NodeEntry;
 use crate::app::predictions::Told;
+use crate::app::setup::{Setup, Timeouts};
 use crate::app::tasks::PairSecret;
-use crate::app::{App, AppError, Who};
-use crate::http::auth::{Asked, Route, Rule, delete, get, post};
+use crate::app::{App, AppError, Who, tags};
+use crate::http::auth::{Asked, Route, Rule, delete, get, post, put};
 use crate::http::pages::snapshot;
+use crate::http::services::Tagged;
 use crate::repo::clusters::Cluster;
 use crate::repo::events::{self, EventFilter};
 use crate::repo::requests::{RequestState, StoredRequest};
@@ -40,7 +43,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 pub(super) fn routes() -> Vec<Route> {
     vec![
         get("/api/v1/clusters", Rule::Account, clusters)
-            .doc(says("List clusters", 200).gives_as::<Vec<ClusterBody>>("Clusters")),
+            .doc(says("List clusters", 200).gives_as::<Vec<ClusterBody>>("Clusters").asking(WITH_TAG)),
         post("/api/v1/clusters", LUCI, create).doc(
             says("Create a cluster; the task waits until you confirm the fingerprints", 202)
                 .takes_as::<NewClusterBody>("NewCluster")
@@ -53,6 +56,13 @@ pub(super) fn routes() -> Vec<Route> {
             .doc(says("Get a cluster with its complete state", 200).gives::<ClusterBody>()),
         delete("/api/v1/clusters/{cluster}", ADMINISTRATOR, remove)
             .doc(says("Remove a cluster from luci; the cluster keeps running", 204)),
+        post("/api/v1/clusters/{cluster}/destroy", LUCI, destroy).doc(
+            says("Stop a cluster, and delete its configuration and key on all nodes", 202)
+                .takes::<ConfirmedName>()
+                .gives_as::<Begun>("Task"),
+        ),
+        put("/api/v1/clusters/{cluster}/tags", ADMINISTRATOR, set_tags)
+            .doc(says("Replace the tags of a cluster", 200).takes::<ClusterTags>().gives::<ClusterBody>()),
         get("/api/v1/clusters/{cluster}/stream", VIEWER, stream).doc(
             says("Stream the complete state after each change, as server-sent events", 200)
                 .gives_as::<String>("Stream"),
@@ -61,10 +71,15 @@ pub(super) fn routes() -> Vec<Route> {
             says("Run an action on a cluster: `lock` or `unlock` its services", 202).gives_as::<ActionBody>("Request"),
         ),
         get("/api/v1/clusters/{cluster}/services", VIEWER, services)
-            .doc(says("List services", 200).gives_as::<Vec<ServiceStatus>>("Services")),
+            .doc(says("List services", 200).gives_as::<Vec<ServiceBody>>("Services").asking(WITH_TAG)),
         get("/api/v1/clusters/{cluster}/services/{service}", VIEWER, service)
-            .doc(says("Get a service", 200).gives_as::<ServiceStatus>("Service")),
-        post("/api/v1/clusters/{cluster}/services/{service}/actions/{action}", OPERATOR, service_action).doc(
+            .doc(says("Get a service", 200).gives_as::<ServiceBody>("Service")),
+        post(
+            "/api/v1/clusters/{cluster}/services/{service}/actions/{action}",
+            Rule::Service(Role::Operator),
+            service_action,
+        )
+        .doc(
             says("Run `enable`, `disable`, `stop`, `restart`, `relocate`, `migrate`, `freeze`, ...", 202)
                 .takes::<Target>()
                 .gives_as::<ActionBody>("Request"),
@@ -90,6 +105,7 @@ pub(super) fn routes() -> Vec<Route> {
 #[schemars(rename = "Cluster")]
 pub(super) struct ClusterBody {
     name: String,
+    tags: BTreeSet<String>,
     /// `live`, `not-running` or `unknown`.
     #[schemars(extend("enum" = ["live", "not-running", "unknown"]))]
     known: &'static str,
@@ -103,6 +119,8 @@ pub(super) struct ClusterBody {
     accepted_problems: Vec<Problem>,
     /// The user's role on the cluster.
     role: Option<Role>,
+    /// The user is a viewer, and can operate the services with one of these tags.
+    operator_tags: BTreeSet<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<ClusterStatus>,
 }
@@ -123,13 +141,22 @@ fn body(app: &App, who: &Who, cluster: &Cluster, whole: bool) -> ClusterBody {
         problems: health.problems,
         accepted_problems: health.accepted,
         role: who.access.on(cluster.id),
+        operator_tags: who.access.operator_tags(cluster.id).cloned().unwrap_or_default(),
+        tags: shared::conf::tags::read(&cluster.tags),
         status: if whole { snapshot.status.as_deref().cloned() } else { None },
     }
 }
 
-async fn clusters(State(app): State<App>, who: Who) -> Answer<Json<Vec<ClusterBody>>> {
+const WITH_TAG: &[Asked] = &[Asked::optional("tag", "string", "Only those with this tag")];
+
+async fn clusters(
+    State(app): State<App>,
+    who: Who,
+    Query(Tagged { tag }): Query<Tagged>,
+) -> Answer<Json<Vec<ClusterBody>>> {
     let clusters = app.repo.clusters().await?;
     let seen = clusters.iter().filter(|cluster| who.access.on(cluster.id).is_some());
+    let seen = seen.filter(|cluster| tags::matches(&tag, &shared::conf::tags::read(&cluster.tags)));
     Ok(Json(seen.map(|cluster| body(&app, &who, cluster, false)).collect()))
 }
 
@@ -173,6 +200,11 @@ impl NewNodeBody {
 struct NewClusterBody {
     name: String,
     nodes: Vec<NewNodeBody>,
+    /// By node name: the addresses on a second link, of all nodes or of none.
+    #[serde(default)]
+    second_addresses: BTreeMap<NodeName, String>,
+    #[serde(default)]
+    timeouts: Timeouts,
 }
 
 /// A task that was started.
@@ -187,7 +219,41 @@ pub(super) fn begun(task: String) -> Response {
 
 async fn create(State(app): State<App>, who: Who, Body(new): Body<NewClusterBody>) -> Answer<Response> {
     let entries = new.nodes.into_iter().map(NewNodeBody::entry).collect();
-    Ok(begun(app.create_cluster(&who, &new.name, entries).await?))
+    let setup = Setup { second_addresses: new.second_addresses, timeouts: new.timeouts };
+    Ok(begun(app.create_cluster(&who, &new.name, entries, &setup).await?))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ConfirmedName {
+    /// The name of the cluster, as a confirmation.
+    name: String,
+}
+
+async fn destroy(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Body(sure): Body<ConfirmedName>,
+) -> Answer<Response> {
+    Ok(begun(app.destroy_cluster(&who, &cluster, &sure.name).await?))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ClusterTags {
+    tags: Vec<String>,
+}
+
+async fn set_tags(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Body(new): Body<ClusterTags>,
+) -> Answer<Json<ClusterBody>> {
+    app.set_cluster_tags(&who, &cluster, &new.tags.join(",")).await?;
+    let cluster = app.cluster(&cluster.name).await?;
+    Ok(Json(body(&app, &who, &cluster, false)))
 }
 
 async fn import(State(app): State<App>, who: Who, Body(node): Body<NewNodeBody>) -> Answer<Response> {
@@ -241,6 +307,8 @@ async fn stream(
 pub(super) struct RequestBody {
     id: String,
     command: Command,
+    /// The command that sends the same request from a node.
+    command_line: String,
     user: String,
     at: i64,
     state: RequestState,
@@ -258,9 +326,10 @@ pub(super) enum ActionBody {
     Order { node: String, order: &'static str },
 }
 
-fn request_body(request: StoredRequest) -> RequestBody {
+pub(super) fn request_body(request: StoredRequest) -> RequestBody {
     RequestBody {
         id: request.id.0,
+        command_line: management::commands::of_request(&request.command),
         command: request.command,
         user: request.user,
         at: request.at,
@@ -296,20 +365,43 @@ async fn cluster_action(
     ask(&app, &who, &cluster, command).await
 }
 
-async fn services(State(app): State<App>, cluster: Cluster) -> Json<Vec<ServiceStatus>> {
-    let snapshot = snapshot(&app, &cluster);
-    Json(snapshot.status.map(|status| status.services.clone()).unwrap_or_default())
+/// The state of a service, with its tags.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "TaggedService")]
+struct ServiceBody {
+    #[serde(flatten)]
+    status: ServiceStatus,
+    tags: BTreeSet<String>,
+}
+
+impl ServiceBody {
+    fn new(status: ServiceStatus, conf: Option<&shared::conf::model::Conf>) -> Self {
+        let tags = conf.and_then(|conf| conf.service(&status.name)).map(|service| service.tags.clone());
+        Self { status, tags: tags.unwrap_or_default() }
+    }
+}
+
+async fn services(
+    State(app): State<App>,
+    cluster: Cluster,
+    Query(Tagged { tag }): Query<Tagged>,
+) -> Answer<Json<Vec<ServiceBody>>> {
+    let conf = app.known_conf(cluster.id).await?;
+    let all = snapshot(&app, &cluster).status.map(|status| status.services.clone()).unwrap_or_default();
+    let bodies = all.into_iter().map(|status| ServiceBody::new(status, conf.as_deref()));
+    Ok(Json(bodies.filter(|service| tags::matches(&tag, &service.tags)).collect()))
 }
 
 async fn service(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-) -> Answer<Json<ServiceStatus>> {
+) -> Answer<Json<ServiceBody>> {
     let snapshot = snapshot(&app, &cluster);
     let service = ServiceName::parse(&service);
     let found = snapshot.status.as_deref().and_then(|status| status.service(&service)).cloned();
-    Ok(Json(found.ok_or(AppError::NoSuch { what: "service", name: service.into() })?))
+    let status = found.ok_or(AppError::NoSuch { what: "service", name: service.into() })?;
+    Ok(Json(ServiceBody::new(status, app.known_conf(cluster.id).await?.as_deref())))
 }
 
 /// The target node; by default the failover domain decides.

@@ -19,6 +19,7 @@ pub(super) mod once;
 pub(super) mod openapi;
 pub(super) mod problem;
 mod resources;
+mod services;
 mod storage;
 mod survival;
 mod tasks;
@@ -70,6 +71,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(users::routes());
     routes.extend(account::routes());
     routes.extend(clusters::routes());
+    routes.extend(services::routes());
     routes.extend(heartbeat::routes());
     routes.extend(availability::routes());
     routes.extend(incidents::routes());

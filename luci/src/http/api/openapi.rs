@@ -59,6 +59,9 @@ fn needs(rule: Rule) -> String {
         Rule::Entering | Rule::Account => "Any account; the response contains only what the account may see.".into(),
         Rule::Owner => "Every account; with a token only if the token has no limits.".into(),
         Rule::Luci(role) => format!("Needs the role {} everywhere.", role.name()),
+        Rule::Service(role) | Rule::SomeServices(role) => {
+            format!("Needs the role {} on the cluster, or for a tag of the service.", role.name())
+        }
         Rule::Cluster(role) | Rule::Task(role) => format!("Needs the role {} on the cluster.", role.name()),
     }
 }

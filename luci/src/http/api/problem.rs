@@ -74,7 +74,7 @@ const CODES: [&str; 19] = [
 /// The stable code of an application error.
 fn code(error: &AppError) -> &'static str {
     match error {
-        AppError::NotAllowed { .. } | AppError::LimitedToken => "not-allowed",
+        AppError::NotAllowed { .. } | AppError::NotTagged { .. } | AppError::LimitedToken => "not-allowed",
         AppError::NoSuch { .. } => "not-found",
         AppError::Invalid { .. } => "invalid",
         AppError::Findings(_) => "findings",

@@ -47,6 +47,8 @@ struct UserBody {
     name: String,
     everywhere: Option<Role>,
     clusters: BTreeMap<String, Role>,
+    /// By cluster: the account can operate the services with one of these tags.
+    operator_tags: BTreeMap<String, Vec<String>>,
     login: LoginBy,
     second_factor: bool,
     created_at: i64,
@@ -54,10 +56,13 @@ struct UserBody {
 
 impl UserBody {
     fn new(account: Listed, clusters: &[Cluster]) -> Self {
-        let Listed { user, grants, has_factor: second_factor } = account;
+        let Listed { user, grants, tags, has_factor: second_factor } = account;
+        let tagged = |cluster: &Cluster| Some((cluster.name.clone(), tags.get(&cluster.id)?.iter().cloned().collect()));
+        let operator_tags = clusters.iter().filter_map(tagged).collect();
         let clusters = clusters.iter().filter_map(|cluster| Some((cluster.name.clone(), *grants.get(&cluster.id)?)));
         Self {
             clusters: clusters.collect(),
+            operator_tags,
             second_factor,
             name: user.name,
             everywhere: user.everywhere,
@@ -70,7 +75,8 @@ impl UserBody {
 async fn user_body(app: &App, user: User) -> Answer<UserBody> {
     let grants = app.repo.grants_of(user.id).await?;
     let has_factor = app.repo.factor(user.id).await?.is_some();
-    Ok(UserBody::new(Listed { user, grants, has_factor }, &app.repo.clusters().await?))
+    let tags = app.repo.tag_grants_of(user.id).await?;
+    Ok(UserBody::new(Listed { user, grants, tags, has_factor }, &app.repo.clusters().await?))
 }
 
 pub(super) async fn users(State(app): State<App>) -> Answer<Response> {
@@ -88,6 +94,9 @@ pub(super) struct RolesBody {
     everywhere: Option<Role>,
     #[serde(default)]
     clusters: BTreeMap<String, Role>,
+    /// By cluster: the account can view the cluster, and operate the services with one of these tags.
+    #[serde(default)]
+    operator_tags: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -103,6 +112,13 @@ pub(super) struct NewUserBody {
     everywhere: Option<Role>,
     #[serde(default)]
     clusters: BTreeMap<String, Role>,
+    /// By cluster: the account can view the cluster, and operate the services with one of these tags.
+    #[serde(default)]
+    operator_tags: BTreeMap<String, Vec<String>>,
+}
+
+fn joined(tags: BTreeMap<String, Vec<String>>) -> BTreeMap<String, String> {
+    tags.into_iter().map(|(cluster, tags)| (cluster, tags.join(","))).collect()
 }
 
 fn by_password() -> LoginBy {
@@ -110,7 +126,7 @@ fn by_password() -> LoginBy {
 }
 
 pub(super) async fn add(State(app): State<App>, who: Who, Body(new): Body<NewUserBody>) -> Answer<Response> {
-    let roles = Roles { everywhere: new.everywhere, clusters: new.clusters };
+    let roles = Roles { everywhere: new.everywhere, clusters: new.clusters, operator_tags: joined(new.operator_tags) };
     match new.login {
         LoginBy::Password => app.add_user(&who, &new.name, new.password, &roles).await?,
         LoginBy::Pam => app.add_pam_user(&who, &new.name, &roles).await?,
@@ -126,7 +142,8 @@ pub(super) async fn set_roles(
     Path(name): Path<String>,
     Body(roles): Body<RolesBody>,
 ) -> Answer<Response> {
-    app.set_roles(&who, &name, &Roles { everywhere: roles.everywhere, clusters: roles.clusters }).await?;
+    let RolesBody { everywhere, clusters, operator_tags } = roles;
+    app.set_roles(&who, &name, &Roles { everywhere, clusters, operator_tags: joined(operator_tags) }).await?;
     let user = app.account(&name).await?;
     Ok(axum::response::IntoResponse::into_response(Json(user_body(&app, user).await?)))
 }

@@ -120,6 +120,8 @@ struct FromTo {
 struct Difference {
     words: Vec<Change>,
     lines: Vec<Hunk>,
+    /// The `ccs` commands that make the same change on a node; secrets are masked.
+    commands: Vec<String>,
 }
 
 async fn difference(State(app): State<App>, cluster: Cluster, Query(which): Query<FromTo>) -> Answer<Json<Difference>> {
@@ -129,7 +131,9 @@ async fn difference(State(app): State<App>, cluster: Cluster, Query(which): Quer
         (Some(from), Some(to)) => diff(&from, &to),
         _ => Vec::new(),
     };
-    Ok(Json(Difference { words, lines: line_diff(&from.text, &to.text) }))
+    let parse = |text: &str| shared::conf::Document::parse(text).0;
+    let commands = management::commands::of_change(&parse(&from.text), &parse(&to.text));
+    Ok(Json(Difference { words, lines: line_diff(&from.text, &to.text), commands }))
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -3,6 +3,7 @@
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use futures_util::future::join_all;
+use management::commands;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -86,6 +87,30 @@ fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
     }
 }
 
+/// The request for an action, unless the node's ricci carries it out.
+fn request_of(order: &str, node: &str) -> Option<Command> {
+    let node = NodeName::from(node);
+    Some(match order {
+        "fence" => Command::Fence { node },
+        "acknowledge-fence" => Command::AcknowledgeFence { node },
+        "standby" => Command::Standby { node },
+        "unstandby" => Command::Unstandby { node },
+        _ => return None,
+    })
+}
+
+/// The commands that do the same as an action.
+fn commands_of(order: &str, node: &str) -> Vec<String> {
+    let on_node = |option: &str| commands::line(["ccs", "-h", node, option]);
+    match order {
+        "join" => vec![on_node("--start")],
+        "leave" => vec![on_node("--stop")],
+        "reboot" => vec![commands::line(["ssh", node, "systemctl", "reboot"])],
+        "delete" => vec![on_node("--stop"), commands::line(["ccs", "--rmnode", node])],
+        _ => request_of(order, node).iter().map(commands::of_request).collect(),
+    }
+}
+
 async fn order_page(
     app: &App,
     who: Who,
@@ -108,6 +133,7 @@ async fn order_page(
         type_name: matches!(order, "acknowledge-fence" | "delete").then(|| node.to_owned()),
         base: None,
         hidden: Vec::new(),
+        commands: commands_of(order, node),
         back,
         error,
     })
@@ -138,18 +164,12 @@ pub(crate) async fn order(
     {
         return render_refused(&order_page(&app, who, &cluster, &node, &order, error).await?);
     }
-    let name = NodeName(node.clone());
-    let command = match order.as_str() {
-        "fence" => Command::Fence { node: name },
-        "acknowledge-fence" => Command::AcknowledgeFence { node: name },
-        "standby" => Command::Standby { node: name },
-        "unstandby" => Command::Unstandby { node: name },
-        word => {
-            let order = NodeOrder::parse(word).ok_or(PageError::NoSuchPage)?;
-            app.order_node(&who, &cluster, &node, order).await?;
-            let text = sentence!("{word} {node}: in progress", word, node);
-            return go(&app, &who, &back, "ok", text).await;
-        }
+    let Some(command) = request_of(&order, &node) else {
+        let word = order.as_str();
+        let order = NodeOrder::parse(word).ok_or(PageError::NoSuchPage)?;
+        app.order_node(&who, &cluster, &node, order).await?;
+        let text = sentence!("{word} {node}: in progress", word, node);
+        return go(&app, &who, &back, "ok", text).await;
     };
     let request = app.request(&who, &cluster, command).await?;
     follow(&app, &who, &back, &request).await
@@ -216,6 +236,7 @@ async fn ask(
         hidden: std::iter::once(("order".to_owned(), order.word().to_owned()))
             .chain(nodes.iter().map(|node| ("node".to_owned(), node.clone())))
             .collect(),
+        commands: nodes.iter().flat_map(|node| commands_of(order.word(), node)).collect(),
         back: at(cluster, "/nodes"),
         error: None,
     })

@@ -2,13 +2,13 @@
 
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;
-use shared::conf::check::is_invisible;
 use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec, ServiceSpec};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
 
 use super::{service_address, service_page, templates};
+pub(in crate::http) use crate::app::services::check_name as check_service_name;
 use crate::app::templates::ServiceTemplate;
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed, frame, known};
@@ -124,11 +124,6 @@ pub(crate) fn reference(text: &str) -> Result<ResourceSpec, AppError> {
     })
 }
 
-pub(in crate::http) fn check_service_name(name: &str) -> Result<(), AppError> {
-    let ok = !name.is_empty() && !name.contains(|c: char| is_invisible(c) || "<>&\"'/:".contains(c));
-    if ok { Ok(()) } else { Err(AppError::field("name", "enter a service name without < > & \" ' / or :")) }
-}
-
 /// Nests each shared resource in the previous one, if selected in the form.
 fn nest(specs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
     let mut nested: Vec<ResourceSpec> = Vec::new();
@@ -215,6 +210,7 @@ pub(crate) async fn delete_form(
         type_name: None,
         base: Some(known.base()),
         hidden: Vec::new(),
+        commands: known.commands_of(&[Edit::RemoveService { name: name.clone() }]),
         back,
         error: None,
     })

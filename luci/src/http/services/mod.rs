@@ -1,12 +1,14 @@
 //! Service groups: the list, and a single service.
 
 pub(super) mod form;
+pub(super) mod naming;
 pub(super) mod requests;
+pub(super) mod tags;
 pub(super) mod templates;
 
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use shared::conf::edit::ServiceSpec;
 use shared::ids::ServiceName;
 
@@ -37,6 +39,7 @@ pub(super) async fn services_panel(
     who: &Who,
     cluster: &Cluster,
     snapshot: &Snapshot,
+    tag: &str,
 ) -> Result<ServicesPanel, PageError> {
     // Includes services that exist only in the user's draft, so that resources can be added to them.
     let draft = app.repo.draft(cluster.id, who.id).await?;
@@ -46,15 +49,29 @@ pub(super) async fn services_panel(
         }
         None => known_conf(app, cluster).await?,
     };
-    Ok(ServicesPanel::new(&cluster.name, snapshot, conf.as_deref(), who))
+    Ok(ServicesPanel::new(&cluster.name, snapshot, conf.as_deref(), tag, who))
 }
 
-pub(super) async fn services(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+/// A filter by tag; empty for all.
+#[derive(Debug, serde::Deserialize)]
+pub(super) struct Tagged {
+    #[serde(default)]
+    pub(super) tag: String,
+}
+
+pub(super) async fn services(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Query(Tagged { tag }): Query<Tagged>,
+) -> Page {
+    let panels = format!("head,services&tag={}", crate::url::encode(&tag));
     let snapshot = snapshot(&app, &cluster);
     render(&ServicesPage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
-        services: services_panel(&app, &who, &cluster, &snapshot).await?,
-        shell: cluster_shell(&app, who, &cluster, "services", "head,services").await?,
+        services: services_panel(&app, &who, &cluster, &snapshot, &tag).await?,
+        nodes: snapshot.live().iter().flat_map(|status| &status.nodes).map(|node| node.name.clone()).collect(),
+        shell: cluster_shell(&app, who, &cluster, "services", &panels).await?,
     })
 }
 
@@ -121,6 +138,7 @@ async fn service_page(
         tree: spec.map(|spec| resource_nodes(&spec.resources, &now)).unwrap_or_default(),
         form,
         base: known.base(),
+        tags: known.conf.service(&name).iter().flat_map(|service| service.tags.iter().cloned()).collect(),
         shell: cluster_shell(app, who, &known.cluster, "services", &panels).await?,
         root: service_address(&known.cluster, name.as_str()),
         name: name.into(),

@@ -7,7 +7,7 @@ use shared::status::Command;
 
 use super::service_address;
 use crate::app::{App, AppError, Who};
-use crate::http::bulk::{Tally, chosen};
+use crate::http::bulk::Tally;
 use crate::http::consequences::{caution, of_request};
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, cluster_shell, follow, go, render};
@@ -54,8 +54,10 @@ fn effect(fields: &Fields, commands: &[Command]) -> Option<Effect> {
 /// Shows the effect, and a form that repeats the request without `preview`.
 async fn confirm(app: &App, who: Who, cluster: &Cluster, asked: Asked<'_>) -> Page {
     let Asked { effect, commands, fields, action, back } = asked;
-    let repeated = ["ask", "verb", "node", "service", "from"];
+    let repeated = ["ask", "verb", "node", "from"];
     let hidden = repeated.into_iter().flat_map(|name| fields.all(name).into_iter().map(move |value| (name, value)));
+    // By name, so that the request is for the services that were shown even if a tag changes meanwhile.
+    let hidden = hidden.chain(commands.iter().filter_map(|command| Some(("service", command.service()?.to_string()))));
     let mut changes = match commands {
         [command] => of_request(app, cluster, command).await?,
         _ => Vec::new(),
@@ -109,10 +111,10 @@ pub(crate) async fn lock(State(app): State<App>, cluster: Cluster, Posted { who,
 
 pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     let verb = fields.text("verb").to_owned();
-    let names = chosen(&fields, "service")?;
+    let names = app.select_services(&cluster, &fields.all("service"), fields.text("tag")).await?;
     let mut commands = Vec::new();
     for name in &names {
-        commands.push(command_of(&verb, None, ServiceName::parse(name))?);
+        commands.push(command_of(&verb, fields.optional("node").map(NodeName), name.clone())?);
     }
     if let Some(effect) = effect(&fields, &commands) {
         let (action, back) = (at(&cluster, "/services-request"), at(&cluster, "/services"));
@@ -127,7 +129,7 @@ pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, P
             Ok(_) => Ok(()),
             Err(error) => Err(error.text()),
         };
-        tally.add(name, result);
+        tally.add(name.into(), result);
     }
     let (kind, text) = tally.told(&verb);
     go(&app, &who, &at(&cluster, "/services"), kind, text).await

@@ -133,6 +133,7 @@ pub(crate) async fn rehearse_form(
     }
     let (heading, back) = (Text::from(sentence!("Rehearse {name}", name)), service_address(&cluster, service.as_str()));
     render(&ConfirmPage {
+        commands: Vec::new(),
         shell: shell(&app, who, &heading, "clusters").await?,
         button: heading.clone(),
         heading,

@@ -23,42 +23,38 @@ impl Effect {
         const MOVES: &str = "The service stops, then starts on the other node. Clients lose their connections.";
         let names: Vec<&str> = commands.iter().filter_map(|command| Some(command.service()?.bare())).collect();
         let services = names.join(", ");
-        let (heading, text, option, node) = match commands.first()? {
+        let (heading, text) = match commands.first()? {
             Command::Relocate { to: Some(node), .. } => {
-                (sentence!("Relocate {services} to {node}", services, node), MOVES, "-r", Some(node))
+                (sentence!("Relocate {services} to {node}", services, node), MOVES)
             }
-            Command::Relocate { to: None, .. } => (sentence!("Relocate {services}", services), MOVES, "-r", None),
+            Command::Relocate { to: None, .. } => (sentence!("Relocate {services}", services), MOVES),
             Command::Migrate { to: node, .. } => {
                 let text = "The virtual machine keeps running while it moves.";
-                (sentence!("Migrate {services} to {node}", services, node), text, "-M", Some(node))
+                (sentence!("Migrate {services} to {node}", services, node), text)
             }
             Command::Restart { .. } => {
                 let text = "The service stops, then starts on the same node. Clients lose their connections.";
-                (sentence!("Restart {services}", services), text, "-R", None)
+                (sentence!("Restart {services}", services), text)
             }
             Command::Stop { .. } => {
                 let text = "The service stops. It may start again when a node joins or leaves.";
-                (sentence!("Stop {services}", services), text, "-s", None)
+                (sentence!("Stop {services}", services), text)
             }
             Command::Disable { .. } => {
                 let text = "The service stops and stays stopped until you start it.";
-                (sentence!("Disable {name}", name = services), text, "-d", None)
+                (sentence!("Disable {name}", name = services), text)
             }
             Command::Lock => {
                 let text = "Until you unlock them, no service starts or moves, even after a failure.";
-                (sentence!("Lock services"), text, "-l", None)
+                (sentence!("Lock services"), text)
             }
             Command::Unlock => {
                 let text = "Services start and move again. Those that were held back by the lock do so at once.";
-                (sentence!("Unlock services"), text, "-u", None)
+                (sentence!("Unlock services"), text)
             }
             _ => return None,
         };
-        let line = |command: &Command| {
-            let service = command.service().map(|service| crate::views::named::bare(service.as_str()));
-            let member = node.into_iter().flat_map(|node| ["-m", node.as_str()]);
-            ["clusvcadm", option].into_iter().chain(service).chain(member).collect::<Vec<_>>().join(" ")
-        };
+        let line = management::commands::of_request;
         Some(Self { heading: heading.into(), text, commands: commands.iter().map(line).collect::<Vec<_>>().join("\n") })
     }
 }

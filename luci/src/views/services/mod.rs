@@ -34,6 +34,9 @@ use offers::{Occupancy, Offers};
 #[derive(Debug)]
 pub struct ServiceLine {
     pub name: String,
+    pub tags: Vec<String>,
+    /// Whether the user can send requests for it.
+    pub operable: bool,
     pub badge: Badge,
     pub was: Option<&'static str>,
     pub owner: Named,
@@ -51,12 +54,14 @@ pub struct ServiceLine {
 pub struct ServicesPanel {
     pub cluster: String,
     pub services: Vec<ServiceLine>,
-    pub operator: bool,
+    /// The tags of all services, and the one that the rows have.
+    pub tags: Vec<String>,
+    pub tag: String,
     pub administrator: bool,
 }
 
 impl ServicesPanel {
-    pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Self {
+    pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, tag: &str, who: &Who) -> Self {
         let mut names: Vec<ServiceName> =
             conf.map(|conf| conf.services.iter().map(|service| service.name.clone()).collect()).unwrap_or_default();
         if let Some(status) = &snapshot.status {
@@ -67,22 +72,32 @@ impl ServicesPanel {
             }
         }
         names.sort();
-        let services = names.iter().map(|name| service_line(name, snapshot, conf)).collect();
+        let mut services: Vec<_> = names.iter().map(|name| service_line(name, snapshot, conf, who)).collect();
+        let tags: std::collections::BTreeSet<String> = services.iter().flat_map(|line| line.tags.clone()).collect();
+        services.retain(|line| crate::app::tags::matches(tag, &line.tags.iter().cloned().collect()));
         Self {
             cluster: cluster.to_owned(),
             services,
-            operator: who.may(Role::Operator),
+            tags: tags.into_iter().collect(),
+            tag: tag.trim().to_lowercase(),
             administrator: who.may(Role::Administrator),
         }
     }
+
+    /// Whether the user can send requests for any of the rows.
+    pub fn may_operate(&self) -> bool {
+        self.services.iter().any(|line| line.operable)
+    }
 }
 
-fn service_line(name: &ServiceName, snapshot: &Snapshot, conf: Option<&Conf>) -> ServiceLine {
+fn service_line(name: &ServiceName, snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> ServiceLine {
     let live = snapshot.live().is_some();
     let status = snapshot.status.as_deref().and_then(|status| status.service(name));
     let configured = conf.and_then(|conf| conf.service(name));
     ServiceLine {
         name: name.to_string(),
+        tags: configured.iter().flat_map(|service| service.tags.iter().cloned()).collect(),
+        operable: who.may_operate(configured),
         badge: match status {
             Some(status) if live => badge::of_service(status),
             _ => badge::UNKNOWN,
@@ -167,7 +182,10 @@ impl ServicePanel {
             let nodes = live.nodes.iter().filter(|node| occupancy.obstacle(name, node, conf).is_none());
             nodes.map(|node| node.name.clone()).collect()
         });
-        let blocked = if !who.may(Role::Operator) {
+        let is_operable = who.may_operate(conf.and_then(|conf| conf.service(name)));
+        let blocked = if !is_operable && who.operator_tags().is_some() {
+            Some("you can operate only services with your tags".to_owned())
+        } else if !is_operable {
             Some("your account is read-only".to_owned())
         } else if live.is_none() {
             Some("no cluster node is responding".to_owned())
@@ -245,6 +263,8 @@ pub struct ServicesPage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub services: ServicesPanel,
+    /// The targets for several services.
+    pub nodes: Vec<NodeName>,
 }
 
 #[derive(Debug, Template)]
@@ -255,6 +275,7 @@ pub struct ServicePage {
     pub service: ServicePanel,
     pub events: EventsPanel,
     pub name: String,
+    pub tags: Vec<String>,
     /// Path of this page.
     pub root: String,
     /// `None` if the service is not in the configuration.

@@ -128,6 +128,18 @@ impl Hosts<'_> {
         wait_for_end(remote, kind)
     }
 
+    /// `--destroycluster`: nothing stops unless every node responds, and nothing is deleted unless all have stopped.
+    pub(super) fn destroy(&self, text: &str, near: &str) -> Result<String, Fault> {
+        let nodes = self.nodes(text, Some(near));
+        each(&nodes, |host| host_conf(&self.open(host)?).map(drop))?;
+        let stopped = self.operate_all(text, near, HostOperationKind::Stop, false)?;
+        each(&nodes, |host| {
+            let _: Option<()> = self.open(host)?.fetch(Method::DELETE, path::CLUSTER, None::<&()>, OPERATION_LIMIT)?;
+            Ok(())
+        })?;
+        Ok(format!("{stopped}Deleted the configuration and the key on all nodes.\n"))
+    }
+
     /// `--startall`, `--stopall`: on all nodes at once, because a node that starts alone has no quorum.
     pub(super) fn operate_all(
         &self,

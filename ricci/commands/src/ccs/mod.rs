@@ -72,6 +72,7 @@ fn run() -> Result<String, Fault> {
         Some(command) if storage::COMMANDS.contains(&command) => storage::run(command, &options)?,
         Some(command) if let Some(format) = import::format_of(command) => import::run(command, format, &options)?,
         Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, &options)?,
+        Some("destroycluster") => destroy(&options)?,
         Some(command) => on_configuration(command, &options)?,
     };
     let is_activated = options.activate && activate(&options)?;
@@ -85,7 +86,7 @@ fn run() -> Result<String, Fault> {
 
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
-    let others = ["movesecrets", "start", "stop", "startall", "stopall"];
+    let others = ["movesecrets", "start", "stop", "startall", "stopall", "destroycluster"];
     storage::COMMANDS.contains(&command) || others.contains(&command) || import::format_of(command).is_some()
 }
 
@@ -275,6 +276,21 @@ fn operate(command: &str, options: &Options) -> Result<String, Fault> {
     let conf = target::host_conf(&remote)?
         .ok_or_else(|| Fault::new(format!("{host} has no cluster.conf; create one with --createcluster")))?;
     hosts.operate_all(&conf.text, &remote.address, kind, options.keep_boot)
+}
+
+/// `--destroycluster`: the name confirms which cluster is meant.
+fn destroy(options: &Options) -> Result<String, Fault> {
+    let (Some(host), [name]) = (&options.host, &options.words[..]) else {
+        return Err(Fault::usage("--destroycluster requires -h HOST and the name of the cluster"));
+    };
+    let (home, credentials) = (Home::open()?, credentials(options));
+    let remote = Remote::open(&home, host, &credentials)?;
+    let conf = target::host_conf(&remote)?.ok_or_else(|| Fault::new(format!("{host} has no cluster.conf")))?;
+    let own = load(&conf.text).conf.map(|conf| conf.name).unwrap_or_default();
+    if own != *name {
+        return Err(Fault::new(format!("{host} belongs to the cluster {own}, not to {name}")));
+    }
+    hosts(options, &home, &credentials).destroy(&conf.text, &remote.address)
 }
 
 fn sync(options: &Options) -> Result<(), Fault> {

@@ -70,6 +70,7 @@ Whole configuration:
   --createcluster NAME  --getversion  --setversion N  --incversion
   --import-heartbeat DIR [OLDNODE=NEWNODE...] (with -f FILE: create FILE)
   --start  --stop  --startall  --stopall  [--noenable | --nodisable]
+  --destroycluster NAME
 Nodes:
   --lsnodes  --addnode NODE [--nodeid N] [--votes N]  --rmnode NODE
   --addalt NODE ALTNAME  --rmalt NODE ALTNAME
@@ -153,6 +154,12 @@ const OPTIONS: &[OptionDefinition] = &[
     long("stop", "stop the cluster on the host"),
     long("startall", "start the cluster on all nodes"),
     long("stopall", "stop the cluster on all nodes"),
+    long_value(
+        "destroycluster",
+        "NAME",
+        NOTHING,
+        "stop the cluster, and delete its configuration and key on all nodes",
+    ),
     long("noenable", "with --start: do not enable at boot"),
     long("nodisable", "with --stop: do not disable at boot"),
     long("lsnodes", "list the nodes"),

@@ -1,0 +1,42 @@
+//! The tags of a cluster.
+
+use axum::extract::State;
+use shared::sentence;
+
+use super::error::PageError;
+use super::pages::{Page, at, render, shell};
+use super::session::Posted;
+use super::submit::{Next, respond};
+use crate::app::{App, Who};
+use crate::repo::clusters::Cluster;
+use crate::views::form_errors::FormErrors;
+use crate::views::short_form::{Input, ShortForm, ShortFormPage};
+
+async fn page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    text: &str,
+    errors: FormErrors,
+) -> Result<ShortFormPage, PageError> {
+    let form = ShortForm {
+        heading: sentence!("Tags of {name}", name = cluster.name).into(),
+        help: "Separate tags with commas. The list of clusters can be filtered by tag.",
+        action: at(cluster, "/tags"),
+        inputs: vec![Input::new("tags", "Tags", text)],
+        back: "/clusters".into(),
+        ..ShortForm::default()
+    };
+    Ok(ShortFormPage { shell: shell(app, who, &form.heading, "clusters").await?, form, errors })
+}
+
+pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&page(&app, who, &cluster, &cluster.tags, FormErrors::default()).await?)
+}
+
+pub(super) async fn set(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let text = fields.text("tags");
+    let done = app.set_cluster_tags(&who, &cluster, text).await;
+    let next = done.map(|()| Next::message("/clusters", sentence!("tags of {name} changed", name = cluster.name)));
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, text, errors)).await
+}

@@ -1,0 +1,60 @@
+//! Destroy a cluster, after its name was typed.
+
+use axum::extract::State;
+use management::commands;
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::error::PageError;
+use super::pages::{Page, at, render, shell, snapshot};
+use super::session::Posted;
+use super::submit::{Next, respond};
+use crate::app::{App, Who};
+use crate::repo::clusters::Cluster;
+use crate::views::confirm::ConfirmPage;
+use crate::views::form_errors::FormErrors;
+
+async fn page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
+    let heading = Text::from(sentence!("Destroy {name}", name = cluster.name));
+    let nodes = app.repo.nodes_of(cluster.id).await?;
+    let names = nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+    let mut paragraphs: Vec<Text> = vec![
+        sentence!("Stops all services and the cluster software on {names}, and deletes cluster.conf and the cluster key there.", names).into(),
+        "luci deletes the versions, events and availability of the cluster. Data on disks is not touched. This cannot be \
+            undone."
+            .into(),
+    ];
+    let status = snapshot(app, cluster).status;
+    let services = status.iter().flat_map(|status| &status.services);
+    let running: Vec<&str> = services.filter(|it| !it.running_on().is_empty()).map(|it| it.name.bare()).collect();
+    if !running.is_empty() {
+        paragraphs.push(sentence!("These services stop: {services}.", services = running.join(", ")).into());
+    }
+    Ok(ConfirmPage {
+        shell: shell(app, who, &heading, "clusters").await?,
+        button: heading.clone(),
+        heading,
+        paragraphs,
+        action: at(cluster, "/destroy"),
+        danger: true,
+        type_name: Some(cluster.name.clone()),
+        base: None,
+        hidden: Vec::new(),
+        commands: nodes
+            .iter()
+            .take(1)
+            .map(|node| commands::line(["ccs", "-h", node.name.as_str(), "--destroycluster", &cluster.name]))
+            .collect(),
+        back: "/clusters".into(),
+        error: errors.0.into_iter().next().map(|(_, text)| text),
+    })
+}
+
+pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&page(&app, who, &cluster, FormErrors::default()).await?)
+}
+
+pub(super) async fn destroy(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let next = app.destroy_cluster(&who, &cluster, fields.text("type-name")).await.map(|task| Next::task(&task));
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, errors)).await
+}

@@ -1,0 +1,139 @@
+//! Rename and copy a service.
+
+use axum::extract::{Path, State};
+use management::commands;
+use shared::ids::ServiceName;
+use shared::sentence;
+
+use super::service_address;
+use crate::app::services::{self, CopyValues};
+use crate::app::{App, AppError, Who};
+use crate::http::conf::{WorkingConf, known};
+use crate::http::error::PageError;
+use crate::http::forms::Fields;
+use crate::http::pages::{Page, cluster_shell, render};
+use crate::http::session::Posted;
+use crate::http::submit::{Next, respond};
+use crate::repo::clusters::Cluster;
+use crate::views::form_errors::FormErrors;
+use crate::views::short_form::{Group, Input, ShortForm, ShortFormPage};
+
+/// The page of a form that changes the configuration of services.
+pub(super) async fn page(
+    app: &App,
+    who: Who,
+    known: &WorkingConf,
+    form: ShortForm,
+    errors: FormErrors,
+) -> Result<ShortFormPage, PageError> {
+    let shell = cluster_shell(app, who, &known.cluster, "services", "").await?;
+    Ok(ShortFormPage { shell, form: ShortForm { base: Some(known.base()), ..form }, errors })
+}
+
+fn renaming(known: &WorkingConf, name: &ServiceName, to: &str) -> Result<ShortForm, AppError> {
+    known.conf.service(name).ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })?;
+    let back = service_address(&known.cluster, name.as_str());
+    Ok(ShortForm {
+        heading: sentence!("Rename {name}", name = name.bare()).into(),
+        help: "The service keeps running. Its history and the services that depend on it follow. Scripts and alerts \
+            that use the old name must be changed.",
+        action: format!("{back}/rename"),
+        inputs: vec![Input::new("name", "New name", to)],
+        commands: vec![commands::line(["ccs", "--renameservice", name.bare(), "NEWNAME"])],
+        back,
+        ..ShortForm::default()
+    })
+}
+
+pub(crate) async fn rename_form(
+    State(app): State<App>,
+    who: Who,
+    known: WorkingConf,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    let name = ServiceName::parse(&service);
+    let form = renaming(&known, &name, name.bare())?;
+    render(&page(&app, who, &known, form, FormErrors::default()).await?)
+}
+
+pub(crate) async fn rename(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let (name, to) = (ServiceName::parse(&service), fields.text("name"));
+    let message = sentence!("{name} renamed to {to}", name = name.bare(), to);
+    let result = async {
+        let edit = services::rename(&name, to)?;
+        app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await
+    };
+    let address = service_address(&cluster, &format!("service:{to}"));
+    let next = result.await.map(|done| Next::version(address, &message, done));
+    let form = async |who, errors| {
+        let known = known(&app, &who, &cluster.name).await?;
+        page(&app, who, &known, renaming(&known, &name, to)?, errors).await
+    };
+    respond(&app, who, next, form).await
+}
+
+/// `sent` is empty for a new form.
+fn copying(known: &WorkingConf, name: &ServiceName, sent: &Fields) -> Result<ShortForm, AppError> {
+    let groups = services::occupied(&known.document, name)?.into_iter().map(|resource| {
+        let inputs = resource.attributes.iter().map(|(key, value)| {
+            let id = format!("resource-{}-{key}", resource.place);
+            Input::new(&id, key.as_str(), if sent.checked(&id) { sent.text(&id) } else { value })
+        });
+        Group { inputs: inputs.collect(), id: format!("resource-{}", resource.place), title: resource.title }
+    });
+    let back = service_address(&known.cluster, name.as_str());
+    Ok(ShortForm {
+        heading: sentence!("Copy {name}", name = name.bare()).into(),
+        help: "The copy gets the same settings, tags and resources, but needs its own addresses and disks. It stays \
+            disabled until you start it.",
+        action: format!("{back}/copy"),
+        inputs: vec![Input::new("name", "Name of the copy", sent.text("name"))],
+        groups: groups.collect(),
+        back,
+        ..ShortForm::default()
+    })
+}
+
+pub(crate) async fn copy_form(
+    State(app): State<App>,
+    who: Who,
+    known: WorkingConf,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    let form = copying(&known, &ServiceName::parse(&service), &Fields::default())?;
+    render(&page(&app, who, &known, form, FormErrors::default()).await?)
+}
+
+pub(crate) async fn copy(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let (name, to) = (ServiceName::parse(&service), fields.text("name"));
+    let mut values = CopyValues::new();
+    for (id, value) in fields.prefixed("resource-") {
+        if let Some((place, key)) = id.split_once('-') {
+            values.entry(place.to_owned()).or_default().insert(key.to_owned(), value);
+        }
+    }
+    let message = sentence!("{name} copied to {to}", name = name.bare(), to);
+    let result = async {
+        let copied = |current: &crate::app::conf::Current| {
+            services::copy(&current.loaded.document, &name, to, &values).map(|edit| vec![edit])
+        };
+        app.change_conf(&who, &cluster, fields.base()?, &message, copied).await
+    };
+    let address = service_address(&cluster, &format!("service:{to}"));
+    let next = result.await.map(|done| Next::version(address, &message, done));
+    let form = async |who, errors| {
+        let known = known(&app, &who, &cluster.name).await?;
+        page(&app, who, &known, copying(&known, &name, &fields)?, errors).await
+    };
+    respond(&app, who, next, form).await
+}

@@ -1,0 +1,95 @@
+//! The tags of one service, and of several at once.
+
+use axum::extract::{Path, State};
+use shared::ids::ServiceName;
+use shared::sentence;
+
+use super::naming::page;
+use super::service_address;
+use crate::app::conf::Current;
+use crate::app::{App, AppError, Who, tags};
+use crate::http::conf::{WorkingConf, known};
+use crate::http::pages::{Page, at, render};
+use crate::http::session::Posted;
+use crate::http::submit::{Next, respond};
+use crate::repo::clusters::Cluster;
+use crate::views::form_errors::FormErrors;
+use crate::views::short_form::{Input, ShortForm};
+
+const HELP: &str = "Separate tags with commas. Operators who are limited to a tag can start, stop and move the \
+    services that have it.";
+
+fn of_one(cluster: &Cluster, name: &ServiceName, text: &str) -> ShortForm {
+    let back = service_address(cluster, name.as_str());
+    ShortForm {
+        heading: sentence!("Tags of {name}", name = name.bare()).into(),
+        help: HELP,
+        action: format!("{back}/tags"),
+        inputs: vec![Input::new("tags", "Tags", text)],
+        commands: vec![management::commands::line(["ccs", "--setservice", name.as_str(), "tags=TAG,TAG"])],
+        back,
+        ..ShortForm::default()
+    }
+}
+
+pub(crate) async fn form(
+    State(app): State<App>,
+    who: Who,
+    known: WorkingConf,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    let name = ServiceName::parse(&service);
+    let service = known.conf.service(&name).ok_or(AppError::NoSuch { what: "service", name: service })?;
+    let form = of_one(&known.cluster, &name, &shared::conf::tags::write(&service.tags));
+    render(&page(&app, who, &known, form, FormErrors::default()).await?)
+}
+
+pub(crate) async fn set(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let name = ServiceName::parse(&service);
+    let message = sentence!("tags of {name} changed", name = name.bare());
+    let result = async {
+        let edit = tags::set(&name, &tags::parse("tags", fields.text("tags"))?);
+        app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await
+    };
+    let next = result.await.map(|done| Next::version(service_address(&cluster, name.as_str()), &message, done));
+    let form = async |who, errors| {
+        let known = known(&app, &who, &cluster.name).await?;
+        page(&app, who, &known, of_one(&cluster, &name, fields.text("tags")), errors).await
+    };
+    respond(&app, who, next, form).await
+}
+
+/// The list sends only the selection and gets the form, which then sends the tags, too.
+pub(crate) async fn change_several(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let services = app.select_services(&cluster, &fields.all("service"), fields.text("tag")).await?;
+    let names = services.iter().map(ServiceName::bare).collect::<Vec<_>>().join(", ");
+    let short = ShortForm {
+        heading: sentence!("Tags of {name}", name = names).into(),
+        help: HELP,
+        action: at(&cluster, "/services-tags"),
+        hidden: services.iter().map(|name| ("service", name.to_string())).collect(),
+        inputs: vec![
+            Input::new("add", "Add tags", fields.text("add")),
+            Input::new("remove", "Remove tags", fields.text("remove")),
+        ],
+        back: at(&cluster, "/services"),
+        ..ShortForm::default()
+    };
+    let known = known(&app, &who, &cluster.name).await?;
+    if !fields.checked("add") {
+        return render(&page(&app, who, &known, short, FormErrors::default()).await?);
+    }
+    let message = sentence!("tags of several services changed");
+    let result = async {
+        let (add, remove) = (tags::parse("add", fields.text("add"))?, shared::conf::tags::read(fields.text("remove")));
+        let edits = |current: &Current| tags::change(current, &services, &add, &remove);
+        app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
+    };
+    let next = result.await.map(|done| Next::version(at(&cluster, "/services"), &message, done));
+    respond(&app, who, next, |who, errors| page(&app, who, &known, short, errors)).await
+}
