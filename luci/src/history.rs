@@ -35,6 +35,7 @@ pub async fn run(app: App) {
 }
 
 async fn follow(app: &App, cluster: &Cluster) -> Result<(), AppError> {
+    app.follow_renames(cluster).await?;
     app.refresh_health(cluster).await?;
     // A fence device that has failed is queried again as soon as it is changed.
     if app.watchers.snapshot_or_unknown(cluster).records.findings.iter().any(|(finding, _)| finding.is_of_device()) {

@@ -35,6 +35,11 @@ struct Recent {
 }
 
 impl RecentEvents {
+    /// For stored events that have changed.
+    pub(super) fn forget(&self, cluster: ClusterId) {
+        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&cluster);
+    }
+
     fn of(&self, cluster: ClusterId) -> Arc<Recent> {
         let mut all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         Arc::clone(all.entry(cluster).or_default())

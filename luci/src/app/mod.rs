@@ -30,6 +30,7 @@ pub mod nodes;
 pub mod notifications;
 mod operators;
 pub mod predictions;
+mod renames;
 pub mod requests;
 pub mod resources;
 pub mod secrets;

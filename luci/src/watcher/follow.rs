@@ -13,7 +13,7 @@ use shared::sentence;
 use shared::status::{ClusterStatus, Phase, StreamItem, StreamPosition};
 use tokio::time::Instant;
 
-use super::{Link, Watcher, renames};
+use super::{Link, Watcher};
 use crate::clock;
 use crate::repo::clusters::StoredStatus;
 use crate::repo::events::Told;
@@ -48,7 +48,6 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
         position: None,
         last: None,
         learned: HashSet::new(),
-        named_by: None,
         told: Told::default(),
         unstored: false,
     };
@@ -77,8 +76,6 @@ struct Follower {
     last: Option<NodeName>,
     /// Configurations that are already stored.
     learned: HashSet<ConfDigest>,
-    /// The configuration whose service names the history has.
-    named_by: Option<ConfDigest>,
     /// Events of the current stream.
     told: Told,
     unstored: bool,
@@ -221,7 +218,6 @@ impl Follower {
         {
             tracing::error!(error = shared::chain(&error), "events cannot be stored");
         }
-        self.follow_renames(ricci, &item).await;
         self.watcher.update(|snapshot| {
             let status = match (snapshot.status.take(), &item) {
                 (_, StreamItem::Whole { status, .. }) => Some(Arc::new((**status).clone())),
@@ -237,23 +233,6 @@ impl Follower {
         });
         self.unstored = true;
         self.learn_conf(ricci).await;
-    }
-
-    /// Runs before the new status is published, so that the history is never computed from mixed names.
-    async fn follow_renames(&mut self, ricci: &Ricci, item: &StreamItem) {
-        let (StreamItem::Whole { status, .. } | StreamItem::Change { head: status, .. }) = item else { return };
-        let Some(to) = status.conf.as_ref().map(|conf| &conf.digest) else { return };
-        if self.named_by.is_none() {
-            let stored = self.watcher.snapshot.borrow().status.as_ref().and_then(|status| status.conf.clone());
-            self.named_by = Some(stored.map_or_else(|| to.clone(), |conf| conf.digest));
-        }
-        let Some(from) = self.named_by.as_ref().filter(|from| *from != to) else { return };
-        match renames::follow(&self.watcher.repo, ricci, self.watcher.cluster, (from, to)).await {
-            Ok(true) => self.named_by = Some(to.clone()),
-            // Retried with the next item.
-            Ok(false) => {}
-            Err(error) => tracing::error!(error = shared::chain(&error), "cannot rename the history of a service"),
-        }
     }
 
     fn is_live_from(&self, from: &NodeName) -> bool {

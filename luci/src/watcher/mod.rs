@@ -4,7 +4,6 @@
 
 mod agents;
 mod follow;
-mod renames;
 mod reports;
 pub(crate) mod secrets;
 mod unused;
