@@ -8,7 +8,7 @@ use management::checks::Check;
 use management::health::{Health, Kind, Severity, is_down};
 use management::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
 use shared::conf::model::Conf;
-use shared::status::{ClusterStatus, NodeStatus, ServiceStatus};
+use shared::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, NodeStatus, ServiceStatus};
 
 use crate::app::checks::Checks;
 use crate::app::fence_tests::{MethodStanding, Standing};
@@ -124,6 +124,7 @@ pub fn render(clusters: &[Observed<'_>], now: i64) -> String {
     check_family(&mut text, now);
     node_families(&mut text, now);
     service_families(&mut text, now);
+    client_check_families(&mut text, now);
     text.out.finish()
 }
 
@@ -178,6 +179,34 @@ fn check_family(text: &mut Text<'_>, now: i64) {
             text.out.sample(&labels, problems.map_or(f64::NAN, f64::from));
         }
     }
+}
+
+fn client_check_families(text: &mut Text<'_>, now: i64) {
+    let mut family = |name: &'static str, help: &str, value: &dyn Fn(&ClientCheckStatus) -> Option<f64>| {
+        text.out.family(name, help);
+        for cluster in text.clusters {
+            let reported = cluster.services();
+            for service in cluster.conf.iter().flat_map(|conf| &conf.services) {
+                let status = reported.get(service.name.as_str()).copied().flatten();
+                for check in &service.checks {
+                    let result = status.and_then(|status| status.checks.iter().find(|it| it.name == check.name));
+                    let labels =
+                        [("cluster", cluster.name), ("service", service.name.as_str()), ("check", &check.name)];
+                    text.out.sample(&labels, result.and_then(value).unwrap_or(f64::NAN));
+                }
+            }
+        }
+    };
+    family("ha_client_check_passed", "Whether a started service passes a client check.", &|check| {
+        let passed = check.state == ClientCheckState::Passed;
+        (passed || check.state.is_failed()).then(|| flag(Some(passed)))
+    });
+    family("ha_client_check_response_seconds", "Response time of the last request of a client check.", &|check| {
+        Some(f64::from(check.probe()?.response_us?) / 1e6)
+    });
+    family("ha_client_check_age_seconds", "Time since the last reported request of a client check.", &|check| {
+        Some(seconds((now - crate::clock::ms(check.probe()?.at)).max(0)))
+    });
 }
 
 fn node_families(text: &mut Text<'_>, now: i64) {

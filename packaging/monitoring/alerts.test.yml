@@ -23,6 +23,19 @@ tests:
             exp_annotations: {summary: node1 in cluster alpha stopped responding}
       - {eval_time: 60s, alertname: ClusterServiceDown, exp_alerts: []}
       - {eval_time: 60s, alertname: ClusterNodeFailed, exp_alerts: []}
+  # web hangs, and is restarted. While it is not started, the check has no result.
+  - interval: 15s
+    input_series:
+      - {series: 'ha_client_check_passed{cluster="alpha",service="service:web",check="http"}', values: '1 0 NaN 1'}
+    alert_rule_test:
+      - eval_time: 15s
+        alertname: ClusterClientCheckFails
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: alpha, service: 'service:web', check: http}
+            exp_annotations:
+              summary: service:web in cluster alpha fails the client check http
+              description: The overview of the cluster in luci shows the reason and what to do.
+      - {eval_time: 30s, alertname: ClusterClientCheckFails, exp_alerts: []}
   # luci has no connection to the cluster: no alert claims a state that is unknown.
   - interval: 1m
     input_series:

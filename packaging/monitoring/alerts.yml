@@ -31,6 +31,12 @@ groups:
         annotations:
           summary: "{{ $labels.service }} is down in cluster {{ $labels.cluster }}"
           description: "The overview of the cluster in luci shows the reason and what to do."
+      - alert: ClusterClientCheckFails
+        expr: ha_client_check_passed == 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} in cluster {{ $labels.cluster }} fails the client check {{ $labels.check }}"
+          description: "The overview of the cluster in luci shows the reason and what to do."
       # Most failovers are shorter than the interval between two scrapes.
       - alert: ClusterServiceWasDown
         expr: (ha_service_last_outage_seconds > 0) and (time() - ha_service_last_outage_timestamp_seconds < 900)

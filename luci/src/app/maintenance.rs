@@ -37,6 +37,7 @@ pub fn failure(snapshot: &Snapshot) -> Option<Problem> {
                 problem.kind,
                 Kind::Stopped
                     | Kind::NodeFailed
+                    | Kind::ClientCheck
                     | Kind::ServiceDegraded
                     | Kind::NodeAbsent
                     | Kind::Connectivity

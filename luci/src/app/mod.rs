@@ -8,6 +8,7 @@ pub mod availability;
 pub mod balancers;
 pub mod bundle;
 pub mod checks;
+pub mod client_checks;
 pub mod clusters;
 pub mod conf;
 mod conf_cache;

@@ -263,6 +263,16 @@ fn cluster_pages() -> Vec<Route> {
             services::templates::rehearse,
         ),
         post("/clusters/{cluster}/services/{service}/edit", Rule::Cluster(ADMINISTRATOR), services::form::edit),
+        get(
+            "/clusters/{cluster}/services/{service}/client-check",
+            Rule::Cluster(ADMINISTRATOR),
+            services::client_checks::form,
+        ),
+        post(
+            "/clusters/{cluster}/services/{service}/client-check",
+            Rule::Cluster(ADMINISTRATOR),
+            services::client_checks::save,
+        ),
         get("/clusters/{cluster}/services/{service}/delete", Rule::Cluster(ADMINISTRATOR), services::form::delete_form),
         post("/clusters/{cluster}/services/{service}/delete", Rule::Cluster(ADMINISTRATOR), services::form::delete),
         get(

@@ -95,6 +95,9 @@ pub fn service(state: ServiceState) -> Badge {
 pub fn of_service(status: &ServiceStatus) -> Badge {
     let badge = service(status.state);
     match status.state {
+        _ if status.checks.iter().any(|check| check.state.is_failed()) => {
+            Badge { kind: if status.frozen { Kind::Warn } else { Kind::Bad }, word: "not serving clients" }
+        }
         _ if !is_down(status) => badge,
         ServiceState::Stopped => Badge { kind: Kind::Bad, word: "down" },
         _ => Badge { kind: Kind::Bad, ..badge },

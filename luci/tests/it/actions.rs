@@ -518,6 +518,13 @@ fn things() -> Vec<Story> {
             &[("recovery", "restart-disable")],
             Check::Conf("recovery=\"restart-disable\""),
         ),
+        story(
+            of_cluster!("/services/{service}/client-check"),
+            alpha!("/services/service:news/client-check?type=http"),
+            alpha!("/services/service:news/client-check"),
+            &[("a-address", "10.0.0.79")],
+            Check::Conf("<clientcheck type=\"http\" address=\"10.0.0.79\"/>"),
+        ),
         tree("add-resource", "/add-resource?kind=script", "/add-resource", ONE, 1).by("save", "draft"),
         tree("add-resource", "/add-resource?kind=script", "/add-resource", TWO, 2),
         applied(Check::Conf("/etc/init.d/two")),

@@ -136,6 +136,8 @@ pub type Judged = (String, String, Vec<(String, String)>);
 pub struct World {
     pub nodes: BTreeMap<String, NodeState>,
     pub services: BTreeMap<String, FakeService>,
+    /// The state of all client checks of started services, if they do not pass.
+    pub failed_checks: Option<ClientCheckState>,
     pub facts: Vec<Fact>,
     pub outcomes: BTreeMap<String, Outcome>,
     pub requests: Vec<ClusterRequest>,
@@ -400,7 +402,7 @@ impl World {
                 failure: None,
                 ready: Vec::new(),
                 next_attempt: None,
-                checks: service.checks.iter().map(|check| client_check(check, known)).collect(),
+                checks: service.checks.iter().map(|check| client_check(check, known, self.failed_checks)).collect(),
                 copies: false,
                 resources: resources
                     .map(|resource| ResourceStatus {
@@ -634,13 +636,17 @@ impl World {
 }
 
 /// The client checks of a running service pass.
-fn client_check(check: &shared::conf::client_check::ClientCheck, service: Option<&FakeService>) -> ClientCheckStatus {
+fn client_check(
+    check: &shared::conf::client_check::ClientCheck,
+    service: Option<&FakeService>,
+    failed: Option<ClientCheckState>,
+) -> ClientCheckStatus {
     let is_started = service.is_some_and(|service| service.state == ServiceState::Started);
     ClientCheckStatus {
         name: check.name.clone(),
         kind: check.kind.name().to_owned(),
         target: check.address.zip(check.port).map(|at| SocketAddr::from(at).to_string()).unwrap_or_default(),
-        state: if is_started { ClientCheckState::Passed } else { ClientCheckState::Idle },
+        state: if is_started { failed.unwrap_or(ClientCheckState::Passed) } else { ClientCheckState::Idle },
         cause: None,
         since: None,
         reaction: None,

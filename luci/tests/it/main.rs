@@ -9,6 +9,7 @@ mod backup;
 mod balancers;
 mod building;
 mod checks;
+mod client_checks;
 mod commands;
 mod console;
 mod databases;

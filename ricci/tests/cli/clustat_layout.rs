@@ -358,3 +358,25 @@ fn copies_and_the_next_attempt_are_shown() {
     assert!(drawn.contains(" node1,node2 "), "{drawn}");
     assert!(drawn.contains("Start of service:web: failed on every node, next attempt at "), "{drawn}");
 }
+
+#[test]
+fn client_checks_follow_the_lines_of_rhel6() {
+    let mut status = three_nodes();
+    let probes = serde_json::json!([
+        { "node": "node1", "at": NOW.0 - 3_000, "response_us": 420 },
+        { "node": "node2", "at": NOW.0, "failure": { "text": "connection refused" } },
+    ]);
+    let check = serde_json::json!({ "name": "http", "kind": "http", "target": "10.0.0.9:80", "state": "owner-only",
+        "cause": { "text": "connection refused" }, "reaction": "report", "probes": probes });
+    status.services[1].checks.push(serde_json::from_value(check).unwrap());
+    let failure = "\nClient check http of service:web: unreachable from other nodes (connection refused)\n";
+    assert_eq!(text(&status), text(&three_nodes()) + failure);
+    let long = render_text(&Page { long: true, ..page(&status) });
+    let expected = "
+  Client Check    : http (10.0.0.9:80): unreachable from other nodes
+    From node1    : 0.4 ms, 3 s ago
+    From node2    : connection refused, 0 s ago
+    Next          : The service is not restarted for this failure.
+";
+    assert!(long.contains(expected), "{long}");
+}

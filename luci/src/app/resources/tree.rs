@@ -6,11 +6,11 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use shared::agents::mapping;
-use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec, ServiceSpec};
+use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec};
 use shared::ids::ServiceName;
 
-use crate::app::AppError;
 use crate::app::conf::Current;
+use crate::app::{AppError, client_checks};
 
 /// Position of a resource: its index on each level, from 0. `0.1` is the second child of the first resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -120,7 +120,8 @@ pub fn find<'t>(tree: &'t [ResourceSpec], place: &Place) -> Option<&'t ResourceS
 /// The name of a resource: its reference, or the value of its naming attribute.
 pub fn name(spec: &ResourceSpec) -> Option<&str> {
     let own = |key: &str| spec.attributes.get(key).map(String::as_str);
-    spec.reference.as_deref().or_else(|| mapping::primary_value(&spec.kind, own))
+    let kind_of_check = || own("type").filter(|_| spec.kind == shared::conf::client_check::ELEMENT);
+    spec.reference.as_deref().or_else(|| mapping::primary_value(&spec.kind, own)).or_else(kind_of_check)
 }
 
 /// Identifies a resource, to detect that another one has taken its position: `fs data`.
@@ -207,9 +208,9 @@ pub fn edit(
     service: &ServiceName,
     change: impl FnOnce(&mut Vec<ResourceSpec>) -> Result<(), AppError>,
 ) -> Result<Edit, AppError> {
-    let spec = ServiceSpec::read(&current.loaded.document, service);
-    let mut tree = spec.ok_or_else(|| AppError::NoSuch { what: "service", name: service.to_string() })?.resources;
+    let (mut tree, checks) = client_checks::split(&current.loaded.document, service)?;
     change(&mut tree)?;
+    tree.extend(checks);
     Ok(Edit::SetService { name: service.clone(), attributes: AttributeChanges::new(), resources: Some(tree) })
 }
 

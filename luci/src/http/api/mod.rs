@@ -6,6 +6,7 @@ mod audit;
 mod availability;
 mod balancers;
 mod checks;
+mod client_checks;
 mod clusters;
 mod detection;
 mod diagnosis;
@@ -85,6 +86,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(survival::routes());
     routes.extend(versions::routes());
     routes.extend(resources::routes());
+    routes.extend(client_checks::routes());
     routes.extend(balancers::routes());
     routes.extend(storage::routes());
     routes.extend(templates::routes());

@@ -7,7 +7,7 @@ use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::metadata::{AgentClass, AgentSchema};
-use shared::conf::edit::{Attributes, ResourceSpec, ServiceSpec};
+use shared::conf::edit::{Attributes, ResourceSpec};
 use shared::conf::{Loaded, sealed};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::text::ocf_meaning;
@@ -16,7 +16,7 @@ use super::versions::{ChangedBody, changed};
 use super::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::app::resources::tree::{self, TreeChange};
 use crate::app::resources::{AgentWord, Sketch, Verdict, users_of};
-use crate::app::{App, AppError, Who};
+use crate::app::{App, AppError, Who, client_checks};
 use crate::http::auth::{Route, get, post};
 use crate::repo::clusters::Cluster;
 use crate::repo::versions::StoredConf;
@@ -94,7 +94,7 @@ async fn agent(
 }
 
 /// The latest version, without any draft.
-async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), AppError> {
+pub(super) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), AppError> {
     let stored = app.repo.newest_conf(cluster.id).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
@@ -103,7 +103,7 @@ async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), Ap
 }
 
 /// Attributes without secrets; references to secrets are included.
-fn told(attributes: &Attributes) -> Attributes {
+pub(super) fn told(attributes: &Attributes) -> Attributes {
     let shown = |(name, value): (&String, &String)| match is_secret(name) && sealed::referred(value).is_none() {
         true => (name.clone(), MASK.to_owned()),
         false => (name.clone(), value.clone()),
@@ -173,8 +173,7 @@ struct ServiceTree {
 }
 
 fn tree_of(loaded: &Loaded, service: &ServiceName) -> Result<Vec<ResourceSpec>, AppError> {
-    let spec = ServiceSpec::read(&loaded.document, service);
-    spec.map(|spec| spec.resources).ok_or_else(|| AppError::NoSuch { what: "service", name: service.to_string() })
+    Ok(client_checks::split(&loaded.document, service)?.0)
 }
 
 async fn resources(

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;
-use shared::conf::edit::{AttributeChanges, ResourceSpec, ServiceSpec};
+use shared::conf::edit::{AttributeChanges, ResourceSpec};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -14,7 +14,7 @@ use super::form::{
 use super::{balancer, choice_page, choices, servers};
 use crate::app::conf::Changed;
 use crate::app::resources::tree::{self, Direction, Place, TreeChange};
-use crate::app::{App, AppError, Who};
+use crate::app::{App, AppError, Who, client_checks};
 use crate::http::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
@@ -55,8 +55,7 @@ async fn change(
 }
 
 fn resources(known: &WorkingConf, service: &ServiceName) -> Result<Vec<ResourceSpec>, AppError> {
-    let spec = ServiceSpec::read(&known.document, service);
-    spec.map(|spec| spec.resources).ok_or_else(|| AppError::NoSuch { what: "service", name: service.to_string() })
+    Ok(client_checks::split(&known.document, service)?.0)
 }
 
 #[derive(Debug, Deserialize)]

@@ -1,5 +1,6 @@
 //! Service groups: the list, and a single service.
 
+pub(super) mod client_checks;
 pub(super) mod form;
 pub(super) mod naming;
 pub(super) mod requests;
@@ -25,6 +26,7 @@ use crate::views::head::HeadPanel;
 use crate::views::requests::RequestsPanel;
 use crate::views::resources::state::{StatePart, States, state_parts};
 use crate::views::resources::tree::resource_nodes;
+use crate::views::services::client_checks::CheckList;
 use crate::views::services::form::ServiceForm;
 use crate::views::services::{ServicePage, ServicePanel, ServicesPage, ServicesPanel};
 use crate::watcher::Snapshot;
@@ -131,11 +133,13 @@ async fn service_page(
     };
     let newest = known_conf(app, &known.cluster).await?;
     let now = States::new(&snapshot, newest.as_deref(), &name);
+    let (resources, _) = crate::app::client_checks::split(&known.document, &name).unwrap_or_default();
     Ok(ServicePage {
         head: HeadPanel::new(&known.cluster.name, &snapshot, &who),
         service: service_panel(app, &who, &known.cluster, name.as_str(), &snapshot).await?,
         events: EventsPanel::new(&events, &incidents).with_logs(&cluster.name, &who),
-        tree: spec.map(|spec| resource_nodes(&spec.resources, &now)).unwrap_or_default(),
+        tree: resource_nodes(&resources, &now),
+        client_checks: known.conf.service(&name).and_then(CheckList::of),
         form,
         base: known.base(),
         tags: known.conf.service(&name).iter().flat_map(|service| service.tags.iter().cloned()).collect(),

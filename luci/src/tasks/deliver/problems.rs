@@ -24,6 +24,7 @@ fn is_reported(kind: Kind) -> bool {
     match kind {
         Kind::Unknown
         | Kind::Stopped
+        | Kind::ClientCheck
         | Kind::ServiceDegraded
         | Kind::NodeAbsent
         | Kind::Connectivity

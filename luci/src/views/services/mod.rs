@@ -1,5 +1,6 @@
 //! Service groups: the list, and a single service with its state, its resource tree and its forms.
 
+pub mod client_checks;
 pub mod effect;
 pub mod form;
 pub mod offers;
@@ -27,6 +28,7 @@ use crate::app::Who;
 use crate::language::{Speech, filters};
 use crate::repo::users::Role;
 use crate::watcher::Snapshot;
+use client_checks::{CheckList, CheckResult};
 use form::ServiceForm;
 use offers::{Occupancy, Offers};
 
@@ -149,6 +151,8 @@ pub struct ServicePanel {
     pub failure: Option<(Text, String)>,
     /// The other nodes that keep resources of the service ready, and their readiness.
     pub ready: Vec<(NodeName, Text)>,
+    /// Empty without a current status.
+    pub checks: Vec<CheckResult>,
     /// Nodes that the service can be started on or relocated to.
     pub targets: Vec<NodeName>,
     pub frozen: bool,
@@ -217,6 +221,7 @@ impl ServicePanel {
                 (text.into(), failure.output.trim().to_owned())
             }),
             ready: status.map(ready_lines).unwrap_or_default(),
+            checks: status.iter().filter(|_| live.is_some()).flat_map(|it| &it.checks).map(CheckResult::new).collect(),
             targets,
             frozen: status.is_some_and(|status| status.frozen),
             runs: status.is_some_and(|status| !status.running_on().is_empty()),
@@ -281,6 +286,7 @@ pub struct ServicePage {
     /// `None` if the service is not in the configuration.
     pub form: Option<ServiceForm>,
     pub tree: Vec<ResourceNode>,
+    pub client_checks: Option<CheckList>,
     pub balancer: Option<super::resources::balancer::BalancerCard>,
     /// Entered values that were not saved: attribute and value.
     pub entered: Vec<(&'static str, String)>,

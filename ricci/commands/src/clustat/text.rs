@@ -4,7 +4,9 @@
 use std::fmt::Write as _;
 
 use shared::ids::NodeName;
-use shared::status::{FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, NodeStatus, Reason, ServiceStatus};
+use shared::status::{
+    ClientCheckStatus, FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, NodeStatus, Reason, ServiceStatus,
+};
 use shared::text::ServiceState;
 
 use super::page::{Page, runs_rgmanager};
@@ -44,6 +46,7 @@ pub fn render_text(page: &Page<'_>) -> String {
         }
         render_fencing(&mut out, page);
         render_connectivity(&mut out, page);
+        render_failed_checks(&mut out, page);
         render_readiness(&mut out, page);
         render_next_attempts(&mut out, page);
         render_locks(&mut out, page);
@@ -216,7 +219,37 @@ fn render_services_long(out: &mut String, page: &Page<'_>) {
         for node in &service.ready {
             line(out, &format!("  {label:<16}: {} ({})", node.node, node.sentence().text()));
         }
+        for check in &service.checks {
+            render_client_check(out, page, check);
+        }
         out.push('\n');
+    }
+}
+
+fn render_client_check(out: &mut String, page: &Page<'_>, check: &ClientCheckStatus) {
+    let state = tinted(page, &check.state.sentence().text(), check.state.is_failed().then_some(RED));
+    line(out, &format!("  Client Check    : {} ({}): {state}", check.name, check.target));
+    for probe in &check.probes {
+        let result = probe.response_time().into_iter().chain(probe.failure.as_ref().map(|text| one_line(text)));
+        let (result, age_s) = (result.collect::<Vec<_>>().join(", "), page.now.since_ms(probe.at) / 1000);
+        line(out, &format!("    From {:<8} : {result}, {age_s} s ago", probe.node));
+    }
+    if let Some(reaction) = check.reaction {
+        line(out, &format!("    Next          : {}", reaction.sentence()));
+    }
+}
+
+/// Services that run, but fail a client check.
+fn render_failed_checks(out: &mut String, page: &Page<'_>) {
+    let failed = page.services().into_iter().flat_map(|service| {
+        service.checks.iter().filter_map(move |check| Some((&service.name, check, check.cause.as_ref()?)))
+    });
+    for (index, (service, check, cause)) in failed.enumerate() {
+        if index == 0 {
+            out.push('\n');
+        }
+        let head = tinted(page, &format!("Client check {} of {service}", check.name), Some(RED));
+        line(out, &format!("{head}: {} ({})", check.state.sentence(), one_line(cause)));
     }
 }
 

@@ -3,6 +3,7 @@
 //!
 //! Problems with one cause are one problem: ten services that wait for the fencing of a node belong to that node.
 
+mod client_checks;
 mod latent;
 mod nodes;
 mod problem;
@@ -95,6 +96,7 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
 fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Vec<Problem> {
     let mut problems = nodes::problems(status, riccis);
     services::add_problems(status, &mut problems);
+    problems.extend(client_checks::problems(status));
     problems
 }
 

@@ -42,6 +42,8 @@ pub enum Kind {
     /// A node has failed and is not fenced yet.
     NodeFailed,
     ServiceDown,
+    /// A service runs, but fails a client check.
+    ClientCheck,
     /// A service runs without some of its resources, or another node is not ready to take it over.
     ServiceDegraded,
     NodeAbsent,
@@ -64,12 +66,13 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::Unknown,
         Self::Stopped,
         Self::NoQuorum,
         Self::NodeFailed,
         Self::ServiceDown,
+        Self::ClientCheck,
         Self::ServiceDegraded,
         Self::NodeAbsent,
         Self::Connectivity,
@@ -92,6 +95,7 @@ impl Kind {
             Self::NoQuorum => "no-quorum",
             Self::NodeFailed => "node-failed",
             Self::ServiceDown => "service-down",
+            Self::ClientCheck => "client-check",
             Self::ServiceDegraded => "service-degraded",
             Self::NodeAbsent => "node-absent",
             Self::Connectivity => "connectivity",

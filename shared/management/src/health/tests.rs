@@ -170,3 +170,24 @@ fn reason_of_an_agent_is_quoted_and_not_its_warnings() {
         );
     }
 }
+
+#[test]
+fn failed_client_check_is_a_problem_with_its_diagnosis() {
+    let with = |frozen: bool, state: &str, reaction: &str| {
+        let check = json!({ "name": "http", "kind": "http", "target": "10.0.0.9:80", "state": state,
+                            "reaction": reaction, "cause": { "text": "refused" } });
+        let status = status(|all| set(&mut all["services"][2], &json!({ "frozen": frozen, "checks": [check] })));
+        evaluate(&status, &[], &Records::default())
+    };
+    for state in ["passed", "waiting", "idle"] {
+        assert_eq!(with(false, state, "report").problems, []);
+    }
+    let hanging = with(false, "no-answer", "recover");
+    assert_eq!(summaries(&hanging), [(Severity::Error, "web does not answer clients")]);
+    assert_eq!((hanging.problems[0].cause.as_deref(), &hanging.problems[0].advice), (Some("refused"), &None));
+    assert_eq!(with(true, "no-answer", "suspended").severity(), Some(Severity::Warning));
+    assert_eq!(
+        with(false, "owner-only", "report").problems[0].advice.as_deref(),
+        Some("Check that the firewall of node1 and the network allow connections to 10.0.0.9:80.")
+    );
+}

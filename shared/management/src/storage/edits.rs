@@ -44,7 +44,8 @@ pub fn nodes_without_mount(conf: &Conf, group: &str, volume: &str) -> Vec<NodeNa
 
 fn add_drbd(new: &NewDrbd, document: &Document) -> Result<Vec<Edit>, EditError> {
     let NewDrbd { resource: name, service, mountpoint, file_system, .. } = new;
-    let mut present = read(document, service)?.resources;
+    let (checks, mut present): (Vec<_>, Vec<_>) =
+        read(document, service)?.resources.into_iter().partition(|one| one.kind == shared::conf::client_check::ELEMENT);
     if present.iter().any(|one| one.kind == "drbd" && one.attributes.get("resource") == Some(name)) {
         return Ok(Vec::new());
     }
@@ -63,7 +64,7 @@ fn add_drbd(new: &NewDrbd, document: &Document) -> Result<Vec<Edit>, EditError> 
     Ok(vec![Edit::SetService {
         name: service.clone(),
         attributes: AttributeChanges::new(),
-        resources: Some(vec![drbd]),
+        resources: Some([drbd].into_iter().chain(checks).collect()),
     }])
 }
 

@@ -3,6 +3,7 @@
 mod admission;
 mod alarms;
 mod chaos;
+mod client_checks;
 mod commands;
 mod copies;
 mod corosync;

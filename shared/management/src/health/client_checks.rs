@@ -1,0 +1,46 @@
+//! Problems of services that run, but fail a client check.
+
+use shared::sentence;
+use shared::status::{ClientCheckState, ClusterStatus, Reaction, ServiceStatus};
+
+use super::problem::{Kind, Problem, Severity};
+
+pub(super) fn problems(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
+    status.services.iter().filter_map(problem)
+}
+
+/// One problem for all checks of a service: they usually have one cause.
+fn problem(service: &ServiceStatus) -> Option<Problem> {
+    let failed = || service.checks.iter().filter(|check| check.state.is_failed());
+    let check = failed().find(|check| check.reaction == Some(Reaction::Recover)).or_else(|| failed().next())?;
+    let (name, node, target) = (service.name.bare(), service.owner.as_ref()?, &check.target);
+    let (summary, advice) = match check.state {
+        ClientCheckState::OwnerOnly => (
+            sentence!("{name} answers only on {node}, not to other nodes", name, node),
+            sentence!("Check that the firewall of {node} and the network allow connections to {target}.", node, target),
+        ),
+        ClientCheckState::LoopbackOnly => (
+            sentence!("{name} listens only on the loopback address of {node}", name, node),
+            sentence!("Configure the server on every node to listen on {target}, then restart {name}.", target, name),
+        ),
+        ClientCheckState::ErrorAnswer => (
+            sentence!("{name} answers clients with an error", name),
+            sentence!("Check the log of the server on {node}, and the settings of the client check.", node),
+        ),
+        _ => (
+            sentence!("{name} does not answer clients", name),
+            sentence!("Check that the server on {node} runs and listens on {target}.", node, target),
+        ),
+    };
+    Some(Problem {
+        // An administrator who has frozen a service may have stopped its server on purpose.
+        severity: if service.frozen { Severity::Warning } else { Severity::Error },
+        nodes: vec![node.clone()],
+        services: vec![service.name.clone()],
+        cause: check.cause.clone(),
+        since: check.since,
+        next: check.reaction.map(|reaction| reaction.sentence().into()),
+        advice: (check.reaction != Some(Reaction::Recover)).then(|| advice.into()),
+        ..Problem::new(Kind::ClientCheck, service.name.as_str(), summary)
+    })
+}

@@ -1,0 +1,137 @@
+//! Client checks on hosts, judged by a client.
+
+#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the tests print figures")]
+
+use std::time::{Duration, Instant, SystemTime};
+
+use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use lab::{Place, wait_for};
+use shared::status::{ClientCheckState, ClientCheckStatus, Reaction};
+
+use crate::support::SOON;
+
+/// A web server that only its client check can find hanging. It listens where /etc/listen.conf says.
+fn options(check: &str) -> ClusterOptions {
+    let mut options = ClusterOptions::web(2);
+    options.rm = format!(
+        "<service name=\"web\"><ip address=\"{SERVICE_ADDRESS}/24\"/><systemd name=\"www\" unit=\"www.service\"/>\
+         <clientcheck type=\"http\" text=\"hello\" {check}/></service>"
+    );
+    let unit = "[Service]\nExecStart=/usr/sbin/nginx -c /etc/www.conf\n";
+    let server = "daemon off; master_process off; pid /run/www.pid; events { worker_connections 4096; }\n\
+        http { access_log off; server { include /etc/listen.conf; return 200 hello; } }\n";
+    let files =
+        [("/etc/systemd/system/www.service", unit), ("/etc/www.conf", server), ("/etc/listen.conf", "listen 80;")];
+    options.files = files.map(|(path, text)| (path.to_owned(), text.to_owned(), 0o644)).to_vec();
+    options
+}
+
+/// Waits until both nodes show the state.
+fn wait_check(cluster: &Cluster, state: ClientCheckState) -> ClientCheckStatus {
+    let shown = |host| cluster.service(host, "web")?.checks.into_iter().find(|check| check.state == state);
+    let seen = wait_for("the client check", SOON, || shown(1).and(shown(2)));
+    assert!(seen.is_ok(), "not {state:?}: {:#?}\n{}\n{}", cluster.service(1, "web"), cluster.log(1), cluster.log(2));
+    seen.unwrap()
+}
+
+fn is_served(cluster: &Cluster) -> bool {
+    let said = cluster.lab.exec(Place::Client, &["curl", "-sm1", &format!("http://{SERVICE_ADDRESS}/")]);
+    said.unwrap().stdout == "hello"
+}
+
+/// Stops the server's process, and returns how long a client has no answer.
+fn hang(cluster: &Cluster, owner: usize) -> Duration {
+    wait_check(cluster, ClientCheckState::Passed);
+    assert!(is_served(cluster));
+    cluster.lab.sh_ok(Place::Host(owner), "systemctl kill -s STOP www").unwrap();
+    let begun = Instant::now();
+    assert!(!is_served(cluster));
+    let repaired = wait_for("the repair", Duration::from_secs(60), || is_served(cluster).then(|| begun.elapsed()));
+    assert!(repaired.is_ok(), "{:#?}\n{}", cluster.service(owner, "web"), cluster.log(owner));
+    repaired.unwrap()
+}
+
+#[test]
+fn hanging_server_is_repaired_and_unreachable_one_is_only_reported() {
+    let cluster = Cluster::boot(options("interval=\"1\" timeout=\"2\" recover_after=\"3\"")).unwrap();
+    let owner = cluster.formed().unwrap();
+    let sh = |script: &str| cluster.lab.sh_ok(Place::Host(owner), script).unwrap();
+    let problems = || cluster.lab.sh(Place::Host(3 - owner), "clustat --problems").unwrap().stdout;
+    let server = || sh("systemctl show -p MainPID www");
+
+    hang(&cluster, owner);
+    assert!(cluster.log(owner).contains("client check http failed"), "{}", cluster.log(owner));
+    wait_check(&cluster, ClientCheckState::Passed);
+    let long = sh("clustat -l");
+    assert!(long.contains(&format!("  Client Check    : http ({SERVICE_ADDRESS}:80): passed")), "{long}");
+
+    let before = server();
+    sh("nft 'add table inet wall; add chain inet wall input { type filter hook input priority 0; }; \
+        add rule inet wall input iifname != lo tcp dport 80 drop'");
+    assert_eq!(wait_check(&cluster, ClientCheckState::OwnerOnly).reaction, Some(Reaction::Report));
+    assert!(problems().contains("Check that the firewall of"), "{}", problems());
+    // Longer than recover_after.
+    assert!((0..4).all(|_| !is_served(&cluster)));
+    sh("nft delete table inet wall");
+    wait_check(&cluster, ClientCheckState::Passed);
+    assert_eq!(server(), before);
+
+    sh("echo 'listen 127.0.0.1:80;' > /etc/listen.conf; clusvcadm -R web");
+    let before = server();
+    wait_check(&cluster, ClientCheckState::LoopbackOnly);
+    assert!(problems().contains("web listens only on the loopback address") && !is_served(&cluster), "{}", problems());
+    assert_eq!(server(), before);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn default_check_repairs_within_a_minute_and_measures_a_move_as_a_client_does() {
+    let cluster = Cluster::boot(options("")).unwrap();
+    let owner = cluster.formed().unwrap();
+    println!("a hanging server was repaired after {:?}", hang(&cluster, owner));
+    wait_check(&cluster, ClientCheckState::Passed);
+
+    // A start that takes two seconds makes the gap longer than the tolerance.
+    let slow = "printf 'ExecStartPre=/bin/sleep 2\\n' >> /etc/systemd/system/www.service; systemctl daemon-reload";
+    cluster.lab.sh_ok(Place::Host(3 - owner), slow).unwrap();
+    let client = cluster.lab.poll_http(format!("{SERVICE_ADDRESS}:80").parse().unwrap(), "/").unwrap();
+    let since = client.wait_page(SystemTime::now(), SOON, |_| true).unwrap().sent;
+    cluster.lab.sh_ok(Place::Host(owner), "clusvcadm -r web").unwrap();
+    client.wait_page(SystemTime::now(), SOON, |_| true).unwrap();
+    wait_check(&cluster, ClientCheckState::Passed);
+    let gap = wait_for("the end of the gap", SOON, || {
+        let gap = cluster.service(1, "web")?.checks.first()?.gap?;
+        Some(Duration::from_millis(gap.first_answer?.since_ms(gap.first_failure)))
+    });
+    let (gap, outage) = (gap.unwrap(), client.outage(since));
+    println!("a move took {outage:?} for a client, {gap:?} for the check");
+    assert!(gap.abs_diff(outage) <= Duration::from_millis(300));
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn two_thousand_checks_cost_little() {
+    const MEASURED_S: u64 = 20;
+    let mut cluster = Cluster::boot(options("")).unwrap();
+    cluster.formed().unwrap();
+    // In hundredths of a second.
+    let used = |cluster: &Cluster| -> u64 {
+        let script = "awk '{ print $14 + $15 }' /proc/$(pidof rgmanager)/stat";
+        cluster.lab.sh_ok(Place::Host(1), script).unwrap().trim().parse().unwrap()
+    };
+    let check = format!("<clientcheck type=\"http\" address=\"{SERVICE_ADDRESS}\"/>");
+    cluster.options.rm.extend((1..2000).map(|number| format!("<service name=\"s{number}\">{check}</service>\n")));
+    cluster.put_conf(1, 2).unwrap();
+    let passing = wait_for("2,000 checks to pass", Duration::from_secs(300), || {
+        let checks = cluster.status(1)?.services.into_iter().flat_map(|service| service.checks);
+        (checks.filter(|check| check.state == ClientCheckState::Passed && check.probes.len() == 2).count() == 2000)
+            .then_some(())
+    });
+    assert!(passing.is_ok(), "{:#?}", cluster.service(1, "s1"));
+    let before = used(&cluster);
+    std::thread::sleep(Duration::from_secs(MEASURED_S));
+    let percent = (used(&cluster) - before) as f64 / MEASURED_S as f64;
+    println!("rgmanager used {percent:.1} % of a processor");
+    // An unoptimized build needs several times as much.
+    assert!(percent < if cfg!(debug_assertions) { 25.0 } else { 5.0 }, "{percent} %");
+}
