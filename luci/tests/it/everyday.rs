@@ -164,6 +164,10 @@ async fn create_service(user: &mut User) {
     user.sees("@form-error", "10.0.0.300").await;
     user.fill("#a-ip-address", "10.0.0.30").await;
     user.click(&["@submit-service"]).await;
+    user.sees("@review-warning", "local disk").await;
+    assert_complete(&user.window, "everyday-template").await;
+    user.click(&["@accept-review"]).await;
+    user.sees("@task-done", "A client got an answer").await;
     user.conf_has("\"10.0.0.30\"", true).await;
 }
 

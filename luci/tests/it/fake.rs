@@ -33,6 +33,7 @@ use management::api::{
 use management::balancer::{KernelTable, NodeNetwork, TestedServer, read_table, trial_results};
 use management::diagnosis::{Diagnosis, Facts, diagnose};
 use management::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
+use management::servers::{self, InspectServer, ServerFacts, ServerStep};
 use management::storage::{
     Disk, Inspect, Inspection, Lockspace, MountPoint, NodeStorage, Session, Step, StepDone, StepRequest, Volume,
     VolumeGroup, drbd,
@@ -134,6 +135,12 @@ pub type Judged = (String, String, Vec<(String, String)>);
 /// The state that all nodes share.
 #[derive(Debug, Default)]
 pub struct World {
+    /// How the server of a node differs from a fresh installation.
+    pub servers: BTreeMap<String, fn(&mut ServerFacts)>,
+    /// Steps that prepared a server, by node.
+    pub server_steps: Vec<(String, ServerStep)>,
+    /// Relocations are refused with this text.
+    pub refused_moves: Option<String>,
     pub nodes: BTreeMap<String, NodeState>,
     pub services: BTreeMap<String, FakeService>,
     /// The state of all client checks of started services, if they do not pass.
@@ -233,6 +240,8 @@ impl Fake {
             .route(path::BALANCER_NETWORK, get(balancer_network))
             .route(path::BALANCER, get(load_balancer))
             .route(path::BALANCER_TEST, post(test_load_balancer))
+            .route(path::SERVER_INSPECTION, post(inspect_server))
+            .route(path::SERVER_STEP, post(server_step))
             .route(path::STORAGE, get(storage))
             .route(path::STORAGE_TARGETS, get(|| async { Json(vec!["iqn.2026-01.com.example:disk"]) }))
             .route(path::STORAGE_INSPECTION, post(inspect_storage))
@@ -567,6 +576,9 @@ impl World {
     /// Executes a command immediately.
     fn carry_out(&mut self, command: &Command, origin: &str) -> Result<Outcome, Refusal> {
         let done = |owner| Ok(Outcome { code: ResultCode::Success, owner, text: String::new() });
+        if let (Command::Relocate { .. }, Some(text)) = (command, &self.refused_moves) {
+            return Err(Refusal { code: ResultCode::Failure, text: text.into() });
+        }
         let Some(service) = command.service() else {
             match command {
                 Command::Lock => self.locked = true,
@@ -933,6 +945,60 @@ async fn storage(State(server): State<Server>) -> Response {
 }
 
 /// Only `/var/www/html` of node2 contains files.
+/// Servers as their packages install them, and a blank disk. Any unit or script exists, unless it is called `nosuch`.
+async fn inspect_server(State(server): State<Server>, Json(asked): Json<InspectServer>) -> Response {
+    use servers::Server::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba};
+    let world = server.fake.world.lock().expect("lock");
+    if world.nodes[&server.name].is_old {
+        return no_path(path::SERVER_INSPECTION);
+    }
+    let known = asked.server.map(|kind| match kind {
+        Apache => ("apache2", 80, Some("/var/www")),
+        Nginx => ("nginx", 80, Some("/var/www")),
+        Postgresql => ("postgresql", 5432, Some("/var/lib/postgresql")),
+        Mariadb => ("mariadb", 3306, Some("/var/lib/mysql")),
+        Redis => ("redis", 6379, Some("/var/lib/redis")),
+        Samba => ("smbd", 445, None),
+        Nfs => ("nfs-server", 2049, None),
+    });
+    let is_database = matches!(asked.server, Some(Postgresql | Mariadb | Redis));
+    let name = asked.unit.or(asked.script).or(known.map(|(name, ..)| format!("{name}.service")));
+    let mut facts = ServerFacts {
+        program: name.filter(|name| !name.contains("nosuch")).map(|name| servers::Program {
+            name,
+            starts_at_boot: known.is_some(),
+            is_running: known.is_some(),
+        }),
+        package: known.map(|(name, ..)| name.replace("redis", "redis-server")),
+        settings: known.map(|(name, port, data)| servers::Settings {
+            config: format!("/etc/{name}/{name}.conf"),
+            port,
+            addresses: vec![if is_database { [127, 0, 0, 1].into() } else { [0, 0, 0, 0].into() }],
+            data: data.map(|path| servers::Data {
+                directory: path.into(),
+                mountpoint: path.into(),
+                bytes: 40 << 20,
+                user_id: is_database.then_some(104),
+                is_shared: false,
+            }),
+            login: if is_database || name == "smbd" { servers::Login::NewAccount } else { servers::Login::None },
+            loses_writes: name == "redis",
+        }),
+        disk: asked.device.map(|_| servers::SharedDisk::default()),
+        network: Some("10.0.0.0/24".into()),
+        ..ServerFacts::default()
+    };
+    if let Some(change) = world.servers.get(&server.name) {
+        change(&mut facts);
+    }
+    Json(facts).into_response()
+}
+
+async fn server_step(State(server): State<Server>, Json(request): Json<ServerStep>) -> Json<StepDone> {
+    server.fake.change(|world| world.server_steps.push((server.name.clone(), request)));
+    Json(StepDone { text: sentence!("the data is ready").into() })
+}
+
 async fn inspect_storage(State(server): State<Server>, Json(subjects): Json<Inspect>) -> Json<Inspection> {
     let has_files = server.name == "node2" && subjects.mountpoint == "/var/www/html";
     let mountpoint = if has_files { MountPoint::HasFiles } else { MountPoint::Empty };

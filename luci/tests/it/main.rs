@@ -56,6 +56,7 @@ mod storage;
 mod strangers;
 mod support;
 mod survival;
+mod templates;
 mod timeline;
 mod tree;
 mod window;

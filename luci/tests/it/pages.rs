@@ -69,6 +69,8 @@ const NO_PAGE: &[&str] = &[
     "/login",
     "/metrics",
     "/audit/file",
+    // Only for a task that has generated a password.
+    "/tasks/{task}/login",
     "/clusters/{cluster}/events/file",
     "/clusters/{cluster}/availability/file",
 ];

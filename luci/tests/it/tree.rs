@@ -226,10 +226,14 @@ async fn a_usual_service_is_created_from_a_template_in_four_steps() {
     assert!(between(&refused.body, "id=\"wrong-a-fs-mountpoint\"", "</small>").contains("enter the full path"));
     fields[3] = ("a-fs-mountpoint", "/srv/files");
     let before = stage.conf("node1");
-    let added = stage.done(&form, page, &fields).await;
+    let unit = [("template", "systemd"), ("name", "app"), ("a-program-unit", "app.service")];
+    let added = stage.done(&form, page, &unit).await;
     assert_eq!(added.location.as_deref(), Some("/clusters/alpha/draft"));
     assert_eq!(stage.conf("node1"), before, "a draft reaches no node");
     stage.apply().await;
+    assert!(stage.conf("node1").contains("app.service"));
+    let task = stage.create_from_template(&fields).await;
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
     let conf = stage.conf("node2");
     let service = between(&conf, "name=\"files\"", "</service>");
     let places = ["<fs ", "<nfsserver ", "<nfsclient ", "</fs>", "<ip "].map(|tag| service.find(tag));
@@ -241,14 +245,15 @@ async fn a_new_service_and_its_resources_can_be_applied_at_once_but_what_a_runni
     let mut stage = with_service().await;
     let page = "/clusters/alpha/add-service";
     let fields = [
-        ("template", "redis"),
+        ("template", "systemd"),
         ("name", "shop"),
         ("a-ip-address", "10.0.0.6/24"),
         ("a-program-unit", "redis.service"),
         ("save", "now"),
     ];
-    let added = stage.done(&format!("{page}?template=redis"), page, &fields).await;
-    assert_eq!(added.location.as_deref(), Some("/clusters/alpha/services/service%3Ashop"));
+    let added = stage.done(&format!("{page}?template=systemd"), page, &fields).await;
+    let done = stage.browser.wait_for(&added.location.expect("task"), "data-test=\"task-done\"").await;
+    assert!(done.body.contains("href=\"/clusters/alpha/services/service%3Ashop\""), "{}", done.body);
     assert!(stage.conf("node1").contains("name=\"shop\""));
 
     let script =

@@ -30,7 +30,7 @@ pub const FAILOVER: Duration = Duration::from_secs(120);
 /// ricci runs every installed agent once for its metadata, which costs more processor time than most tests. Tests that
 /// begin with [`Stage::empty`] keep all agents.
 const REMOVE_UNUSED_AGENTS: &str = "{ grep -lE '^#!.*python' /usr/sbin/fence_* -I; ls -d /usr/lib/ocf/resource.d/heartbeat/*; } | \
-    grep -vE '/(fence_ipmilan|IPaddr2|apache|Filesystem|LVM-activate)$' | xargs rm";
+    grep -vE '/(fence_ipmilan|IPaddr2|apache|Filesystem|LVM-activate|nfsserver|exportfs)$' | xargs rm";
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 

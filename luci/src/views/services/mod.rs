@@ -163,6 +163,7 @@ pub struct ServicePanel {
     pub next_attempt: Option<String>,
     pub failed: bool,
     pub is_vm: bool,
+    pub may_rehearse: bool,
     /// Reasons for disabled buttons.
     pub offers: Offers,
     /// Why all buttons are disabled, if they are.
@@ -226,6 +227,8 @@ impl ServicePanel {
             frozen: status.is_some_and(|status| status.frozen),
             runs: status.is_some_and(|status| !status.running_on().is_empty()),
             has_copies: status.is_some_and(|status| status.copies),
+            may_rehearse: who.may(Role::Administrator)
+                && status.is_some_and(|it| it.state == ServiceState::Started && !it.frozen && !it.copies),
             next_attempt: status.and_then(|status| status.next_attempt).map(|at| time(crate::clock::ms(at))),
             failed: status.is_some_and(|status| status.state == ServiceState::Failed),
             offers: live.and_then(|live| Some(Offers::of(live.service(name)?, live))).unwrap_or_default(),

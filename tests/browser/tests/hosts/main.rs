@@ -10,6 +10,7 @@ mod outages;
 mod story;
 mod support;
 mod survival;
+mod templates;
 mod tour;
 mod troubles;
 mod walkthrough;

@@ -1,0 +1,254 @@
+//! Each service template on hosts as `apt install` leaves them, with nothing entered but name, address and a blank
+//! disk. A real client on another machine writes, the service is rehearsed, its owner loses power, and the client reads
+//! what it wrote.
+
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use browser::chromium::Script;
+use browser::person::test;
+use browser::stage::{Stage, host_of, tell};
+use lab::cluster::SERVICE_ADDRESS;
+use lab::{LabOptions, Place, wait_for};
+
+const ADDRESS: &str = "10.77.0.120";
+const DISK: &str = "/dev/disk/by-id/virtio-data";
+const CLIENT: Place = Place::Luci;
+const SOON: Duration = Duration::from_secs(180);
+
+/// A template and its client. In the commands, `$A` is the address, `$U` and `$P` are the login, and `$V` is a value.
+struct Server {
+    template: &'static str,
+    /// The unit that the package enables and starts.
+    unit: &'static str,
+    /// Run on node2 before the template: data that must get onto the disk, with the value `old`.
+    existing: &'static str,
+    /// Runs on the client, or on the owner if it has no `$A`.
+    write: &'static str,
+    /// Prints all values.
+    read: &'static str,
+    /// A client without the password, and what the server tells it.
+    stranger: Option<(&'static str, &'static str)>,
+}
+
+const REDIS: Server = Server {
+    template: "redis",
+    unit: "redis-server",
+    existing: "redis-cli rpush rows old",
+    write: "REDISCLI_AUTH=$P redis-cli -e -h $A rpush rows $V",
+    read: "REDISCLI_AUTH=$P redis-cli -e -h $A lrange rows 0 -1",
+    stranger: Some(("redis-cli -e -h $A lrange rows 0 -1", "NOAUTH")),
+};
+
+const POSTGRESQL: Server = Server {
+    template: "postgresql",
+    unit: "postgresql",
+    existing: "runuser -u postgres -- psql template1 -c \"create table t (v text); grant all on t to public; \
+        insert into t values ('old')\"",
+    write: "PGPASSWORD=$P psql -h $A -U $U -c \"create table $V (); insert into t values ('$V')\"",
+    read: "PGCONNECT_TIMEOUT=3 PGPASSWORD=$P psql -h $A -U $U -Atc 'select v from t'",
+    stranger: Some(("psql -w -h $A -U $U -c 'select v from t'", "no password supplied")),
+};
+
+const MARIADB: Server = Server {
+    template: "mariadb",
+    unit: "mariadb",
+    existing: "mariadb -e \"create database shop_app; create table shop_app.t (v text); \
+        insert into shop_app.t values ('old')\"",
+    write: "MYSQL_PWD=$P mariadb -h $A -u $U $U -e \"insert into t values ('$V')\"",
+    read: "MYSQL_PWD=$P mariadb --connect-timeout=3 -h $A -u $U $U -BNe 'select v from t'",
+    stranger: Some(("mariadb -h $A -u $U $U -e 'select v from t'", "Access denied")),
+};
+
+/// A web server takes no uploads, so its pages are written on the owner.
+const NGINX: Server = Server {
+    template: "nginx",
+    unit: "nginx",
+    existing: "echo old >/var/www/html/rows",
+    write: "echo $V | dd of=/var/www/html/rows oflag=append conv=notrunc,fsync",
+    read: "curl -sfm 3 http://$A/rows",
+    stranger: None,
+};
+
+const APACHE: Server = Server { template: "apache", unit: "apache2", ..NGINX };
+
+const SAMBA: Server = Server {
+    template: "samba",
+    unit: "smbd",
+    existing: "",
+    write: "echo $V >/run/row && smbclient //$A/shop -U $U%$P -c \"put /run/row $V\"",
+    read: "for row in first second; do smbclient //$A/shop -U $U%$P -E -c \"get $row -\" || exit; done",
+    stranger: Some(("smbclient //$A/shop -N -c ls", "NT_STATUS_ACCESS_DENIED")),
+};
+
+/// NFSv3, because the kernel cannot export the root of these hosts, which NFSv4 needs.
+const NFS: Server = Server {
+    template: "nfs",
+    unit: "nfs-server",
+    existing: "",
+    write: "mount -o vers=3,nolock $A:/srv/shop /mnt && echo $V >>/mnt/rows && umount /mnt",
+    read: "mount -o vers=3,nolock,retry=0 $A:/srv/shop /mnt && cat /mnt/rows && umount /mnt",
+    stranger: None,
+};
+
+/// A blank loop device; detached when dropped.
+struct Disk {
+    device: String,
+    _folder: tempfile::TempDir,
+}
+
+impl Disk {
+    fn new() -> Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let script = "truncate -s 600M image && losetup --find --show image";
+        let made = Command::new("sh").args(["-c", script]).current_dir(folder.path()).output()?;
+        ensure!(made.status.success(), "no loop device: {made:?}");
+        Ok(Self { device: String::from_utf8(made.stdout)?.trim().to_owned(), _folder: folder })
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        let _ = Command::new("losetup").args(["--detach", &self.device]).status();
+    }
+}
+
+fn owner(stage: &Stage, asked: usize) -> Result<usize> {
+    let status = stage.suite.lab.sh_ok(Place::Host(asked), "clustat -x -s shop")?;
+    let group = status.split_once("name=\"service:shop\"").context("no service")?.1;
+    host_of(group.split_once(" owner=\"").and_then(|(_, rest)| rest.split('"').next()).context("no owner")?)
+}
+
+/// Waits for the task on the page, which must end with an answer.
+async fn see_answer(stage: &Stage) -> Result<()> {
+    stage.browser.wait_within(&["task-done", "task-failed"].map(test).join(", "), SOON).await?;
+    let end = stage.browser.text_at(&test("task-done")).await.unwrap_or_default();
+    ensure!(end.contains(&format!("A client got an answer from {ADDRESS}:")), "the task ended with {end:?}");
+    Ok(())
+}
+
+/// Returns the assignments of the variables in a client's commands.
+async fn create(stage: &Stage, server: &Server) -> Result<String> {
+    let window = &stage.browser;
+    window.visit(&stage.cluster_url("/add-service")).await?;
+    window.go(&test(&format!("template-{}", server.template))).await?;
+    window.fill("#name", "shop").await?;
+    window.fill("#a-ip-address", ADDRESS).await?;
+    window.fill("#a-fs-device", DISK).await?;
+    window.go(&test("submit-service")).await?;
+    if !server.existing.is_empty() && !window.read(&test("corrections")).await?.contains("from node2") {
+        window.choose("#source", "node2").await?;
+        window.go(&test("accept-review")).await?;
+    }
+    window.pictures(&format!("template-{}", server.template)).await?;
+    window.go(&test("accept-review")).await?;
+    see_answer(stage).await?;
+    window.pictures(&format!("template-{}-done", server.template)).await?;
+    if server.stranger.is_none() {
+        return Ok(format!("A={ADDRESS}"));
+    }
+    window.go(&test("task-login")).await?;
+    let (user, password) = (window.text_at("#login-user").await, window.read("#login-password").await?);
+    window.go(&test("back-to-task")).await?;
+    Ok(format!("A={ADDRESS} U={} P={password}", user.unwrap_or_default()))
+}
+
+async fn story(stage: &Stage, server: &Server) -> Result<()> {
+    let lab = &stage.suite.lab;
+    for host in 1..=lab.hosts() {
+        lab.sh_ok(Place::Host(host), &format!("systemctl enable --now {} 2>&1", server.unit))?;
+    }
+    lab.sh_ok(Place::Host(2), server.existing)?;
+    let login = create(stage, server).await?;
+    let write = |value: &str| {
+        let place = if server.write.contains("$A") { CLIENT } else { Place::Host(owner(stage, 1)?) };
+        lab.sh_ok(place, &format!("{login} V={value}; {}", server.write))
+    };
+    write("first")?;
+    stage.browser.go(&test("task-rehearse")).await?;
+    stage.browser.go(&test("confirm")).await?;
+    see_answer(stage).await?;
+    let answers = stage.browser.page_text().await.matches("a client got an answer").count();
+    ensure!(answers == lab.hosts(), "the rehearsal visited {answers} nodes");
+    let (first, next) = (owner(stage, 1)?, owner(stage, 1)? % lab.hosts() + 1);
+    lab.sh_ok(Place::Host(first), &format!("clusvcadm -r shop -m node{next}"))?;
+    write("second")?;
+    lab.power_off(next)?;
+    let read = format!("{login}; {}", server.read);
+    let rows = wait_for("the client to read", SOON, || lab.sh_ok(CLIENT, &read).ok())?;
+    let expected = if server.existing.is_empty() { "first\nsecond\n" } else { "old\nfirst\nsecond\n" };
+    ensure!(rows == expected, "the client read {rows:?}");
+    if let Some((command, refusal)) = server.stranger {
+        let said = lab.sh(CLIENT, &format!("{login}; {command} 2>&1"))?;
+        ensure!(!said.ok() && said.stdout.contains(refusal), "a client without the password got {said:?}");
+    }
+    let started_at_boot = "systemctl list-dependencies --all --plain multi-user.target | grep -E";
+    let enabled = lab.sh(Place::Host(first), &format!("{started_at_boot} ' {}(@.*)?.service'", server.unit))?.stdout;
+    // On Debian, this unit only starts the instances.
+    ensure!(enabled.replace("postgresql.service", "").trim().is_empty(), "still enabled at boot: {enabled}");
+    Ok(())
+}
+
+async fn show(server: Server, hosts: LabOptions) -> Result<()> {
+    let has_kernels = hosts.kernel.is_some();
+    let disk = if has_kernels { None } else { Some(Disk::new()?) };
+    let stage = Stage::with_service_on(hosts, Script::On, |options| {
+        options.rm = format!("<service name=\"web\"><ip address=\"{SERVICE_ADDRESS}/24\"/></service>\n");
+        options.token_ms = if has_kernels { 10_000 } else { options.token_ms };
+    });
+    tell(stage, async |stage| {
+        let lab = &stage.suite.lab;
+        for (host, disk) in (1..=lab.hosts()).filter_map(|host| Some((host, disk.as_ref()?))) {
+            let number = disk.device.trim_start_matches("/dev/loop");
+            lab.sh_ok(Place::Host(host), &format!("mkdir -p /dev/disk/by-id && mknod {DISK} b 7 {number}"))?;
+        }
+        let journals = || {
+            let of = |host| lab.sh(Place::Host(host), &format!("journalctl -n 30 -u '{}*'", server.unit));
+            (1..=lab.hosts()).filter_map(|host| Some(of(host).ok()?.stdout)).collect::<String>()
+        };
+        Box::pin(story(stage, &server)).await.with_context(journals)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn redis_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(REDIS, LabOptions::hosts(2))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn postgresql_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(POSTGRESQL, LabOptions::hosts(3))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn mariadb_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(MARIADB, LabOptions::hosts(2))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn nginx_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(NGINX, LabOptions::hosts(2))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn apache_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(APACHE, LabOptions::hosts(2))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn samba_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(SAMBA, LabOptions::hosts(2))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn nfs_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(NFS, LabOptions::hosts(2).disk("data", 200).with_kernels()?)).await
+}
