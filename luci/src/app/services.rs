@@ -105,7 +105,11 @@ fn original(document: &Document, service: &ServiceName) -> Result<ServiceSpec, A
     if service.as_str().starts_with("vm:") {
         return Err(AppError::Conflict("a virtual machine cannot be copied here; clone it with virt-clone".into()));
     }
-    Ok(spec)
+    // Positions in the tree do not count client checks. Without an address, a check uses that of its own service.
+    let (mut resources, mut checks) = super::client_checks::split(document, service)?;
+    checks.iter_mut().for_each(|check| check.attributes.retain(|key, _| key != "address"));
+    resources.extend(checks);
+    Ok(ServiceSpec { resources, ..spec })
 }
 
 type Visit<'a> = dyn FnMut(&str, &mut ResourceSpec) -> Result<(), AppError> + 'a;

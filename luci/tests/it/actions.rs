@@ -395,6 +395,60 @@ fn settings() -> Vec<Story> {
     ]
 }
 
+fn names_and_tags() -> Vec<Story> {
+    vec![
+        story(
+            of_cluster!("/services/{service}/copy"),
+            alpha!("/services/service:web/copy"),
+            alpha!("/services/*/copy"),
+            &[
+                ("name", "twin"),
+                ("resource-0-device", "/dev/vg0/twin"),
+                ("resource-0-mountpoint", "/srv/twin"),
+                ("resource-1-address", "10.0.0.77"),
+            ],
+            Check::Conf("10.0.0.77"),
+        ),
+        story(
+            of_cluster!("/services/{service}/rename"),
+            alpha!("/services/service:twin/rename"),
+            alpha!("/services/*/rename"),
+            &[("name", "trial")],
+            Check::Conf("instance=\"twin\""),
+        ),
+        story(
+            of_cluster!("/services/{service}/tags"),
+            alpha!("/services/service:trial/tags"),
+            alpha!("/services/*/tags"),
+            &[("tags", "lab")],
+            Check::Conf("tags=\"lab\""),
+        ),
+        story(
+            of_cluster!("/services-tags"),
+            alpha!("/services?tag=lab"),
+            alpha!("/services-request"),
+            &[("tag", "lab")],
+            Check::Conf("tags=\"lab,old\""),
+        )
+        .by("tags", "change")
+        .confirmed(alpha!("/services-tags"), &[("add", "old")]),
+        story(
+            of_cluster!("/services/{service}/delete"),
+            alpha!("/services/service:trial/delete"),
+            alpha!("/services/*/delete"),
+            &[],
+            Check::NoConf("10.0.0.77"),
+        ),
+        story(
+            of_cluster!("/tags"),
+            alpha!("/tags"),
+            alpha!("/tags"),
+            &[("tags", "berlin")],
+            Check::Seen("/clusters", "berlin"),
+        ),
+    ]
+}
+
 fn things() -> Vec<Story> {
     vec![
         story(
@@ -1100,6 +1154,15 @@ impl Play {
         self.tell(beta).await;
         self.task("/add-cluster", "/add-cluster", ("node5", node5.address.port(), PASSWORD), None, "task-done").await;
         assert!(self.holds(&Check::Seen("/clusters", "data-test=\"cluster-beta\""), 0).await);
+        let destroy = story(
+            of_cluster!("/destroy"),
+            "/clusters/beta/destroy",
+            "/clusters/beta/destroy",
+            &[("type-name", "beta")],
+            Check::Unseen("/clusters", "data-test=\"cluster-beta\""),
+        );
+        self.tell(destroy).await;
+        assert!(beta.change(|world| world.nodes["node5"].conf.is_none()), "beta was not destroyed");
     }
 }
 
@@ -1191,6 +1254,7 @@ async fn every_action(seat: Seat) {
     play.tell_all(operations()).await;
     play.tell_all(settings()).await;
     play.tell_all(notifications()).await;
+    play.tell_all(names_and_tags()).await;
     play.tell_all(things()).await;
     play.tell_all(draft()).await;
     let page = alpha!("/add-service");

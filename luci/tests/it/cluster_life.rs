@@ -27,7 +27,8 @@ async fn new_cluster_has_its_second_link_and_timeouts_also_after_a_node_is_corre
     browser.submit(&task, &format!("{task}/confirm"), &[]).await;
     let failed = browser.wait_for(&task, "task-failed").await;
     let place = (0..2).find(|place| failed.body.contains(&format!("name=\"node-{place}-name\""))).expect("a form");
-    let names = ["row", "name", "host", "port", "secret"].map(|name| format!("node-{place}-{name}"));
+    let mut names = vec![format!("row-{place}")];
+    names.extend(["name", "host", "port", "secret"].map(|name| format!("node-{place}-{name}")));
     let row = failed.hidden(&names[0]).expect("the row");
     let values = [row.as_str(), "node2", "127.0.0.1", ports[1].as_str(), PASSWORD];
     let corrected: Vec<(&str, &str)> = names.iter().map(String::as_str).zip(values).collect();

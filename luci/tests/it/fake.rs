@@ -1262,6 +1262,11 @@ async fn put_conf(State(server): State<Server>, Json(put): Json<PutConf>) -> Res
         for node in world.nodes.values_mut().filter(|node| node.running) {
             node.conf = Some(put.text.clone());
         }
+        let versions = shared::conf::load_view(&present).zip(shared::conf::load_view(&put.text));
+        for (old, new) in versions.iter().flat_map(|(before, after)| shared::conf::renames::between(before, after)) {
+            let known = world.services.remove(old.as_str());
+            world.services.extend(known.map(|known| (new.to_string(), known)));
+        }
         // Start new services that have autostart on.
         let services = load(&put.text).conf.map(|conf| conf.services).unwrap_or_default();
         for service in services {

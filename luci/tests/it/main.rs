@@ -63,3 +63,6 @@ mod window;
 
 #[path = "../../../ricci/tests/cli/pages.rs"]
 mod cli_pages;
+mod cluster_life;
+mod service_changes;
+mod tagged_operators;

@@ -19,6 +19,7 @@ mod file_system_check;
 mod load_balancer;
 mod pages;
 mod shells;
+mod shown_commands;
 mod sizes;
 mod story;
 mod transcript;

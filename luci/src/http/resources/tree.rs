@@ -353,7 +353,12 @@ pub(crate) async fn remove_form(
     let (spec, _) = stored(&known, &name, &place)?;
     let root = service_address(&known.cluster, name.as_str());
     let (shell, head) = frame(&app, who, &known.cluster, "services").await?;
+    let (mut rest, checks) = client_checks::split(&known.document, &name)?;
+    tree::apply(&mut rest, &TreeChange::Remove { place: place.clone(), keep_children: false })?;
+    rest.extend(checks);
+    let edit = shared::conf::Edit::SetService { name: name.clone(), attributes: [].into(), resources: Some(rest) };
     render(&RemovePage {
+        commands: known.commands_of(&[edit]),
         shell,
         head,
         heading: sentence!("Remove {resource} from {name}", resource = spec_name(&spec), name).into(),

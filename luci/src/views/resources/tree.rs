@@ -178,6 +178,8 @@ pub struct RemovePage {
     pub shared: bool,
     /// Its child resources.
     pub children: Vec<String>,
+    /// The commands that remove it with its children.
+    pub commands: Vec<String>,
     pub action: String,
     pub back: String,
     pub expected: String,

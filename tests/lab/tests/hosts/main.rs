@@ -17,6 +17,7 @@ mod overlap;
 mod policy;
 mod probes;
 mod releases;
+mod renames;
 mod restarts;
 mod script_2012;
 mod secrets;
