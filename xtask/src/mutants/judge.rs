@@ -147,8 +147,8 @@ fn tests(programs: &BTreeMap<String, PathBuf>) -> Result<Vec<Test>> {
     add("seeds", program("sim")?, &["--threads", "1", "--seeds", "100"], &[]);
     add("seeds with a member gone wrong", program("sim")?, &["--threads", "1", "--seeds", "50", "--rogue"], &[]);
     add("predictions", program("simulated")?, &only("predictions::"), &["predict.rs", "why.rs"]);
-    let tried = ["predict.rs", "survival.rs", "drill.rs", "votes.rs"];
-    add("survival", program("simulated")?, &only("survival::"), &tried);
+    let tried = &["predict.rs", "survival.rs", "drill.rs", "votes.rs"];
+    add("survival", program("simulated")?, &only("survival::"), tried);
     add("nonsense", program("simulated")?, &only("nonsense::"), &["message.rs", "law.rs", "replicated.rs"]);
     Ok(tests)
 }
