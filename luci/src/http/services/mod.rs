@@ -137,7 +137,7 @@ async fn service_page(
     Ok(ServicePage {
         head: HeadPanel::new(&known.cluster.name, &snapshot, &who),
         service: service_panel(app, &who, &known.cluster, name.as_str(), &snapshot).await?,
-        events: EventsPanel::new(&events, &incidents).with_logs(&cluster.name, &who),
+        events: EventsPanel::new(&events, &incidents).with_logs(&known.cluster.name, &who),
         tree: resource_nodes(&resources, &now),
         client_checks: known.conf.service(&name).and_then(CheckList::of),
         form,
