@@ -22,6 +22,7 @@ impl Engine {
         }
         Ok(Run {
             service: service.clone(),
+            instance: self.conf().and_then(|conf| conf.service(service)).map_or(service, Service::instance).clone(),
             resource: resource.clone(),
             operation: Operation::Stop,
             depth: 0,
