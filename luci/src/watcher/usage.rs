@@ -41,19 +41,23 @@ struct Polled {
     loads: Vec<Load>,
 }
 
+impl Polled {
+    /// The mean of five minutes that have ended, if they had samples.
+    fn advance(&mut self, now: i64) -> Option<UsagePoint> {
+        let at = std::mem::replace(&mut self.step, now / STEP_MS * STEP_MS);
+        let has_ended = at != self.step && !self.loads.is_empty();
+        has_ended.then(|| UsagePoint { at, load: Load::mean(&std::mem::take(&mut self.loads)) })
+    }
+}
+
 impl Poller {
     /// Called after every attempt to get a report. `corosync`: whether it runs; `None` if ricci did not respond.
     pub(super) async fn follow_report(&mut self, watcher: &Watcher, node: Node, corosync: Option<bool>) {
         let polled = self.nodes.entry(node.id).or_default();
-        let step = clock::now_ms() / STEP_MS * STEP_MS;
-        if step != polled.step {
-            let point = UsagePoint { at: polled.step, load: Load::mean(&polled.loads) };
-            if !polled.loads.is_empty()
-                && let Err(error) = watcher.repo.store_usage(node.id, &point).await
-            {
-                tracing::error!(error = shared::chain(&error), "cannot store the usage of a node");
-            }
-            (polled.step, polled.loads) = (step, Vec::new());
+        if let Some(point) = polled.advance(clock::now_ms())
+            && let Err(error) = watcher.repo.store_usage(node.id, &point).await
+        {
+            tracing::error!(error = shared::chain(&error), "cannot store the usage of a node");
         }
         let Some(corosync) = corosync else {
             polled.asked = None;
@@ -89,5 +93,20 @@ impl NodeSeen {
     /// The usage now; `None` if the node does not report it.
     pub fn current_usage(&self) -> Option<&NodeUsage> {
         self.usage.as_ref().filter(|_| self.silent_since.is_none())?.as_deref().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mean_is_returned_once_when_its_five_minutes_have_ended() {
+        let (mut polled, load) = (Polled::default(), |value| Load::from_values([value; 7]));
+        assert_eq!(polled.advance(7 * STEP_MS + 1), None);
+        polled.loads.extend([load(100), load(300)]);
+        assert_eq!(polled.advance(8 * STEP_MS - 1), None);
+        assert_eq!(polled.advance(8 * STEP_MS), Some(UsagePoint { at: 7 * STEP_MS, load: load(200) }));
+        assert_eq!(polled.advance(9 * STEP_MS), None);
     }
 }

@@ -105,7 +105,12 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         let saved = lab.sh_ok(Place::Host(2), "cd /root && clustat --bundle --since 1h")?;
         expect_all(&unpack(lab, 2, &format!("/root/{}", saved.trim()))?, &everything)?;
 
-        // Without the cluster, and without one ricci.
+        // Without the cluster, and without one ricci. The unit has logged more than a bundle holds.
+        let flood =
+            "head -c 4000000 /dev/urandom | base64 -w 4000 >> /etc/talker.txt; echo 'last word' >> /etc/talker.txt";
+        lab.sh_ok(Place::Host(owner), flood)?;
+        let logged = async || lab.sh_ok(Place::Host(owner), "journalctl -u talker -n 1 | grep 'last word'").ok();
+        until("the last line in the journal", SOON, logged).await?;
         let (asker, silent) = (owner % 3 + 1, (owner + 1) % 3 + 1);
         for host in [asker, silent, owner] {
             lab.sh_ok(Place::Host(host), "systemctl stop rgmanager corosync")?;
@@ -114,8 +119,16 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         let ended = lab.sh(Place::Host(asker), "cd /root && clustat --bundle down.tar.gz")?;
         ensure!(ended.code == 1 && ended.stderr.contains(&format!("node{silent}: cannot reach ricci")), "{ended:?}");
         let conf = format!("nodes/{name}/cluster.conf");
-        let wanted = [conf.as_str(), "talker: later (secret) password=(secret)", "\"code\": \"not-running\""];
-        expect_all(&unpack(lab, asker, "/root/down.tar.gz")?, &wanted)
+        let early = format!("{name} corosync: ");
+        let wanted =
+            [conf.as_str(), "talker: last word", "services and the kernel before", "\"code\": \"not-running\""];
+        let text = unpack(lab, asker, "/root/down.tar.gz")?;
+        let cut = text.find("talker: ").context("no line of the unit")?;
+        ensure!(
+            !text.contains("talker: connects") && text[..cut].contains(&early),
+            "the oldest lines are not corosync's"
+        );
+        expect_all(&text, &wanted)
     })
     .await
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use management::bundle::{BundleFile, BundlePart};
-use management::logs::{LINES_MAX, LogQuery};
+use management::logs::{LINES_MAX, LogQuery, Selection};
 use management::masking::Mask;
 use management::period::{Period, time_text};
 use node::corosync::{Value, query};
@@ -17,8 +17,8 @@ use crate::client::Client;
 use crate::clustat::diagnosis::{LIMIT, Places, examine, within};
 use crate::logs::{self, Local};
 
-/// ricci closes the connection of another node after 45 s.
-const JOURNAL_LIMIT: Duration = Duration::from_secs(20);
+/// For each of two reads. ricci responds within 40 s.
+const JOURNAL_LIMIT: Duration = Duration::from_secs(15);
 
 type Collected = Result<String, String>;
 
@@ -57,7 +57,23 @@ pub async fn collect(places: &Places, period: Period) -> BundlePart {
         Ok(log) => part.log = log,
         Err(error) => part.missing.push(format!("journal: {}", shared::chain(&error))),
     }
+    add_older_lines(&mut part, period, mask).await;
     part
+}
+
+/// A service that logs a lot must not displace the lines of the cluster software, so these have a limit of their own.
+async fn add_older_lines(part: &mut BundlePart, period: Period, mask: &Mask) {
+    let Some(older_us) = part.log.older_us else { return };
+    let query =
+        LogQuery { period: Period { until_us: Some(older_us), ..period }, lines: LINES_MAX, ..LogQuery::default() };
+    if let Ok(older) = logs::read(Selection::of_daemons(&query, mask.clone()), JOURNAL_LIMIT).await {
+        part.missing.push(format!(
+            "journal: the lines of services and the kernel before {} exceed the limit",
+            time_text(older_us)
+        ));
+        part.log.entries.extend(older.entries);
+        part.log.older_us = older.older_us;
+    }
 }
 
 fn add(part: &mut BundlePart, name: &str, collected: Collected, mask: &Mask) {
