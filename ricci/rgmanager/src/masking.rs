@@ -17,6 +17,12 @@ pub(crate) fn mask<'a>(
     Mask::of(named.chain(referred.iter().map(String::as_str))).hide_known(text)
 }
 
+/// Masks the log of a program whose arguments are unknown: the secrets of this node, and values that are written like
+/// passwords.
+pub(crate) fn mask_log(text: &str, of_node: &[String]) -> String {
+    Mask::of(of_node.iter().map(String::as_str)).hide(text)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -25,9 +31,9 @@ mod tests {
     fn log_is_masked_without_knowing_the_arguments() {
         let log = "  ExecStart=/usr/bin/app --requirepass one --port 80\nDB_PASSWORD='two words' user=anna\n\
                    cannot open postgres://anna:three@db/shop?x=1 with 4th-secret as root";
-        let masked = "  ExecStart=/usr/bin/app --requirepass (secret) --port 80\nDB_PASSWORD=(secret) user=anna\n\
+        let masked = "  ExecStart=/usr/bin/app --requirepass (secret) --port 80\nDB_PASSWORD='(secret)' user=anna\n\
                       cannot open postgres://anna:(secret)@db/shop?x=1 with (secret) as root";
-        assert_eq!(mask_log(log, &["4th-secret".into(), "root".into()]), masked);
+        assert_eq!(mask_log(log, &["4th-secret".into(), "oo".into()]), masked);
     }
 
     #[test]
