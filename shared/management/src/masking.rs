@@ -126,7 +126,8 @@ fn after_label<'a>(name: &str, rest: &'a str) -> Option<&'a str> {
     if matches!(name, "Bearer" | "PASSWORD") && rest.starts_with(' ') {
         return Some(rest.trim_start_matches(' '));
     }
-    if !is_secret(&name.trim_start_matches('-').replace('-', "_")) {
+    // Redis has its own name for a password.
+    if name != "--requirepass" && !is_secret(&name.trim_start_matches('-').replace('-', "_")) {
         return None;
     }
     if let Some(value) = rest.strip_prefix('=') {

@@ -248,7 +248,9 @@ async fn go_through(all: &Observers<'_>, trouble: Trouble, disk: Option<&Disk>) 
     let agreed = async {
         let summary = all.agree(third, Some(&words), served, left()).await?;
         let shown = struck.elapsed();
-        let is_it = |message: &str| message.contains(&summary) || (!served && message.contains(": web is down"));
+        let is_outage = |message: &str| [": web is down", ": web was down"].iter().any(|words| message.contains(words));
+        let is_new = |message: &str| !message.contains("solved: ");
+        let is_it = |message: &str| is_new(message) && (message.contains(&summary) || (!served && is_outage(message)));
         all.message(earlier, left(), is_it).await?;
         eprintln!("{trouble:?}: shown after {shown:.1?}, notified after {:.1?}: {summary}", struck.elapsed());
         anyhow::Ok(())
