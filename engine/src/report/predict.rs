@@ -388,8 +388,7 @@ fn changes(before: &Joined, after: &Replicated, conf: &Conf) -> Vec<PredictedCha
             None => Some(change((ServiceState::Uninitialized, None), Reason::Removed)),
         }
     });
-    let is_known =
-        |name: &shared::ids::ServiceName| old.contains_key(name) || after.renamed.values().any(|new| new == name);
+    let is_known = |name: &ServiceName| old.contains_key(name) || after.renamed.values().any(|new| new == name);
     let added = after.services.iter().filter(|&(name, _)| !is_known(name)).map(|(name, record)| {
         let from = (ServiceState::Uninitialized, None);
         PredictedChange { service: name.clone(), from, to: shown(conf, record), reason: record.reason.clone() }

@@ -60,9 +60,7 @@ fn title(task: &Task, cluster: Option<&str>) -> Text {
         TaskKind::AddNode => sentence!("Adding a node to {cluster}", cluster).into(),
         TaskKind::PairNode => sentence!("Pairing a node of {cluster}", cluster).into(),
         TaskKind::DestroyCluster => match app::tasks::input(task) {
-            Ok(app::tasks::Input::DestroyCluster { name, .. }) => {
-                sentence!("Destroying {cluster}", cluster = name).into()
-            }
+            Ok(Input::DestroyCluster { name, .. }) => sentence!("Destroying {cluster}", cluster = name).into(),
             _ => sentence!("Destroying {cluster}", cluster).into(),
         },
         TaskKind::DeleteNode => sentence!("Deleting a node from {cluster}", cluster).into(),
@@ -259,7 +257,7 @@ fn outcome(steps: &[Step]) -> Text {
 
 fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> NodeProgress {
     let destroyed = match app::tasks::input(task) {
-        Ok(app::tasks::Input::DestroyCluster { nodes, .. }) => nodes.into_iter().find(|(known, _)| *known == row),
+        Ok(Input::DestroyCluster { nodes, .. }) => nodes.into_iter().find(|(known, _)| *known == row),
         _ => None,
     };
     let node = nodes.iter().find(|node| node.id == row && destroyed.is_none());

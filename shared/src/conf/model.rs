@@ -260,8 +260,8 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<ServiceName>,
     /// `tags`; the cluster does not use them.
-    #[serde(default, skip_serializing_if = "std::collections::BTreeSet::is_empty")]
-    pub tags: std::collections::BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub tags: BTreeSet<String>,
     pub domain: Option<DomainName>,
     pub autostart: bool,
     /// 0 = not exclusive; ≥ 1 = exclusive, the number being a priority in central mode.
@@ -365,7 +365,7 @@ impl Service {
         Self {
             name,
             instance: None,
-            tags: std::collections::BTreeSet::new(),
+            tags: BTreeSet::new(),
             domain: None,
             autostart: true,
             exclusive: 0,
