@@ -331,6 +331,8 @@ pub struct SettingsPage {
     pub quorum: Option<QuorumCard>,
     pub detection: Option<Detection>,
     pub sections: Vec<SectionForm>,
+    /// The section that is unfolded: the one that was sent, or the first.
+    pub open: &'static str,
     pub base: String,
     pub errors: FormErrors,
 }

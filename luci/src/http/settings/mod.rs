@@ -82,6 +82,9 @@ async fn page(
     let known = known(app, &who, &cluster.name).await?;
     let (address, title) = room.words();
     let mut sections = room.sections(&known);
+    let was_sent =
+        |section: &&SectionForm| sent.as_ref().is_some_and(|(fields, _)| section.id == fields.text("section"));
+    let open = sections.iter().find(was_sent).or(sections.first()).map_or("", |section| section.id);
     let errors = match sent {
         None => FormErrors::default(),
         Some((fields, errors)) => {
@@ -100,6 +103,7 @@ async fn page(
         quorum: (room == Room::Quorum).then(|| QuorumCard::new(&known.conf)),
         detection: (room == Room::Network).then(|| detection(&known.conf, &snapshot(app, &known.cluster))),
         sections,
+        open,
         base: known.base(),
         cluster: known.cluster.name,
         errors,
