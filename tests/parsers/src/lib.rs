@@ -35,7 +35,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 13] = [
+pub const PARSERS: [Parser; 14] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
