@@ -1144,14 +1144,14 @@ impl Play {
         );
         self.tell(remove).await;
         // The cluster is removed from luci but still exists on the nodes.
-        let beta = story(
+        let remove = story(
             of_cluster!("/remove"),
             "/clusters/beta/remove",
             "/clusters/beta/remove",
             &[("type-name", "beta")],
             Check::Unseen("/clusters", "data-test=\"cluster-beta\""),
         );
-        self.tell(beta).await;
+        self.tell(remove).await;
         self.task("/add-cluster", "/add-cluster", ("node5", node5.address.port(), PASSWORD), None, "task-done").await;
         assert!(self.holds(&Check::Seen("/clusters", "data-test=\"cluster-beta\""), 0).await);
         let destroy = story(
