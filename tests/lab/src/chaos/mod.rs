@@ -9,7 +9,7 @@ mod surroundings;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail};
 
@@ -22,6 +22,8 @@ const HOSTS: usize = 3;
 const FORMING: Duration = Duration::from_secs(120);
 /// All services must recover within this time after the last repair.
 const RECOVERED: Duration = Duration::from_secs(60);
+/// A fault that ends after the token has timed out still costs the node its membership, and its fencing takes until then.
+const FENCED_AFTER_REPAIR: Duration = Duration::from_secs(10);
 /// Faults of a round are at most this far apart, and the repair comes at most this long after them.
 const PAUSE_MS: u64 = 6000;
 
@@ -102,11 +104,13 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
     let mut surroundings = Surroundings::new(&cluster.lab, dns)?;
     let mut chance = Chance { seed, drawn: 0 };
     let mut report = Report::default();
+    let mut suspect_until: BTreeMap<usize, SystemTime> = BTreeMap::new();
     while began.elapsed() < time {
         report.rounds += 1;
         let fenced_before = cluster.fencings()?.len();
         let (story, faulty) = round(&cluster, &mut surroundings, &mut chance, &mut report)?;
         let repaired = Instant::now();
+        suspect_until.extend(faulty.iter().map(|host| (*host, SystemTime::now() + FENCED_AFTER_REPAIR)));
         let recovered = running(&cluster, &watches, RECOVERED);
         let took = repaired.elapsed().as_secs_f64();
         report.recoveries.push(took);
@@ -115,7 +119,13 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
         let mut wrong: Vec<_> =
             twice.map(|(_, watch)| format!("{}: {:?}", watch.holding(), watch.overlaps())).collect();
         let fenced = cluster.fencings()?.split_off(fenced_before).into_iter();
-        let healthy = fenced.filter(|line| !faulty.iter().any(|host| line.contains(&host_name(*host))));
+        let had_fault = |line: &str| {
+            suspect_until.iter().any(|(host, until)| {
+                line.contains(&host_name(*host))
+                    && (faulty.contains(host) || time_of(line).is_some_and(|at| at < *until))
+            })
+        };
+        let healthy = fenced.filter(|line| !had_fault(line));
         wrong.extend(healthy.map(|line| format!("a healthy node was fenced: {line}")));
         if !wrong.is_empty() || recovered.is_err() {
             let logs: String = (1..=HOSTS).map(|host| format!("{}:\n{}", host_name(host), cluster.log(host))).collect();
@@ -128,6 +138,11 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
         }
     }
     Ok(report)
+}
+
+/// The time at the start of a line of the lab's events.
+fn time_of(line: &str) -> Option<SystemTime> {
+    Some(UNIX_EPOCH + Duration::try_from_secs_f64(line.split(' ').next()?.parse().ok()?).ok()?)
 }
 
 /// One to three faults, then everything is repaired. Returns what happened, and the hosts that had a fault.
