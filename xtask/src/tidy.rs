@@ -21,7 +21,7 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
     ("journal", &[], &["tokio", "axum", "sqlx", "reqwest"]),
     ("release", &[], &[]),
     ("node", &["shared", "journal", "management", "pinning"], &["axum", "sqlx", "askama"]),
-    ("rgmanager", &["shared", "engine", "node"], &["axum", "sqlx", "askama", "reqwest"]),
+    ("rgmanager", &["shared", "pinning", "engine", "node"], &["axum", "sqlx", "askama", "reqwest"]),
     (
         "commands",
         &["shared", "imports", "management", "pinning", "release", "engine", "node", "rgmanager"],

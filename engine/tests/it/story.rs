@@ -980,3 +980,22 @@ fn a_partial_service_shows_what_failed() {
     assert!(shown.partial);
     assert_eq!(shown.failure.expect("a part of it failed").resource.as_str(), "apache:www");
 }
+
+#[test]
+fn failed_client_check_restarts_only_a_service_of_this_node_that_is_not_frozen() {
+    let mut bus = Bus::boot(3);
+    let service = ServiceName::from("service:web");
+    let restarts_after_failure = |bus: &mut Bus, node: u32| {
+        let (check, cause) = ("clientcheck:http".into(), "no answer".to_owned());
+        bus.queue.push_back((NodeId(node), Event::ClientCheckFailed { service: service.clone(), check, cause }));
+        bus.settle();
+        bus.wait_ms(5_000);
+        assert_eq!(bus.service(3), (ServiceState::Started, Some(NodeId(1))));
+        bus.engines[&NodeId(3)].status(bus.now).services[0].restarts
+    };
+    assert_eq!(restarts_after_failure(&mut bus, 2), 0);
+    bus.request(1, Command::Freeze { service: service.clone() });
+    assert_eq!(restarts_after_failure(&mut bus, 1), 0);
+    bus.request(1, Command::Unfreeze { service: service.clone() });
+    assert_eq!(restarts_after_failure(&mut bus, 1), 1);
+}

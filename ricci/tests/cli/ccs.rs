@@ -232,6 +232,18 @@ fn failover_domains_are_made_filled_and_listed() {
 }
 
 #[test]
+fn client_check_is_added_like_a_resource() {
+    let desk = three_nodes();
+    desk.silent("--addservice web");
+    desk.silent("--addsubservice web ip address=10.0.0.10");
+    desk.refused("--addsubservice web clientcheck type=tcp", 1, "nothing was changed: ");
+    desk.silent("--addsubservice web clientcheck type=http path=/health");
+    assert!(desk.ccs("--lsservices").out.contains("\n  clientcheck: type=http, path=/health\n"));
+    desk.silent("--rmsubservice web clientcheck[0]");
+    assert!(!desk.ccs("--lsservices").out.contains("clientcheck"));
+}
+
+#[test]
 fn services_are_trees_addressed_by_type_and_number() {
     let desk = three_nodes();
     desk.silent("--addresource ip address=10.0.0.10");

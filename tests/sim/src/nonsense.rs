@@ -226,6 +226,7 @@ impl<'a> Talk<'a> {
             fence(1),
             fence(u32::MAX),
             Event::Noticed { service: nobodys, resource: resource.clone(), evidence: evidence.clone() },
+            Event::ClientCheckFailed { service: service.clone(), check: resource.clone(), cause: String::new() },
             Event::Noticed { service, resource, evidence },
             Event::ConfStored { version: ConfVersion(99), digest: ConfDigest("0".into()), stored: Ok(()) },
             offer(""),

@@ -21,7 +21,7 @@ use shared::conf::model::Service;
 use shared::ids::{BootId, NodeId, ServiceName};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 
 use self::agents::Agents;

@@ -112,7 +112,13 @@ impl Services<'_> {
                     found("copy-failed", problem).advise(sentence!("Correct that. The node then retries by itself.")),
                 );
             }
-            ServiceState::Started | ServiceState::Migrating => return None,
+            ServiceState::Started => {
+                let check = status.checks.iter().find(|check| check.state.is_failed())?;
+                let (summary, advice) = crate::health::client_check_advice(service, status.owner.as_ref()?, check);
+                let problem = sentence!("{why} ({failure})", why = summary, failure = check.cause.as_ref()?);
+                return Some(found("client-check-fails", problem).advise(advice));
+            }
+            ServiceState::Migrating => return None,
             _ => {}
         }
         let stuck =

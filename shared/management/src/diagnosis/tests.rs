@@ -214,3 +214,15 @@ fn absent_node_is_no_cause_of_a_service_that_runs() {
     assert_eq!(first(&facts).code, "node-off");
     assert_eq!(diagnose(&facts, Some(&ServiceName::parse("web"))).causes, []);
 }
+
+#[test]
+fn service_that_fails_a_client_check_has_a_cause() {
+    let mut facts = seen_by(2, [1, 2, 3].map(|node| machine(node, &[1, 2, 3])));
+    let check = serde_json::json!({
+        "name": "http", "kind": "http", "target": "10.0.0.9:80", "state": "owner-only", "cause": {"text": "timeout"},
+    });
+    facts.local.status.as_mut().unwrap().services[0].checks.push(serde_json::from_value(check).unwrap());
+    let cause = first(&facts);
+    assert_eq!(cause.problem.as_str(), "web answers only on node1, not to other nodes (timeout)");
+    assert!(cause.advice.starts_with("Check that the firewall of node1"), "{cause:?}");
+}

@@ -1,7 +1,9 @@
 //! Problems of services that run, but fail a client check.
 
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
-use shared::status::{ClientCheckState, ClusterStatus, Reaction, ServiceStatus};
+use shared::sentence::Sentence;
+use shared::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, Reaction, ServiceStatus};
 
 use super::problem::{Kind, Problem, Severity};
 
@@ -13,8 +15,25 @@ pub(super) fn problems(status: &ClusterStatus) -> impl Iterator<Item = Problem> 
 fn problem(service: &ServiceStatus) -> Option<Problem> {
     let failed = || service.checks.iter().filter(|check| check.state.is_failed());
     let check = failed().find(|check| check.reaction == Some(Reaction::Recover)).or_else(|| failed().next())?;
-    let (name, node, target) = (service.name.bare(), service.owner.as_ref()?, &check.target);
-    let (summary, advice) = match check.state {
+    let node = service.owner.as_ref()?;
+    let (summary, advice) = advice(&service.name, node, check);
+    Some(Problem {
+        // An administrator who has frozen a service may have stopped its server on purpose.
+        severity: if service.frozen { Severity::Warning } else { Severity::Error },
+        nodes: vec![node.clone()],
+        services: vec![service.name.clone()],
+        cause: check.cause.clone(),
+        since: check.since,
+        next: check.reaction.map(|reaction| reaction.sentence().into()),
+        advice: (check.reaction != Some(Reaction::Recover)).then(|| advice.into()),
+        ..Problem::new(Kind::ClientCheck, service.name.as_str(), summary)
+    })
+}
+
+/// What is wrong with a service that fails a check on its owner `node`, and what to do.
+pub(crate) fn advice(service: &ServiceName, node: &NodeName, check: &ClientCheckStatus) -> (Sentence, Sentence) {
+    let (name, target) = (service.bare(), &check.target);
+    match check.state {
         ClientCheckState::OwnerOnly => (
             sentence!("{name} answers only on {node}, not to other nodes", name, node),
             sentence!("Check that the firewall of {node} and the network allow connections to {target}.", node, target),
@@ -31,16 +50,5 @@ fn problem(service: &ServiceStatus) -> Option<Problem> {
             sentence!("{name} does not answer clients", name),
             sentence!("Check that the server on {node} runs and listens on {target}.", node, target),
         ),
-    };
-    Some(Problem {
-        // An administrator who has frozen a service may have stopped its server on purpose.
-        severity: if service.frozen { Severity::Warning } else { Severity::Error },
-        nodes: vec![node.clone()],
-        services: vec![service.name.clone()],
-        cause: check.cause.clone(),
-        since: check.since,
-        next: check.reaction.map(|reaction| reaction.sentence().into()),
-        advice: (check.reaction != Some(Reaction::Recover)).then(|| advice.into()),
-        ..Problem::new(Kind::ClientCheck, service.name.as_str(), summary)
-    })
+    }
 }

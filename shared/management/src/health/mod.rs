@@ -15,6 +15,7 @@ use shared::sentence::{Sentence, Text};
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 
+pub(crate) use client_checks::advice as client_check_advice;
 pub use latent::{FailingChannel, Records, UnprovenMethod};
 pub use nodes::telling_line;
 pub use problem::{Acceptance, Kind, Problem, Remedy, Severity};
