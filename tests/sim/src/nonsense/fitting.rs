@@ -256,7 +256,7 @@ impl Fitting<'_> {
                 incarnation: self.incarnation_of(from),
                 boot: BootId::default(),
                 protocol: engine::PROTOCOL,
-                instances: std::collections::BTreeMap::new(),
+                instances: BTreeMap::new(),
                 withheld_conf: None,
                 state: if flaw == 1 { Some(self.state_tag(from)) } else { None },
                 claims: BTreeMap::new(),

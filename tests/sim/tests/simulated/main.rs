@@ -5,6 +5,7 @@ mod cpg_traces;
 mod exhaustive;
 mod nonsense;
 mod predictions;
+mod renames;
 mod scenarios;
 mod seeds;
 mod sharing;
