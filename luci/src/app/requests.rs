@@ -138,6 +138,12 @@ impl App {
 
     /// Offers the request to the members until one accepts or rejects it; returns that member.
     async fn offer(&self, request: &StoredRequest) -> Result<Option<NodeName>, AppError> {
+        // After a long stop of luci, a node must not lose its power unexpectedly.
+        if matches!(request.command, Command::Fence { .. }) && clock::now_ms() - request.at > OFFER_MS {
+            let text = "luci was stopped before a member confirmed the request; it is not sent again";
+            self.end(request, RequestState::Lost, &text.into()).await?;
+            return Ok(None);
+        }
         let body = Request {
             id: request.id.clone(),
             command: request.command.clone(),

@@ -224,3 +224,14 @@ async fn drill_that_luci_finds_after_a_restart_causes_no_late_failure() {
     luci.browser_with(&browser).wait_for(&report, "luci was interrupted before it caused the failure").await;
     assert_eq!(fake.change(|world| world.facts.len()), facts);
 }
+
+#[tokio::test]
+async fn fence_request_that_luci_could_not_send_expires_while_luci_is_stopped() {
+    let (luci, fake, mut browser) = cluster().await;
+    fake.change(|world| world.hold = Some(Hold { call: "POST /v1/requests", after: false, reached: false }));
+    let report = start(&mut browser, "node", "node1").await;
+    until(&fake, |world| world.hold.as_ref().is_some_and(|hold| hold.reached)).await;
+    luci.execute("UPDATE requests SET at = at - 3600000").await.expect("requests");
+    let luci = luci.restart().await;
+    luci.browser_with(&browser).wait_for(&report, "it is not sent again").await;
+}

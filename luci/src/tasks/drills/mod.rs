@@ -181,9 +181,14 @@ impl Run<'_> {
     }
 
     async fn observe(&mut self) -> Result<Text, Stop> {
-        if let Some(request) = self.app.repo.request(&self.request_id("fence")).await?
-            && request.state == RequestState::Refused
-        {
+        let id = &self.request_id("fence");
+        let is_answered = |_: Snapshot| async move {
+            let request = self.app.repo.request(id).await?;
+            Ok(request.as_ref().is_none_or(|it| it.state != RequestState::Sending).then_some(request))
+        };
+        let request = self.until(RECOVERY_WAIT, is_answered).await?.flatten();
+        // A request that no member has accepted causes no failure.
+        if let Some(request) = request.filter(|request| request.member.is_none() && request.ended_at.is_some()) {
             return Err(fail(request.text.unwrap_or_default()));
         }
         let recovered = self.course(RECOVERY_WAIT, |course| course.is_recovered).await?;
