@@ -181,9 +181,9 @@ impl Run<'_> {
     }
 
     async fn observe(&mut self) -> Result<Text, Stop> {
-        let id = &self.request_id("fence");
+        let (app, id) = (self.app, &self.request_id("fence"));
         let is_answered = |_: Snapshot| async move {
-            let request = self.app.repo.request(id).await?;
+            let request = app.repo.request(id).await?;
             Ok(request.as_ref().is_none_or(|it| it.state != RequestState::Sending).then_some(request))
         };
         let request = self.until(RECOVERY_WAIT, is_answered).await?.flatten();
