@@ -110,6 +110,8 @@ pub struct VersionPage {
     pub to: VersionLine,
     pub words: Vec<Text>,
     pub rows: Vec<DiffRow>,
+    /// The `ccs` commands that restore the version.
+    pub commands: Vec<String>,
     pub text: Option<String>,
     /// Which nodes have stored and activated the version.
     pub rollout: super::drafts::RolloutPanel,

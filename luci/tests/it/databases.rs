@@ -587,7 +587,29 @@ async fn exercise(repo: &Repo) -> Vec<String> {
     work(repo, out, cluster, node).await;
     devices(repo, out, cluster, node).await;
     drills(repo, out, cluster).await;
+    tags_and_renames(repo, out, bob, cluster).await;
     transcript.lines
+}
+
+async fn tags_and_renames(repo: &Repo, out: &mut Transcript, bob: UserId, cluster: ClusterId) {
+    let grants = BTreeMap::from([(cluster, BTreeSet::from(["shop".to_owned(), "生产".to_owned()]))]);
+    said!(out, repo.set_tag_grants(bob, &grants));
+    assert_eq!(said!(out, repo.tag_grants_of(bob)), grants);
+    said!(out, repo.tag_grants());
+    said!(out, repo.set_cluster_tags(cluster, "berlin,prod"));
+
+    let progress = Some(r#"{"down":["service:web","service:web2"]}"#.to_owned());
+    let changes = luci::repo::incidents::IncidentChanges { progress, gone: vec![], put: vec![], events: vec![] };
+    said!(out, repo.change_incidents(cluster, &changes));
+    assert_eq!(said!(out, repo.named_by(cluster)), None);
+    said!(out, repo.rename_services(cluster, &[("service:web".into(), "service:www".into())], &"abc".into()));
+    assert_eq!(said!(out, repo.named_by(cluster)), Some("abc".into()));
+    assert_eq!(said!(out, repo.incident_progress(cluster)), r#"{"down":["service:www","service:web2"]}"#);
+    assert!(said!(out, repo.downtimes(cluster, 0)).iter().all(|downtime| downtime.service != "service:web"));
+
+    let doomed = repo.add_cluster("doomed", ClusterState::Managed).await.expect("answer").expect("cluster");
+    said!(out, repo.remove_destroyed_cluster(doomed, "no such task"));
+    assert!(said!(out, repo.cluster(doomed)).is_none());
 }
 
 #[tokio::test]

@@ -174,7 +174,7 @@ fn ccs_commands_make_each_change_and_undo_it() {
 
 #[test]
 fn ccs_commands_show_no_password() {
-    let after = BEFORE.replace("secret:apc", "hunter2");
+    let after = BEFORE.replace("secret:apc", "hunter2").replace(r#"login="apc""#, r#"options="--password='hunter2'""#);
     let script = of_change(&Document::parse(BEFORE).0, &Document::parse(&after).0).join("\n");
     assert!(script.contains("passwd=") && !script.contains("hunter2"), "{script}");
 }

@@ -367,7 +367,8 @@ impl App {
         let stops = delta.services.iter().any(|service| {
             let other_domain = service.attributes.iter().any(|attribute| attribute.name == "domain");
             let stops = service.change == ServiceChange::Removed || !service.tree.stop.is_empty();
-            (stops || other_domain) && runs(&service.name)
+            let before = next.service(&service.name).and_then(|renamed| now.service_by_instance(renamed.instance()));
+            (stops || other_domain) && runs(before.map_or(&service.name, |before| &before.name))
         });
         let moves = now
             .services

@@ -133,7 +133,11 @@ pub(crate) async fn rehearse_form(
     }
     let (heading, back) = (Text::from(sentence!("Rehearse {name}", name)), service_address(&cluster, service.as_str()));
     render(&ConfirmPage {
-        commands: Vec::new(),
+        commands: nodes
+            .iter()
+            .map(|node| shared::status::Command::Relocate { service: service.clone(), to: Some(node.clone()) })
+            .map(|command| management::commands::of_request(&command))
+            .collect(),
         shell: shell(&app, who, &heading, "clusters").await?,
         button: heading.clone(),
         heading,

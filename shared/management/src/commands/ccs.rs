@@ -56,7 +56,8 @@ impl Steps<'_> {
     fn push(&mut self, words: &[&str], attributes: &[(String, String)]) {
         let pairs = attributes.iter().map(|(name, value)| match value.as_str() {
             "" => format!("{name}="),
-            value => format!("{name}={}", secret::shown(name, value)),
+            // A value can contain a secret of its own: `--password="…"`.
+            value => format!("{name}={}", secret::mask_text(secret::shown(name, value))),
         });
         self.steps.push(words.iter().map(|word| (*word).to_owned()).chain(pairs).collect());
     }
