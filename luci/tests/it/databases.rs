@@ -22,6 +22,7 @@ use luci::repo::clusters::{ClusterState, StoredStatus};
 use luci::repo::drafts::{Step as DraftStep, StepContent};
 use luci::repo::events::{EventFilter, Told};
 use luci::repo::fence_tests::{ProofCard, ProofVerdict, Rung, RungResult, RungVerdict};
+use luci::repo::incidents::{IncidentChanges, StoredIncident};
 use luci::repo::nodes::NewNode;
 use luci::repo::notifications::{NewNotice, NoticeKind, PlannedWork, Severity, Target, Webhook};
 use luci::repo::once::StoredAnswer;
@@ -335,6 +336,34 @@ async fn availability(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
     assert_eq!(said!(out, repo.followed(cluster)), [followed(21)]);
 }
 
+async fn incidents(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
+    let row = |id, until_at, settled, data: &str| StoredIncident {
+        id,
+        last_event: id + 2,
+        until_at,
+        settled,
+        data: data.into(),
+    };
+    let put = vec![row(1, 50, true, "first"), row(4, 70, false, "second"), row(7, i64::MAX, false, "third")];
+    let mut events = said!(out, repo.events_after(cluster, 0, 1));
+    events[0].kind = "clients-served".into();
+    let newest = said!(out, repo.last_event(cluster));
+    said!(out, repo.change_incidents(cluster, &IncidentChanges { put, events, ..IncidentChanges::default() }));
+    assert_eq!(repo.events_after(cluster, newest, 9).await.expect("events")[0].kind, "clients-served");
+    // A settled incident is neither changed nor removed.
+    let put = vec![row(1, 60, false, "other"), row(7, 90, false, "over")];
+    said!(
+        out,
+        repo.change_incidents(cluster, &IncidentChanges { put, gone: vec![1, 4], ..IncidentChanges::default() })
+    );
+    assert_eq!(said!(out, repo.unsettled_incidents(cluster)), [row(7, 90, false, "over")]);
+    assert_eq!(said!(out, repo.incidents_since(cluster, 50, 9)), ["over", "first"]);
+    assert_eq!(said!(out, repo.incidents_since(cluster, 51, 9)), ["over"]);
+    assert_eq!(said!(out, repo.incidents_around(cluster, &[3, 5, 10])), ["first"]);
+    said!(out, repo.remove_older(cluster, 100));
+    assert_eq!(said!(out, repo.incidents_since(cluster, 0, 9)), ["over"]);
+}
+
 async fn notifications(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
     let target = Target::Webhook(Webhook { url: "https://hook".into(), ..Webhook::default() });
     let add = async |id, name, cluster| repo.set_channel(id, name, &target, cluster, Severity::Error).await;
@@ -587,6 +616,7 @@ async fn exercise(repo: &Repo) -> Vec<String> {
     work(repo, out, cluster, node).await;
     devices(repo, out, cluster, node).await;
     drills(repo, out, cluster).await;
+    incidents(repo, out, cluster).await;
     tags_and_renames(repo, out, bob, cluster).await;
     transcript.lines
 }
@@ -599,7 +629,7 @@ async fn tags_and_renames(repo: &Repo, out: &mut Transcript, bob: UserId, cluste
     said!(out, repo.set_cluster_tags(cluster, "berlin,prod"));
 
     let progress = Some(r#"{"down":["service:web","service:web2"]}"#.to_owned());
-    let changes = luci::repo::incidents::IncidentChanges { progress, gone: vec![], put: vec![], events: vec![] };
+    let changes = IncidentChanges { progress, gone: vec![], put: vec![], events: vec![] };
     said!(out, repo.change_incidents(cluster, &changes));
     assert_eq!(said!(out, repo.named_by(cluster)), None);
     said!(out, repo.rename_services(cluster, &[("service:web".into(), "service:www".into())], &"abc".into()));
