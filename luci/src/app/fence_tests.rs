@@ -220,6 +220,10 @@ impl App {
         if configured.is_none_or(|configured| configured.methods.is_empty()) {
             return Err(AppError::Conflict(sentence!("{name} has no fence method; add one first", name).into()));
         }
+        // A second node would go down.
+        if power && self.open_maintenance(cluster).await?.is_some() {
+            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
+        }
         let snapshot = self.watchers.snapshot(cluster.id);
         let live = snapshot.as_ref().and_then(|snapshot| snapshot.live());
         let nodes = self.repo.nodes_of(cluster.id).await?;

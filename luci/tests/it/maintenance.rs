@@ -102,6 +102,8 @@ async fn stopped_maintenance_returns_its_node_and_leaves_the_others_alone() {
     let task = format!("/tasks/{}", begun["id"].as_str().expect("id"));
     until(&fake, |world| world.boots.contains_key("node1")).await;
     assert_eq!(script.get(API).await["task"], begun["id"]);
+    let fence = "/api/v1/clusters/alpha/nodes/node2/fencing/tests";
+    assert_eq!(script.ask("POST", fence, json!({"power_cycle": true})).await.0, StatusCode::CONFLICT);
     assert_eq!(script.ask("POST", API, json!({"reboot": true})).await.0, StatusCode::CONFLICT);
     assert_eq!(script.ask("POST", &format!("/api/v1{task}/stop"), json!({})).await.0, StatusCode::ACCEPTED);
     fake.change(|world| world.hold = None);

@@ -7,6 +7,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Extension, State};
@@ -22,9 +23,11 @@ use super::options::{Options, Switch};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
-use node::files::{self, FileError, FileIdentity};
+use super::socket::Rgmanager;
+use node::files::{self, FileError};
 
 const ID_MAX: usize = 100;
+const SOCKET_WAIT: Duration = Duration::from_secs(10);
 /// How much of the output explains a failure.
 const OUTPUT_LINES: usize = 4;
 const OUTPUT_MAX_CHARS: usize = 1000;
@@ -148,6 +151,7 @@ fn begin(app: &App, id: String, manager: &Manager) -> Result<(), ApiError> {
     let (state_dir, log_dir) = (options.state_dir.display().to_string(), options.log_dir.display().to_string());
     let init = if matches!(app.host, Host::Systemd(_)) { "systemd" } else { "direct" };
     let rgmanager = options.rgmanager().display().to_string();
+    let socket = options.socket.display().to_string();
     detach::start(&Start {
         program: Path::new("/proc/self/exe"),
         arguments: &["update-packages"],
@@ -156,6 +160,7 @@ fn begin(app: &App, id: String, manager: &Manager) -> Result<(), ApiError> {
             ("RICCI_STATE_DIR", state_dir.as_str()),
             ("RICCI_LOG_DIR", log_dir.as_str()),
             ("RICCI_INIT", init),
+            ("RICCI_SOCKET", socket.as_str()),
             ("RICCI_RGMANAGER", rgmanager.as_str()),
         ],
         pid_file: &pid_file(options),
@@ -166,14 +171,14 @@ fn begin(app: &App, id: String, manager: &Manager) -> Result<(), ApiError> {
 }
 
 /// Runs the update that `serve` has recorded, and saves its result. Its output is the log file.
-pub fn run_package_update(options: &Options) -> anyhow::Result<()> {
+pub async fn run_package_update(options: &Options) -> anyhow::Result<()> {
     let recorded = load(options)?.filter(|update| update.state == PackageUpdateState::Running);
     let (Some(mut update), Some(manager), Switch::On) = (recorded, package_manager(), options.package_updates) else {
         anyhow::bail!("no package update was requested");
     };
     // ricci's own umask would make the files of package scripts unreadable.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
-    (update.state, update.output) = match run_commands(options, manager) {
+    (update.state, update.output) = match run_commands(options, manager).await {
         Ok(()) => (PackageUpdateState::Done, String::new()),
         Err(why) => {
             let lines = last_lines(&log_file(options), OUTPUT_LINES).join(" | ");
@@ -184,14 +189,14 @@ pub fn run_package_update(options: &Options) -> anyhow::Result<()> {
     Ok(store(options, &update)?)
 }
 
-fn run_commands(options: &Options, manager: &PackageManager) -> Result<(), String> {
-    let rgmanager = options.rgmanager();
-    let before = FileIdentity::of(&rgmanager);
+async fn run_commands(options: &Options, manager: &PackageManager) -> Result<(), String> {
     for arguments in manager.commands {
         run(manager.program, arguments)?;
     }
-    // The package leaves the previous rgmanager running.
-    if FileIdentity::of(&rgmanager) != before && matches!(Host::new(options), Host::Systemd(_)) {
+    // The package leaves the previous rgmanager running. An earlier, failed update may have installed it.
+    let (daemon, installed) = (Rgmanager::at(options.socket.clone()), options.rgmanager());
+    let is_outdated = daemon.replaced_program(&installed, SOCKET_WAIT).await.is_some();
+    if is_outdated && matches!(Host::new(options), Host::Systemd(_)) {
         run("/usr/bin/systemctl", &["try-restart", "rgmanager.service"])?;
     }
     Ok(())

@@ -54,7 +54,7 @@ fn run(Arguments { options, command }: Arguments) -> anyhow::Result<()> {
         Command::FenceDrbd { peer, minors, states } => {
             commands::fence_drbd::run(&options.socket, &peer, &states, &minors)
         }
-        Command::UpdatePackages => ricci::agent::run_package_update(&options),
+        Command::UpdatePackages => runtime(1)?.block_on(ricci::agent::run_package_update(&options)),
         Command::Detach { pid_file, program } => {
             let (program, arguments) = program.split_first().ok_or_else(|| anyhow::anyhow!("no program named"))?;
             let error = agent::become_daemon(&pid_file, program, arguments);

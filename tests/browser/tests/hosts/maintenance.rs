@@ -118,6 +118,8 @@ async fn apt_updates_each_node_although_the_update_restarts_ricci() -> Result<()
         for host in 1..=3 {
             on(host, ALLOW_UPDATES)?;
         }
+        let daemon = |host| on(host, "systemctl show --value -p MainPID rgmanager");
+        let daemons = [daemon(1)?, daemon(2)?, daemon(3)?];
         on(2, "touch /etc/probe-fails")?;
         until("every node to allow updates", FAILOVER, async || {
             window.visit(&stage.cluster_url("/maintenance")).await.ok()?;
@@ -140,8 +142,7 @@ async fn apt_updates_each_node_although_the_update_restarts_ricci() -> Result<()
         for host in 1..=3 {
             ensure!(version(host)? == "2 installed");
             ensure!(on(host, "stat -c %a /etc/probe-configured")? == "644", "the update had the umask of ricci");
-            let running = on(host, "readlink /proc/$(systemctl show --value -p MainPID rgmanager)/exe")?;
-            ensure!(running == "/usr/sbin/rgmanager", "node{host} runs {running}");
+            ensure!(daemon(host)? != daemons[host - 1], "node{host} still runs the replaced rgmanager");
         }
         let gap = longest_gap(&client.finish());
         ensure!(gap < MOVE_MAX, "the client had no answer for {gap:?}");
