@@ -318,8 +318,10 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
         window.go("[data-test=confirm]").await?;
         let result = window.wait_within("#panel-flash.bad", FAILOVER).await?.text().await?;
         ensure!(result.contains(&format!("Failed to start on {target}")) && result.contains(CAUSE), "{result}");
-        client.wait_page(asked, SOON, |page| page == host_name(free))?;
-        let (from, to) = client.outage_at(asked).context("the client has seen no outage")?;
+        // Meanwhile apache2 answers at the service's address, but it is not the service.
+        let to = client.wait_page(asked, SOON, |page| page == host_name(free))?.sent;
+        let is_first = |answer: &lab::Answer| answer.page().is_some_and(|page| page == host_name(first));
+        let from = client.finish().into_iter().filter(is_first).map(|answer| answer.sent).max().context("a page")?;
         let seen_s = to.duration_since(from)?.as_secs_f64();
 
         let message = all.message(0, SOON, |message| message.contains("web was down for")).await?;
