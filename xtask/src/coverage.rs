@@ -87,7 +87,17 @@ pub(crate) fn everything() -> Result<()> {
     };
     cov(&["clean", "--profraw-only"])?;
     let packages = ["--package", "engine", "--package", "sim"];
-    let tests = ["--test", "simulated", "--no-report", "--locked", "--", "scenarios::", "nonsense::", "predictions::"];
+    let tests = [
+        "--test",
+        "simulated",
+        "--no-report",
+        "--locked",
+        "--",
+        "scenarios::",
+        "nonsense::",
+        "predictions::",
+        "survival::",
+    ];
     cov(&[&["test"], &packages[..], &tests[..]].concat())?;
     for mix in [&["--seeds", SEEDS][..], &["--rogue", "--seeds", "200"]] {
         cov(&[&["run", "--no-report", "--locked", "--package", "sim", "--bin", "sim", "--"], mix].concat())?;
