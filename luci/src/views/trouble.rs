@@ -59,7 +59,7 @@ impl TroublePanel {
                 href: format!("/clusters/{}/fence-devices", part(cluster)),
                 caption: "Fencing",
                 value: shared::sentence!("{proven} of {all} proven", proven, all = standings.len()).into(),
-                note: shared::sentence!("Fence methods that rebooted their node").into(),
+                note: shared::sentence!("Tested with a reboot").into(),
             },
         }
     }

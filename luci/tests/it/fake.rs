@@ -43,6 +43,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use shared::agents::metadata::{AgentClass, in_language, parse};
 use shared::agents::packages::Distribution;
+use shared::conf::model::Conf;
 use shared::conf::{digest, load, sealed};
 use shared::ids::{BootId, NodeId, NodeName, ServiceName, Time};
 use shared::pauses::Pauses;
@@ -64,6 +65,17 @@ use tokio::sync::watch;
 
 /// Password of the user `ricci` on every fake node.
 pub const PASSWORD: &str = "westos";
+
+/// Each text is checked once: every status of every node needs the configurations of all nodes.
+fn parsed(text: &str) -> Option<Arc<Conf>> {
+    static KNOWN: Mutex<BTreeMap<String, Option<Arc<Conf>>>> = Mutex::new(BTreeMap::new());
+    let known = KNOWN.lock().expect("lock").get(text).cloned();
+    known.unwrap_or_else(|| {
+        let conf = load(text).conf.map(Arc::new);
+        KNOWN.lock().expect("lock").insert(text.to_owned(), conf.clone());
+        conf
+    })
+}
 
 pub fn now() -> Time {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
@@ -314,7 +326,7 @@ pub fn serve(name: &str, address: SocketAddr, router: Router) -> FakeNode {
 impl World {
     fn newest_conf(&self) -> Option<String> {
         let running = self.nodes.values().filter(|node| node.running);
-        running.filter_map(|node| node.conf.clone()).max_by_key(|text| load(text).conf.map(|conf| conf.version))
+        running.filter_map(|node| node.conf.clone()).max_by_key(|text| parsed(text).map(|conf| conf.version))
     }
 
     pub fn fact(&mut self, subject: Subject, kind: FactKind, text: &str) {
@@ -347,7 +359,7 @@ impl World {
 
     fn status(&self, local: &str) -> ClusterStatus {
         let text = self.newest_conf().unwrap_or_default();
-        let conf = load(&text).conf;
+        let conf = parsed(&text).as_deref().cloned();
         let configured: Vec<(NodeId, NodeName)> =
             conf.iter().flat_map(|conf| &conf.nodes).map(|node| (node.id, node.name.clone())).collect();
         let version = conf.as_ref().map(|conf| conf.version);
@@ -801,7 +813,7 @@ async fn report(State(server): State<Server>) -> Json<NodeReport> {
         version: Some("3.1.7".into()),
     };
     let corosync = DaemonState { version: node.corosync_version.clone().or(daemon.version.clone()), ..daemon.clone() };
-    let conf = node.conf.as_ref().and_then(|text| load(text).conf.map(|conf| (conf, digest(text))));
+    let conf = node.conf.as_ref().and_then(|text| parsed(text).as_deref().map(|conf| (conf.clone(), digest(text))));
     Json(NodeReport {
         hostname: server.name,
         boot_id,
@@ -843,7 +855,7 @@ async fn health(State(server): State<Server>) -> Response {
     if node.is_old {
         return no_path(path::HEALTH);
     }
-    let conf = node.conf.as_ref().and_then(|text| load(text).conf);
+    let conf = node.conf.as_ref().and_then(|text| parsed(text).as_deref().cloned());
     let others = conf.into_iter().flat_map(|conf| conf.nodes).filter(|other| other.name.as_str() != server.name);
     let links = others.map(|other| NodeLink { node: other.name, number: 0, connected: true }).collect();
     let year_ms = 365 * 24 * 3600 * 1000;

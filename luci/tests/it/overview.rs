@@ -118,7 +118,8 @@ async fn thirty_services_fit_a_screen_and_their_outage_fits_a_phone() {
     const ROWS: &str = ".matrix tr[id]";
     let mut stage = cluster(3, 30).await;
     let window = open(&stage, 1440).await;
-    assert!(visible(&window, ROWS, 900).await >= 14);
+    let rows = visible(&window, ROWS, 900).await;
+    assert!(rows >= 14, "{rows} services on the first screen");
     let stops = "[...document.querySelectorAll('.matrix tbody :is(a, button, summary)')]\
         .filter((e) => e.tabIndex >= 0 && e.checkVisibility()).length";
     assert_eq!(window.ask(stops).await, 1);
@@ -169,9 +170,7 @@ async fn seven_nodes_have_no_columns_and_a_row_stays_small() {
 async fn sixteen_nodes_and_500_services_stay_usable() {
     const ROWS: &str = ".matrix tr[id]";
     let mut stage = cluster(16, 500).await;
-    let start = std::time::Instant::now();
     let page = stage.browser.get(HERE).await;
-    println!("{} bytes in {:?}", page.body.len(), start.elapsed());
     assert_eq!(page.body.matches("<tr id=\"row-").count(), 500);
     assert!(page.body.contains("data-test=\"node-node16\"") && !page.body.contains("data-test=\"cell-"));
     assert!(page.body.len() < 1_300_000, "{} bytes", page.body.len());
@@ -193,9 +192,13 @@ async fn a_move_is_one_row_of_the_events_and_sets_the_cost_of_the_next() {
     let mut stage = cluster(2, 3).await;
     stage.fake.change(|world| move_web(world, "service:web001"));
     let page = stage.browser.wait_for("/clusters/alpha/events", "web001 moved from node2 to node1 in 1.5 s").await;
-    let rows: Vec<&str> = page.body.split("<tr data-kind=").skip(1).filter(|row| row.contains("web001")).collect();
-    assert_eq!(rows.len(), 1, "{}", page.text());
-    assert!(rows[0].contains("Stopping web001 on node2") && !rows[0].contains("service:web001"), "{}", rows[0]);
+    let rows: Vec<&str> = page.body.split("<tr data-kind=\"").skip(1).collect();
+    for step in ["request-accepted", "service-stopping", "service-recovering", "service-starting"] {
+        assert!(!rows.iter().any(|row| row.starts_with(step)), "{step} has a row: {}", page.text());
+    }
+    let moves: Vec<&str> = rows.into_iter().filter(|row| row.contains("data-test=\"move\"")).collect();
+    assert!(matches!(moves[..], [row] if row.contains("Stopping web001 on node2")), "{moves:?}");
+    assert!(!moves[0].contains("service:web001"), "{}", moves[0]);
     let page = stage.browser.get(HERE).await;
     assert_eq!(page.body.matches("data-test=\"cost\"").count(), 1, "only web001 has moved");
     assert!(page.body.contains("data-test=\"cost\">1.5 s down"), "{}", page.text());

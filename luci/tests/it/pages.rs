@@ -296,11 +296,8 @@ async fn look_over(base: &str, round: &Round, next: impl Fn() -> Option<(usize, 
         let language = round.languages[place % 2];
         window.allow_script(round.script).await;
         window.accept_language(language.tag()).await;
-        let began = std::time::Instant::now();
         window.visit(&format!("{base}{page}")).await;
-        let loaded = began.elapsed();
         inspect(&window, &page, (language, round.script), round.looks, &mut complaints).await;
-        println!("{page}: loaded in {loaded:.1?}, checked in {:.1?}", began.elapsed() - loaded);
     }
     window.driver.quit().await.expect("the window closes");
     complaints

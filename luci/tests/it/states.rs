@@ -10,7 +10,7 @@ use luci::repo::users::Role;
 use crate::fake::{Fake, PASSWORD};
 use crate::pages::{file_name, furnish, pages};
 use crate::support::TestApp;
-use crate::window::{Look, Window};
+use crate::window::{Look, Window, save_page};
 
 /// The pages that are also opened in Chinese and dark.
 const MAIN: &[&str] = &[
@@ -27,17 +27,20 @@ const MAIN: &[&str] = &[
 /// Opens those of the pages that exist in this state.
 async fn walk(luci: &TestApp, state: &str, pages: &[String]) {
     let album = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/states")).join(state);
-    let (base, window, mut judge) =
-        (crate::scene::serve(luci).await, Window::open().await, luci.login_again("admin").await);
+    let (mut judge, mut present) = (luci.login_again("admin").await, Vec::new());
+    for page in pages {
+        let answer = judge.get(page).await;
+        assert!(!answer.status.is_server_error(), "{state}: {page}: {}", answer.text());
+        if answer.status != StatusCode::NOT_FOUND || page.contains("no-such") {
+            save_page(&album.join(format!("{}.html", file_name(page))), &answer.body);
+            present.push(page.as_str());
+        }
+    }
+    let (base, window) = (crate::scene::serve(luci).await, Window::open().await);
     crate::scene::log_in(&window, &base).await;
     let mut found = Vec::new();
-    let english = pages.iter().map(|page| (page.as_str(), Language::English));
-    for (page, language) in english.chain(MAIN.iter().map(|page| (*page, Language::Simplified))) {
-        let status = judge.get(page).await.status;
-        assert!(!status.is_server_error(), "{state}: {page}: {status}");
-        if status == StatusCode::NOT_FOUND && !page.contains("no-such") {
-            continue;
-        }
+    let main = present.iter().filter(|page| MAIN.contains(page)).map(|page| (*page, Language::Simplified));
+    for (page, language) in main.chain(present.iter().map(|page| (*page, Language::English))) {
         window.accept_language(language.tag()).await;
         window.visit(&format!("{base}{page}")).await;
         for width in [1440, 390] {

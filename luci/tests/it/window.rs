@@ -136,7 +136,7 @@ impl Window {
         said(&self.ask(&format!("{INSPECT}('{}', {script})", language.tag())).await)
     }
 
-    /// Saves a full-page screenshot and the page's HTML if `SCREENSHOTS` is set.
+    /// Takes a full-page screenshot if `SCREENSHOTS` is set.
     pub(crate) async fn picture(&self, to: &Path) {
         if std::env::var_os("SCREENSHOTS").is_none() {
             return;
@@ -146,9 +146,14 @@ impl Window {
         let bytes = base64::engine::general_purpose::STANDARD.decode(said["data"].as_str().expect("a picture"));
         std::fs::create_dir_all(to.parent().expect("a folder")).expect("the folder of pictures");
         std::fs::write(to, bytes.expect("base64")).expect("the picture is written");
-        // For work on the style sheet without a running luci.
-        let page = self.ask("'<!doctype html>' + document.documentElement.outerHTML").await;
-        std::fs::write(to.with_extension("html"), page.as_str().expect("a page")).expect("the page is written");
+    }
+}
+
+/// Saves the HTML of a page if `SCREENSHOTS` is set, for work on the style sheet without a running luci.
+pub(crate) fn save_page(to: &Path, html: &str) {
+    if std::env::var_os("SCREENSHOTS").is_some() {
+        std::fs::create_dir_all(to.parent().expect("a folder")).expect("the folder of pictures");
+        std::fs::write(to, html).expect("the page is written");
     }
 }
 
