@@ -38,7 +38,9 @@ pub async fn create(suite: &Suite, console: &Console, progress: impl Fn(&str)) -
     progress("creating the cluster through luci");
     let nodes: Vec<String> = (1..=hosts).map(host_name).collect();
     console.create_cluster(CLUSTER, &nodes, RICCI_PASSWORD).await?;
-    configure(console, hosts, "fence devices", "").await?;
+    let fenced = ClusterOptions { rm: String::new(), ..ClusterOptions::web(hosts) };
+    let conf = |text: &str| fenced.conf(version(text) + 1).replace("name=\"lab\"", &format!("name=\"{CLUSTER}\""));
+    console.change_conf(CLUSTER, "fence devices", conf).await?;
     // A single node has no peer to fence it.
     for node in nodes.iter().filter(|_| hosts > 1) {
         progress(&format!("testing the fencing of {node}"));
@@ -52,17 +54,17 @@ pub async fn create(suite: &Suite, console: &Console, progress: impl Fn(&str)) -
     }
     progress("starting the services");
     let postgresql = if lab::image_has("/usr/lib/postgresql/17") { "@17-" } else { "@15-" };
-    configure(console, hosts, "five services with client checks", &SERVICES.replace("@15-", postgresql)).await?;
+    // The fence devices stay as they are: a new password would void their tests.
+    let services = format!("<rm>\n{}", SERVICES.replace("@15-", postgresql));
+    let conf = |text: &str| {
+        let number = |version: u64| format!("config_version=\"{version}\"");
+        text.replace(&number(version(text)), &number(version(text) + 1)).replace("<rm>", services.trim_end())
+    };
+    console.change_conf(CLUSTER, "five services with client checks", conf).await?;
     wait_until(suite, "every service to answer its clients", |status| {
         all(&status["services"], |service| all(&service["checks"], |check| check["state"] == "passed"))
     })
     .await
-}
-
-async fn configure(console: &Console, hosts: usize, message: &str, services: &str) -> Result<()> {
-    let wanted = ClusterOptions { rm: services.to_owned(), ..ClusterOptions::web(hosts) };
-    let conf = |text: &str| wanted.conf(version(text) + 1).replace("name=\"lab\"", &format!("name=\"{CLUSTER}\""));
-    console.change_conf(CLUSTER, message, conf).await
 }
 
 /// Whether a list is not empty and each item satisfies `wish`.

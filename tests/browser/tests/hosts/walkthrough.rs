@@ -5,7 +5,7 @@
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, Told, USER, tell};
-use browser::suite::{RICCI_PASSWORD, Suite};
+use browser::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{Place, host_name};
 
@@ -150,7 +150,7 @@ async fn an_address_and_apache_are_one_service(stage: &Stage) -> Result<()> {
         window.choose("#domain", "webfail").await?;
         window.fill("#a-ip-address", &format!("{SERVICE_ADDRESS}/24")).await
     };
-    window.illustrate_both("walkthrough-template", 560, fill_template).await?;
+    window.illustrate_both("walkthrough-template", 420, fill_template).await?;
     picture(stage, "6-template").await?;
     window.go("[data-test=submit-service]").await?;
     // The pages stay on the local disks.
@@ -206,7 +206,7 @@ async fn the_active_node_crashes(stage: &Stage) -> Result<()> {
 /// The cluster has no problem, and no step of its setup is left.
 async fn everything_is_green(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
-    let overview = format!("{}/clusters/{CLUSTER}", Suite::inner_url());
+    let overview = window.driver.current_url().await?.join(&format!("/clusters/{CLUSTER}"))?.to_string();
     until("the setup to be complete", SOON, async || {
         window.visit(&format!("{overview}/set-up")).await.ok()?;
         window.has("[data-test=guide-complete]").await.then_some(())
