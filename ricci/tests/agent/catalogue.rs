@@ -215,6 +215,7 @@ async fn the_openapi_document_has_every_path() {
         path::CLUSTER_START,
         path::CLUSTER_STOP,
         path::REBOOT,
+        path::PACKAGE_UPDATE,
         path::FENCE_KEY,
         path::FENCE_TEST,
         path::RESOURCE_AGENTS,
