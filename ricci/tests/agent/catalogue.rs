@@ -208,6 +208,8 @@ async fn the_openapi_document_has_every_path() {
         path::WHY,
         path::NODE_WHY,
         path::PREDICT,
+        path::SURVIVAL,
+        path::FAIL_SERVICE,
         path::SECRETS,
         path::SECRET,
         path::CLUSTER,
