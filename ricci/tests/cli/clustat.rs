@@ -178,7 +178,7 @@ fn full_status() -> ClusterStatus {
     let node = &mut status.nodes[2];
     node.fencing = Some(FencingStatus {
         since: at,
-        next_attempt_at: None,
+        next_attempt_at: Some(at),
         attempt: 1,
         step: FencingStep::Waiting,
         by: Some(name("node1")),
