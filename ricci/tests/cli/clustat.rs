@@ -211,6 +211,12 @@ fn full_status() -> ClusterStatus {
     service.resources = vec![ResourceStatus { name: resource, depth: 0, state: ResourceState::Started, at }];
     (service.next_attempt, service.copies) = (Some(at), true);
     service.ready = vec![NodeReadiness { node: name("node2"), state: ReadyState::Ready, failure: None }];
+    let check = serde_json::json!({
+        "name": "http", "kind": "http", "target": "10.0.0.1:80", "state": "no-answer", "since": at,
+        "reaction": "recover", "cause": { "text": "refused" }, "gap": { "first_failure": at },
+        "probes": [{ "node": "node1", "at": at, "failure": { "text": "refused" } }],
+    });
+    service.checks = vec![serde_json::from_value(check).unwrap()];
     status
 }
 
