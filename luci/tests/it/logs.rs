@@ -27,6 +27,18 @@ async fn shop() -> Stage {
     Stage { luci, fake, browser }
 }
 
+/// Gives node1 the usage of a day that has a gap.
+pub(crate) async fn store_a_day(luci: &TestApp) {
+    let app = &luci.app;
+    let node = app.node(&app.cluster("alpha").await.expect("cluster"), "node1").await.expect("node");
+    for ago in (1..280_i64).rev().filter(|ago| !(90..110).contains(ago)) {
+        let busy = ((ago % 120 - 60).abs() * 9 + ago * 37 % 80).unsigned_abs();
+        let load = Load::from_values([busy, 400 + busy / 8, 500, busy * 900, busy * 4000, busy * 9000, busy * 30_000]);
+        let at = (now_ms() / STEP_MS - ago) * STEP_MS;
+        app.repo.store_usage(node.id, &UsagePoint { at, load }).await.expect("stored");
+    }
+}
+
 fn write(stage: &Stage, node: &str, ago_ms: u64, unit: &str, text: &str) {
     let level = if text.contains("failed") { LogLevel::Error } else { LogLevel::Info };
     let record = line(now().0 - ago_ms, unit, level, text);

@@ -135,6 +135,7 @@ pub(crate) async fn furnish(luci: &TestApp, fake: &Fake) -> String {
     fake.change(|world| world.resource_agents.insert("ocf:acme:website".into(), WEBSITE.into()));
     let (mut browser, task) = crate::scene::cluster(luci, fake).await;
     luci.login("operator", Role::Operator).await;
+    crate::logs::store_a_day(luci).await;
     let token = [("token-name", "backup"), ("token-role", "viewer"), ("token-cluster", "alpha")];
     let drill = crate::survival::sample(luci.app.cluster("alpha").await.expect("alpha").id);
     luci.app.repo.add_drill(&drill).await.expect("drill");

@@ -83,6 +83,9 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         let usage = usage.await?;
         let memory = lab.sh_ok(Place::Host(1), "awk '/^MemTotal/ { print $2 }' /proc/meminfo")?;
         ensure!(usage["memory_bytes"] == memory.trim().parse::<u64>()? * 1024, "{usage}");
+        let disk =
+            lab.sh_ok(Place::Host(1), &format!("df -B1 --output=size {} | tail -1", usage["disk"]["paths"][0]))?;
+        ensure!(usage["disk"]["size_bytes"] == disk.trim().parse::<u64>()?, "{usage}");
         ensure!(usage["links"][0]["node_id"] == 2 && usage["load"]["receive_rate"].as_u64() > Some(0), "{usage}");
         window.visit(&stage.cluster_url("/nodes")).await?;
         ensure!(window.read("[data-test=links-node1]").await?.contains(" ms"));
