@@ -30,12 +30,14 @@ use luci::repo::problems::Reported;
 use luci::repo::requests::{RequestState, StoredRequest};
 use luci::repo::sessions::Origin;
 use luci::repo::tasks::{StepKind, StepState, Task, TaskKind, TaskState};
+use luci::repo::usage::UsagePoint;
 use luci::repo::users::{Preferences, Role, Theme};
 use luci::repo::versions::{Origin as ConfOrigin, StoredConf};
 use luci::settings::Store;
 use management::api::{AgentSummary, DaemonState, NodeReport};
 use management::checks;
 use management::health::Acceptance;
+use management::usage::Load;
 use shared::agents::metadata::{AgentClass, parse};
 use shared::ids::{BootId, ConfVersion, NodeName, RequestId, ServiceName, Time};
 use shared::status::{Command, FactKind, Subject};
@@ -254,6 +256,11 @@ async fn clusters(repo: &Repo, out: &mut Transcript) -> (ClusterId, NodeRow) {
     said!(out, repo.node(node));
     said!(out, repo.store_silence(node, 7, "not responding"));
     said!(out, repo.store_silence(node, 8, "still none"));
+    let point = |value| UsagePoint { at: 9, load: Load::from_values([value; 7]) };
+    for mean in [point(1), point(1 << 40)] {
+        said!(out, repo.store_usage(node, &mean));
+    }
+    assert_eq!(said!(out, repo.usage_of(node, 10)), [point(1 << 40)], "a mean replaces the one of its time");
     said!(out, repo.nodes_of(cluster));
     said!(out, repo.node_counts());
     said!(out, repo.move_node(node, "10.0.0.2", 11_111));
