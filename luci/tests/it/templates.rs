@@ -1,11 +1,15 @@
 //! Service templates against simulated nodes: the review, the task, the password, and the rehearsal.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use luci::repo::access::NewApiToken;
+use luci::repo::tasks::TaskState;
 use luci::repo::users::Role;
 use luci::tokens;
 use management::servers::{Listener, Login, ServerFacts, Settings, Step};
 use serde_json::{Value, json};
+use shared::status::ClientCheckState;
 
 use crate::checks::cluster;
 use crate::stage::Stage;
@@ -79,6 +83,28 @@ async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
 
     let again = [("template", "redis"), ("name", "cache"), ("a-ip-address", "10.0.0.7")];
     assert!(stage.review(&again).await.text().contains("The service shop already uses redis.service"));
+}
+
+#[tokio::test]
+async fn started_service_that_gives_no_answer_fails_its_task_with_the_cause() {
+    let mut stage = cluster().await;
+    stage.fake.change(|world| world.failed_checks = Some(ClientCheckState::OwnerOnly));
+    let task = stage.create_from_template(&REDIS).await;
+    let (repo, id) = (stage.luci.app.repo.clone(), task.trim_start_matches("/tasks/"));
+    // The task gives a server 30 s, which is more than a page waits.
+    let mut changes = stage.luci.app.watchers.subscribe_any();
+    let ended = async {
+        while repo.task(id).await.unwrap().unwrap().state == TaskState::Running {
+            changes.changed().await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), ended).await.expect("the task ends");
+    let page = stage.browser.get(&task).await.text();
+    assert!(page.contains("The client check of 10.0.0.6:6379 fails: ") && !page.contains("got an answer"), "{page}");
+
+    stage.fake.change(|world| world.failed_checks = None);
+    stage.done(&task, &format!("{task}/retry"), &[]).await;
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
 }
 
 #[tokio::test]

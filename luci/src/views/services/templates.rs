@@ -102,6 +102,7 @@ impl ReviewPanel {
             ("Data directory", settings.and_then(|settings| Some(settings.data.as_ref()?.directory.clone()))),
             ("Port", settings.map(|settings| settings.port.to_string())),
         ];
+        let size = |bytes: u64| if bytes < 1 << 20 { format!("{} kB", bytes.div_ceil(1024)) } else { size_text(bytes) };
         let sources = review.sources.iter();
         Self {
             errors: with(true),
@@ -109,7 +110,7 @@ impl ReviewPanel {
             corrections: review.corrections.clone(),
             found: found.into_iter().filter_map(|(label, value)| Some((label, value?))).collect(),
             sources: sources
-                .map(|(node, bytes)| (node.to_string(), size_text(*bytes), review.source.as_ref() == Some(node)))
+                .map(|(node, bytes)| (node.to_string(), size(*bytes), review.source.as_ref() == Some(node)))
                 .collect(),
             digest: review.digest(),
         }
