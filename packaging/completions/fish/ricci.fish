@@ -1,6 +1,6 @@
 # Print an optspec for argparse to handle cmd's options that are independent of any subcommand.
 function __fish_ricci_global_optspecs
-    string join \n listen= state-dir= conf= corosync-dir= socket= cluster-state-dir= init= run-dir= log-dir= ocf-root= fence-dir= corosync-program= rgmanager-program= corosync-cfgtool= reboot-program= legacy-protocol= boot-id-file= h/help V/version
+    string join \n listen= state-dir= conf= corosync-dir= socket= cluster-state-dir= init= run-dir= log-dir= ocf-root= fence-dir= corosync-program= rgmanager-program= corosync-cfgtool= reboot-program= legacy-protocol= package-updates= boot-id-file= h/help V/version
 end
 
 function __fish_ricci_needs_command
@@ -43,6 +43,8 @@ complete -c ricci -n "__fish_ricci_needs_command" -l corosync-cfgtool -d 'Path o
 complete -c ricci -n "__fish_ricci_needs_command" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_needs_command" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_needs_command" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
 complete -c ricci -n "__fish_ricci_needs_command" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_needs_command" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_needs_command" -s V -l version -d 'Print version'
@@ -54,6 +56,7 @@ complete -c ricci -n "__fish_ricci_needs_command" -f -a "corosync-conf" -d 'Rege
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
+complete -c ricci -n "__fish_ricci_needs_command" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -74,6 +77,8 @@ complete -c ricci -n "__fish_ricci_using_subcommand serve" -l rgmanager-program 
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand serve" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -s h -l help -d 'Print help'
@@ -96,6 +101,8 @@ complete -c ricci -n "__fish_ricci_using_subcommand token" -l corosync-cfgtool -
 complete -c ricci -n "__fish_ricci_using_subcommand token" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand token" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand token" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand token" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand token" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -116,6 +123,8 @@ complete -c ricci -n "__fish_ricci_using_subcommand status" -l rgmanager-program
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand status" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand status" -s h -l help -d 'Print help'
@@ -138,6 +147,8 @@ complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l corosync-cfg
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -158,6 +169,8 @@ complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l rgmanager-
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -s h -l help -d 'Print help'
@@ -180,6 +193,8 @@ complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l corosync-c
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -200,6 +215,8 @@ complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l rgmanager-prog
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -s h -l help -d 'Print help'
@@ -223,8 +240,33 @@ complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l corosync-cfgt
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -s h -l help -d 'Print help'
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l conf -d 'Cluster configuration file' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l corosync-dir -d 'Directory of corosync.conf and authkey' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l socket -d 'Control socket of rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l cluster-state-dir -d 'State directory of rgmanager. Deleted when the node is removed from the cluster' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l init -d 'How to start and stop corosync and rgmanager. `auto`: with systemd if it is running, otherwise directly' -r -f -a "auto\t''
+systemd\t''
+direct\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l run-dir -d 'Directory for PID files of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l log-dir -d 'Directory for the output of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l ocf-root -d 'Directory that contains `resource.d/<provider>/` with the resource agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l fence-dir -d 'Directory of the fence agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l corosync-program -d 'Path of corosync (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l rgmanager-program -d 'Path of rgmanager (`--init direct`). Default: rgmanager in the directory of this program, or /usr/sbin/rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l reboot-program -d 'Program that reboots this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l pid-file -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
@@ -245,15 +287,18 @@ complete -c ricci -n "__fish_ricci_using_subcommand detach" -l corosync-cfgtool 
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l reboot-program -d 'Program that reboots this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand detach" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -s h -l help -d 'Print help'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "serve" -d 'Accept connections from luci and ccs (default)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "token" -d 'Print a one-time token for pairing, valid for 15 minutes'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "status" -d 'Show the status of this node'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "fingerprint" -d 'Print the SHA-256 fingerprint of this node\'s certificate'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "corosync-conf" -d 'Regenerate corosync.conf from cluster.conf (used before corosync starts)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd detach help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "serve" -d 'Accept connections from luci and ccs (default)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "token" -d 'Print a one-time token for pairing, valid for 15 minutes'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "status" -d 'Show the status of this node'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fingerprint" -d 'Print the SHA-256 fingerprint of this node\'s certificate'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "corosync-conf" -d 'Regenerate corosync.conf from cluster.conf (used before corosync starts)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
