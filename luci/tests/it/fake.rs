@@ -671,7 +671,7 @@ fn client_check(
         kind: check.kind.name().to_owned(),
         target: check.address.zip(check.port).map(|at| SocketAddr::from(at).to_string()).unwrap_or_default(),
         state: if is_started { failed.unwrap_or(ClientCheckState::Passed) } else { ClientCheckState::Idle },
-        cause: None,
+        cause: failed.filter(|_| is_started).map(|_| "connection refused".into()),
         since: None,
         reaction: None,
         probes: Vec::new(),
