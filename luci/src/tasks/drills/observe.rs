@@ -34,7 +34,7 @@ pub(super) fn course(drill: &Drill, status: &ClusterStatus, events: &[Event]) ->
     };
     let detected = events.iter().find(|event| event.kind == kind && event.subject == subject);
     let mut is_recovered = detected.is_some();
-    let mut services = Vec::new();
+    let (mut services, mut is_measuring) = (Vec::new(), false);
     for (name, before) in &drill.report.placement {
         let Some(service) = status.service(name) else { continue };
         let predicted = drill.report.services.iter().find(|line| line.name == *name);
@@ -54,6 +54,8 @@ pub(super) fn course(drill: &Drill, status: &ClusterStatus, events: &[Event]) ->
             Some((node, at)) => {
                 line.started_ms = Some((at - caused_at).max(0));
                 line.clients = clients(&service.checks, caused_at, at);
+                // The node that saw the gap begin can report its end after the check has passed.
+                is_measuring |= service.checks.iter().any(|it| it.gap.is_some_and(|gap| gap.first_answer.is_none()));
                 DrillEffect::Starts { node }
             }
             None if service.state == ServiceState::Started && service.owner.as_ref() != victim => {
@@ -65,7 +67,9 @@ pub(super) fn course(drill: &Drill, status: &ClusterStatus, events: &[Event]) ->
             services.push(line);
         }
     }
-    let is_served = is_recovered && !services.iter().any(|it| matches!(it.clients, DrillClients::NotServed { .. }));
+    let is_served = is_recovered
+        && !is_measuring
+        && !services.iter().any(|it| matches!(it.clients, DrillClients::NotServed { .. }));
     Course { detected_ms: detected.map(|event| (event.at - caused_at).max(0)), services, is_recovered, is_served }
 }
 

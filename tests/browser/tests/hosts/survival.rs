@@ -49,14 +49,14 @@ async fn remove_weak_points(stage: &Stage) -> Result<()> {
     let console = stage.console()?;
     console.log_in(USER, PASSWORD).await?;
     console.change_conf(CLUSTER, "second fence methods", with_second_methods).await?;
-    window.go("[data-test=remedy]").await?;
+    window.go("[data-test=weak-point] [data-test=remedy]").await?;
     window.tick("#node-node2", true).await?;
-    window.go_well("button[name=save][value=draft]").await?;
+    window.go("[data-test=submit-domain-draft]").await?;
     window.visit(&stage.cluster_url("/draft")).await?;
     let removed = window.read("[data-test=weak-points-removed]").await?;
     ensure!(removed.contains("If node1 fails, web stays down"), "{removed}");
     window.pictures("weak-point-draft").await?;
-    window.go_well("[data-test=apply-draft]").await?;
+    window.go("[data-test=apply-draft]").await?;
     window.visit(&stage.cluster_url("")).await?;
     window.wait_text(FINE).await?;
     ensure!(stage.suite.lab.sh_ok(Place::Host(3), "clustat --survival")?.starts_with(FINE));
@@ -64,15 +64,13 @@ async fn remove_weak_points(stage: &Stage) -> Result<()> {
 }
 
 /// Untested fencing prevents a drill until it is accepted.
-async fn accept_risks(stage: &Stage) -> Result<()> {
+async fn open_drills(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
-    window.visit(&stage.cluster_url("/drills")).await?;
-    window.wait("[data-test=drill-obstacle]").await?;
     until("a cluster without problems", FAILOVER, async || {
         window.visit(&stage.cluster_url("/risks")).await.ok()?;
         while window.has("[data-test=accept-risk]").await {
             window.fill("#reason", "the drill tests it").await.ok()?;
-            window.go_well("[data-test=accept-risk]").await.ok()?;
+            window.go("[data-test=accept-risk]").await.ok()?;
         }
         window.visit(&stage.cluster_url("/drills")).await.ok()?;
         window.has("[data-test=drill-node]").await.then_some(())
@@ -84,19 +82,15 @@ async fn accept_risks(stage: &Stage) -> Result<()> {
 async fn drill(stage: &Stage, kind: &str, name: &str, effect: &str) -> Result<()> {
     let window = &stage.browser;
     let button = format!("[data-test=drill-{kind}]");
-    until("the choice of a drill", FAILOVER, async || {
-        window.visit(&stage.cluster_url("/drills")).await.ok()?;
-        window.has(&button).await.then_some(())
-    })
-    .await?;
+    open_drills(stage).await?;
     window.pictures("drills").await?;
-    window.go_well(&button).await?;
+    window.go(&button).await?;
     window.wait_text(&format!("Prediction: web {effect}.")).await?;
     window.pictures(&format!("drill-{kind}-prediction")).await?;
     window.fill("#type-name", name).await?;
     let (client, begun) = (stage.poll_service()?, SystemTime::now());
     client.wait_page(begun, FAILOVER, |page| page == "node1")?;
-    window.go_well("[data-test=confirm]").await?;
+    window.go("[data-test=confirm]").await?;
     let ended = "[data-test=drill-result] .badge:not(.busy)";
     window.wait_within(ended, FAILOVER + Duration::from_secs(60)).await?;
     window.pictures(&format!("drill-{kind}-report")).await?;
@@ -111,10 +105,15 @@ async fn drill(stage: &Stage, kind: &str, name: &str, effect: &str) -> Result<()
     let limit = |name: &str| report["services"][0]["clients"][name].as_f64().map(|ms| ms / 1000.0).context("no time");
     let (least, most) = (limit("least_ms")?, limit("most_ms")?);
     let answers = client.finish();
-    let failed = answers.iter().filter(|answer| !answer.ok()).map(|answer| answer.sent).min();
-    let failed = failed.context("the client was not interrupted")?;
-    let served = answers.iter().filter(|answer| answer.ok() && answer.sent > failed).map(|answer| answer.ended).min();
-    let seen = served.context("the outage has no end")?.duration_since(failed)?.as_secs_f64();
+    let mut served: Vec<SystemTime> = answers.iter().filter(|answer| answer.ok()).map(|answer| answer.sent).collect();
+    served.sort();
+    // The first outage; the second one is the move back.
+    let is_outage = |pair: &&[SystemTime]| {
+        let failed = answers.iter().filter(|answer| !answer.ok() && (pair[0]..pair[1]).contains(&answer.sent));
+        failed.count() >= 5
+    };
+    let outage = served.windows(2).find(is_outage).context("the client was not interrupted")?;
+    let seen = outage[1].duration_since(outage[0])?.as_secs_f64();
     eprintln!("{kind} drill: client {seen:.2} s, report {least:.2} to {most:.2} s");
     ensure!((least - APART_S..=most + APART_S).contains(&seen), "client {seen} s: {report}");
     Ok(())
@@ -125,7 +124,8 @@ async fn weak_point_is_removed_and_drills_report_what_a_client_sees() -> Result<
     tell(Stage::with_service(on_one_node), async |stage| {
         let (lab, begun) = (&stage.suite.lab, Instant::now());
         remove_weak_points(stage).await?;
-        accept_risks(stage).await?;
+        stage.browser.visit(&stage.cluster_url("/drills")).await?;
+        stage.browser.wait("[data-test=drill-obstacle]").await?;
         let (watch, boot) = (stage.watch_address(), lab.boot_id(1)?);
         drill(stage, "service", "web", "restarts on node1").await?;
         ensure!(lab.boot_id(1)? == boot, "the drill of a service rebooted its node");
