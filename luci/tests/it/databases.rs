@@ -504,13 +504,23 @@ async fn work(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: NodeR
         out,
         repo.add_task(
             &task("task", TaskState::Confirm),
-            &[(1, node, StepKind::Drain), (0, NodeRow(0), StepKind::FenceTest)]
+            &[(1, node, StepKind::Drain), (0, NodeRow(0), StepKind::FenceTest), (2, node, StepKind::Standby)]
         )
     );
     said!(out, repo.add_task(&task("ended", TaskState::GivenUp), &[]));
     said!(out, repo.set_task_cluster("task", cluster));
     assert!(said!(out, repo.confirm_task("task")));
     assert!(!said!(out, repo.confirm_task("task")));
+    assert!(!said!(out, repo.is_stop_requested("task")));
+    assert!(said!(out, repo.request_stop("task")) && !said!(out, repo.request_stop("ended")));
+    assert!(said!(out, repo.is_stop_requested("task")));
+    assert_eq!(said!(out, repo.node_before("task", node)), None);
+    let before = luci::repo::maintenance::NodeBefore { standby: true, fenced_at: None, boot_id: None };
+    said!(out, repo.set_node_before("task", node, &before));
+    assert_eq!(said!(out, repo.node_before("task", node)), Some(before));
+    let waiting = said!(out, repo.steps("task")).pop().expect("a step");
+    said!(out, repo.set_step_text("task", &waiting, &"waits".into()));
+    assert_eq!(said!(out, repo.steps("task")).pop().expect("a step").text, "waits");
     said!(out, repo.set_step("task", 1, node, StepState::Running, &"drains".into()));
     said!(out, repo.set_step("task", 1, node, StepState::Failed, &"cannot".into()));
     said!(out, repo.set_task_state("task", TaskState::Failed));
