@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::wording::with_bare_names;
+use super::wording::reworded;
 use super::{Language, Speech, catalogue, spoken};
 
 /// HTML that is safe in text content and, if it has no markup, in double-quoted attributes.
@@ -25,8 +25,8 @@ impl Html {
     /// A text in the language of the request, or in English and marked as such.
     pub fn told(text: &(impl Speech + ?Sized)) -> Self {
         match text.translated(spoken()) {
-            Some(text) => Self(escaped(&with_bare_names(&text))),
-            None => Self(format!("<span lang=\"en\">{}</span>", escaped(&with_bare_names(text.english())))),
+            Some(text) => Self(escaped(&reworded(&text))),
+            None => Self(format!("<span lang=\"en\">{}</span>", escaped(&reworded(text.english())))),
         }
     }
 

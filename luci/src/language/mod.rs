@@ -131,7 +131,7 @@ pub fn plain(english: &str) -> String {
 
 /// A text in the language of the request, without markup; in English if it is not in the catalogue.
 pub fn plain_told(text: &(impl Speech + ?Sized)) -> String {
-    wording::with_bare_names(text.translated(spoken()).as_deref().unwrap_or(text.english())).into_owned()
+    wording::reworded(text.translated(spoken()).as_deref().unwrap_or(text.english())).into_owned()
 }
 
 /// A text that is displayed in the user's language.
@@ -211,7 +211,7 @@ pub fn message(text: &Text, language: Language) -> String {
         Some(_) => text.translated(language).or_else(|| Some(text.to_string())),
         None => finished::message(text, language),
     };
-    translated.map_or_else(|| text.to_string(), |text| wording::with_bare_names(&text).into_owned())
+    translated.map_or_else(|| text.to_string(), |text| wording::reworded(&text).into_owned())
 }
 
 impl<T: Speech + ?Sized> Speech for &T {

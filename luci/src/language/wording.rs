@@ -6,9 +6,20 @@ use std::borrow::Cow;
 use shared::sentence;
 use shared::sentence::{Sentence, Text, Value};
 
+/// A finished text in the console's words.
+pub(super) fn reworded(text: &str) -> Cow<'_, str> {
+    let text = with_bare_names(text);
+    // The result of a request arrives as text: `start on fs "data" returned 5 (program not installed)`.
+    let without_code = text.split_once("\" returned ").and_then(|(failed, rest)| {
+        let (code, meaning) = rest.split_once(" (")?;
+        code.parse::<i32>().ok().map(|_| format!("{failed}\" failed ({meaning}"))
+    });
+    without_code.map_or(text, Cow::Owned)
+}
+
 /// `web is running` for `Service service:web is running`. It works on finished text, because members of earlier
 /// releases send no sentences. A name in quotes is part of a file and stays as it is.
-pub(super) fn with_bare_names(text: &str) -> Cow<'_, str> {
+fn with_bare_names(text: &str) -> Cow<'_, str> {
     const PREFIX: &str = "service:";
     if !text.contains(PREFIX) {
         return text.into();
@@ -65,7 +76,7 @@ pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
 
 /// The text of a finding for pages that do not show cluster.conf, where a line number means nothing.
 pub fn without_lines(text: &Text) -> Text {
-    let reworded = |sentence: &Sentence| {
+    let plain = |sentence: &Sentence| {
         let value = |name: &str| sentence.args.get(name);
         Some(match sentence.id.as_ref() {
             "{what} {name} is already defined in line {line}" => {
@@ -88,7 +99,7 @@ pub fn without_lines(text: &Text) -> Text {
             _ => return None,
         })
     };
-    text.sentence().and_then(reworded).map_or_else(|| text.clone(), Text::from)
+    text.sentence().and_then(plain).map_or_else(|| text.clone(), Text::from)
 }
 
 #[cfg(test)]
@@ -129,6 +140,7 @@ mod tests {
         let text = Text::from(sentence!("Service {service} is failed: {failure}", service = "service:web", failure));
         assert!(text.contains("returned 5"), "{text}");
         assert_eq!(plain_told(&text), "web is failed: data: start failed (program not installed)");
+        assert_eq!(plain_told(text.as_str()), "web is failed: start on fs \"data\" failed (program not installed)");
     }
 
     #[test]

@@ -292,6 +292,7 @@ async fn history(repo: &Repo, out: &mut Transcript, cluster: ClusterId, bob: Use
     said!(out, repo.conf(cluster, ConfVersion(1)));
     said!(out, repo.conf_by_digest(cluster, &"digest3".to_owned().into()));
     assert_eq!(said!(out, repo.confs(cluster)).len(), 2);
+    assert_eq!(said!(out, repo.latest_confs(cluster, 1)).len(), 1);
     said!(out, repo.begin_draft(cluster, bob, ConfVersion(2)));
     said!(out, repo.begin_draft(cluster, bob, ConfVersion(3)));
     let content = StepContent::Text("<cluster/>".into());
