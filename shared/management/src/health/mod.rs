@@ -79,7 +79,11 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
     let latent = latent::problems(records, &problems);
     problems.extend(latent);
     for problem in problems.iter_mut().filter(|problem| problem.kind.can_be_accepted()) {
-        problem.accepted = records.acceptances.get(&problem.key).filter(|one| one.until > now).cloned();
+        if let Some((key, one)) = records.acceptances.iter().find(|(key, one)| one.until > now && covers(key, problem))
+        {
+            // The key is what withdraws the acceptance.
+            (problem.key, problem.accepted) = (key.clone(), Some(one.clone()));
+        }
     }
     problems.sort_by_key(|problem| (std::cmp::Reverse(problem.severity), problem.kind));
     let (accepted, problems): (Vec<_>, Vec<_>) = problems.into_iter().partition(|one| one.accepted.is_some());
@@ -92,6 +96,15 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
         }
     };
     Health { problems, accepted, headline }
+}
+
+/// Whether the acceptance with this key applies. A risk of several nodes stays accepted when fewer of them have it.
+fn covers(key: &str, problem: &Problem) -> bool {
+    let is_of_nodes = matches!(problem.kind, Kind::NoFenceMethod | Kind::FencingUntested);
+    match key.split_once('/').filter(|(kind, _)| is_of_nodes && *kind == problem.kind.key()) {
+        Some((_, nodes)) => problem.nodes.iter().all(|node| nodes.split(", ").any(|one| one == node.as_str())),
+        None => key == problem.key,
+    }
 }
 
 fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Vec<Problem> {

@@ -148,6 +148,19 @@ fn accepted_finding_counts_again_after_the_end_date_or_when_it_gets_worse() {
 }
 
 #[test]
+fn accepted_risk_of_nodes_stays_accepted_for_fewer_nodes_but_not_for_others() {
+    let (status, key) = (status(|_| ()), "no-fence-method/node1, node2");
+    for (nodes, is_accepted) in [(&["node1", "node2"][..], true), (&["node2"], true), (&["node2", "node3"], false)] {
+        let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(1001) };
+        let unprotected = nodes.iter().map(|&node| node.into()).collect();
+        let records = Records { unprotected, acceptances: [(key.to_owned(), acceptance)].into(), ..Records::default() };
+        let health = evaluate(&status, &[], &records);
+        assert_eq!(health.problems.is_empty(), is_accepted, "{nodes:?}");
+        assert!(health.accepted.iter().all(|problem| problem.key == key));
+    }
+}
+
+#[test]
 fn reason_of_an_agent_is_quoted_and_not_its_warnings() {
     let warning = "/usr/sbin/fence_ipmilan:17: DeprecationWarning: 'pipes' is deprecated and slated for removal in Python 3.13\n  \
         import pipes\n";

@@ -144,13 +144,15 @@ impl Case<'_> {
                 self.everywhere(
                     "timeout 30 sh -c 'until grep -q device /etc/corosync/corosync.conf; do sleep 0.1; done'",
                 )?;
+                self.on(self.owner, "clusvcadm -d web")?;
                 self.everywhere("systemctl stop corosync-qdevice")?;
                 self.everywhere("systemctl stop rgmanager")?;
                 self.everywhere("systemctl stop corosync-qdevice corosync")?;
                 self.everywhere("systemctl start corosync")?;
                 wait("corosync to have all nodes", "corosync-quorumtool -s | grep -E 'Nodes: +3'").await?;
                 self.everywhere("systemctl start --no-block rgmanager")?;
-                wait("the witness to vote", "corosync-quorumtool -s | grep -E 'Total votes: +4'").await
+                wait("the witness to vote", "corosync-quorumtool -s | grep -E 'Total votes: +4'").await?;
+                wait("web to be enabled", "clusvcadm -e web").await
             }
             _ => Ok(()),
         }

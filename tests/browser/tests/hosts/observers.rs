@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use browser::console::{Console, text_of, unescape};
-use browser::person::until;
+use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, PASSWORD, SERVICE, Stage, USER};
 use lab::Place;
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
@@ -54,7 +54,12 @@ impl<'a> Observers<'a> {
         stage.suite.lab.sh_ok(Place::Luci, WEBHOOK)?;
         let hook = [("kind", "webhook"), ("name", "ops"), ("url", "http://127.0.0.1:9099/"), ("severity", "warning")];
         console.submit("/add-notification", "/add-notification", &hook).await?;
-        Ok(Self { stage, console })
+        let all = Self { stage, console };
+        let is_untested =
+            async || all.api("").await.ok().filter(|body| body["problems"][0]["kind"] == "fencing-untested");
+        until("untested fencing to be the first problem", SOON, is_untested).await?;
+        all.accept(&["fencing-untested"]).await?;
+        Ok(all)
     }
 
     /// Gets a path below the cluster in the API.
@@ -93,16 +98,9 @@ impl<'a> Observers<'a> {
         Ok(())
     }
 
-    /// Waits until all agree that there is no problem. A fencing changes which nodes are untested.
+    /// Waits until all agree that there is no problem.
     pub(crate) async fn green(&self, host: usize, limit: Duration) -> Result<()> {
-        let is_untested = |problem: &Value| problem["kind"] == "fencing-untested";
-        let rest = async || {
-            let body = self.api("").await.ok()?;
-            body["problems"].as_array()?.iter().all(is_untested).then_some(())
-        };
-        let solved = until("the problems to end", limit, rest).await;
-        self.accept(&["fencing-untested"]).await?;
-        self.agree(host, None, true, if solved.is_ok() { limit } else { Duration::ZERO }).await.map(drop)
+        self.agree(host, None, true, limit).await.map(drop)
     }
 
     /// Waits until all agree on a problem with these words, or on none. `host` runs `clustat`. Returns the summary.
