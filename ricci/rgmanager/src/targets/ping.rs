@@ -25,7 +25,8 @@ pub(super) async fn ping(address: IpAddr) -> io::Result<()> {
     let socket = UdpSocket::from_std(std::net::UdpSocket::from(socket))?;
     socket.connect((address, 0)).await?;
     let mark = uuid::Uuid::new_v4().into_bytes();
-    socket.send(&echo(request, &mark)).await?;
+    // A packet that this node's firewall drops gives EPERM. Unlike a refused socket, that means an unreachable target.
+    socket.send(&echo(request, &mark)).await.map_err(io::Error::other)?;
     let mut buffer = [0; ANSWER_MAX];
     loop {
         let length = socket.recv(&mut buffer).await?;
