@@ -132,7 +132,11 @@ impl Unit<'_> {
     }
 
     async fn start(&self, begun: Instant) -> Result<Finished, Finished> {
-        let before = self.show(self.name).await?;
+        let (before, own) = tokio::try_join!(self.show(self.name), self.show(OWN_UNIT))?;
+        // systemd would queue the start behind the stop of this daemon (`drop_ins`), which waits for the start.
+        if own.active == "deactivating" && before.state() != State::Running {
+            return Err(exited(OCF_ERR_GENERIC, format!("cannot start {} while rgmanager is stopping", self.name)));
+        }
         let limit = before.limit(Operation::Start);
         let mut tries = 0;
         let ended = loop {

@@ -407,6 +407,19 @@ async fn unit_is_run_by_systemctl_and_failure_includes_the_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn start_of_a_unit_fails_at_once_while_the_daemon_is_stopping() {
+    let mut stage = Stage::new();
+    stage.program("systemctl", &SYSTEMCTL.replace("echo ActiveState=active", "echo ActiveState=deactivating"));
+    std::fs::write(stage.path("works"), "").unwrap();
+    std::fs::write(stage.path("state"), "Id=nginx.service\nActiveState=inactive\n").unwrap();
+    let started = stage.run(unit(Operation::Start)).await;
+    assert_eq!(
+        (started.code, started.output.as_str()),
+        (Some(1), "cannot start nginx.service while rgmanager is stopping")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_unit_that_systemd_skips_has_not_started() {
     let mut stage = Stage::new();
     let cause = "nginx.service was skipped because of an unmet condition check (ConditionPathExists=/etc/nginx.conf).";
