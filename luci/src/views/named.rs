@@ -28,6 +28,11 @@ pub fn bare(name: &(impl AsRef<str> + ?Sized)) -> &str {
     name.strip_prefix("service:").unwrap_or(name)
 }
 
+/// Such names, separated by commas.
+pub fn bare_list(names: &[String]) -> String {
+    names.iter().map(bare).collect::<Vec<_>>().join(", ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -201,7 +201,7 @@ async fn a_thing_in_use_is_deleted_with_its_uses_or_not_at_all() {
         .await;
     let domain = "/clusters/alpha/failover-domains/east";
     let shown = anna.get(domain).await;
-    assert!(shown.text().contains("Used by service:web"), "{}", shown.text());
+    assert!(shown.text().contains("Used by web"), "{}", shown.text());
     let refused = anna.submit(domain, &format!("{domain}/delete"), &[]).await;
     assert_eq!(refused.status, StatusCode::CONFLICT, "{}", refused.text());
     done(&mut anna, domain, &format!("{domain}/delete"), &[("detach", "on")]).await;

@@ -156,7 +156,7 @@ async fn follow_failover(user: &mut User) {
 
 async fn create_service(user: &mut User) {
     user.begin(6).await;
-    user.click(&["@tab-services", "@add-service", "@template-nginx"]).await;
+    user.click(&["@matrix @new-service", "@template-nginx"]).await;
     user.sees("@service-template", "").await;
     user.fill("#name", "shop").await;
     user.fill("#a-ip-address", "10.0.0.300").await;

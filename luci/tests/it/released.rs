@@ -44,8 +44,8 @@ async fn backup_of_each_release_opens_whole() {
         let fields = [("csrf", token.as_str()), ("name", "admin"), ("password", PASSWORD)];
         assert_eq!(admin.post("/login", &fields).await.status, StatusCode::SEE_OTHER);
         for (page, words) in [
-            ("/clusters/demo", &["service:web", "node3"][..]),
-            ("/clusters/demo/events", &["node2", "service:broken"]),
+            ("/clusters/demo", &["web", "broken", "node3"][..]),
+            ("/clusters/demo/events", &["node2", "broken is"]),
             ("/clusters/demo/draft", if release == "0.1.0" { &["east", "drafted"][..] } else { &["east"][..] }),
             ("/clusters/demo/services/service:second", &["10.77.0.110"]),
             ("/clusters/demo/fence-devices", &["bmc-node1"]),

@@ -388,10 +388,10 @@ async fn a_shared_resource_in_use_is_changed_and_deleted_in_a_draft_with_its_use
     let mut stage = with_tree().await;
     let page = "/clusters/alpha/resources/ip/10.0.0.8";
     let form = stage.browser.get(page).await;
-    assert!(between(&form.body, "data-test=\"used-by\"", "</p>").contains("service:web"), "{}", form.text());
+    assert!(between(&form.body, "data-test=\"used-by\"", "</p>").contains("Used by web."), "{}", form.text());
     let refused = stage.browser.submit(page, &format!("{page}/delete"), &[]).await;
     assert_eq!(refused.status, StatusCode::CONFLICT, "{}", refused.text());
-    assert!(refused.text().contains("service:web"), "{}", refused.text());
+    assert!(refused.text().contains("is used by web;"), "{}", refused.text());
     assert!(!stage.browser.get(page).await.body.contains("review-draft"), "nothing was begun by that");
     let before = stage.conf("node1");
     stage.done(page, page, &[("a-address", "10.0.0.7"), ("action-0-name", "stop"), ("action-0-timeout", "9")]).await;
