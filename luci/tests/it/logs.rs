@@ -136,7 +136,13 @@ async fn bundle_has_what_luci_knows_names_missing_nodes_and_is_audited() {
     stage.fake.change(|world| world.failover("web"));
     stage.browser.wait_for("/clusters/alpha/events", "node2 was fenced").await;
     stage.fake.change(|world| world.nodes.get_mut("node3").expect("node").is_old = true);
-    let response = stage.browser.stream("/api/v1/clusters/alpha/support-bundle?since=2h").await;
+    let form = [("token-name", "support"), ("token-role", "operator"), ("token-cluster", "alpha")];
+    let page = stage.browser.submit("/account", "/account/tokens", &form).await.body;
+    let token = page.split_once("id=\"token-secret\">").and_then(|(_, rest)| rest.split('<').next()).expect("token");
+    let (client, path) = (stage.luci.browser(), "/api/v1/clusters/alpha/support-bundle?since=2h");
+    // An archive is never stored for a repeated request.
+    assert_eq!(client.download(path, token).await.status(), StatusCode::OK);
+    let response = client.download(path, token).await;
     assert_eq!(response.headers()[header::CONTENT_TYPE], "application/gzip");
     let file = stage.luci.dir.path().join("bundle.tar.gz");
     std::fs::write(&file, to_bytes(response.into_body(), 1 << 24).await.expect("body")).expect("written");

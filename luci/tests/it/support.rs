@@ -271,6 +271,12 @@ impl Browser {
         self.begin(request.body(Body::from(body.to_string())).expect("request")).await
     }
 
+    /// Posts with a token and an idempotency key, for a response that is not text.
+    pub(crate) async fn download(&self, path: &str, token: &str) -> Response {
+        let request = self.request("POST", path).header(header::AUTHORIZATION, format!("Bearer {token}"));
+        self.raw(request.header("idempotency-key", "download").body(Body::empty()).expect("request")).await
+    }
+
     /// Opens a stream with a token.
     pub(crate) async fn stream_with_token(&self, path: &str, token: &str) -> Response {
         let request = self.request("GET", path).header(header::AUTHORIZATION, format!("Bearer {token}"));

@@ -7,7 +7,7 @@ use axum::response::Response;
 use super::{Answer, OPERATOR, says};
 use crate::app::logs::{ClusterLog, LogChoice};
 use crate::app::{App, Who};
-use crate::http::auth::{Asked, Route, get};
+use crate::http::auth::{Asked, Route, get, post};
 use crate::http::logs::saved;
 
 const UNTIL: Asked = Asked::optional("until", "string", "End of the period, in the form of `since`; default: now");
@@ -36,7 +36,7 @@ pub(super) fn routes() -> Vec<Route> {
     let save = says("Download a support bundle, as tar.gz", 200).gives_as::<String>("Archive");
     vec![
         get("/api/v1/clusters/{cluster}/logs", OPERATOR, logs).doc(read.asking(LOGS)),
-        get("/api/v1/clusters/{cluster}/support-bundle", OPERATOR, bundle).doc(save.asking(PERIOD)),
+        post("/api/v1/clusters/{cluster}/support-bundle", OPERATOR, bundle).doc(save.asking(PERIOD)),
     ]
 }
 

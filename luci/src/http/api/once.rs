@@ -26,8 +26,11 @@ const BODY_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// The idempotency key of a mutating request.
 pub(crate) fn key(request: &Request) -> Option<HeaderValue> {
-    // The response contains a secret, so it is never stored.
-    if request.method() == Method::GET || request.uri().path() == super::account::TOKENS {
+    // A response that contains a secret or an archive is never stored.
+    let path = request.uri().path();
+    let is_bundle =
+        matches!(path.split('/').collect::<Vec<_>>()[..], ["", "api", "v1", "clusters", _, "support-bundle"]);
+    if request.method() == Method::GET || path == super::account::TOKENS || is_bundle {
         return None;
     }
     request.headers().get(KEY).cloned()
