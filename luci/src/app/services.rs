@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use shared::agents::footprint::{Thing, things};
 use shared::agents::mapping;
-use shared::conf::Document;
 use shared::conf::check::is_invisible;
 use shared::conf::edit::{Attributes, Edit, ResourceSpec, ServiceSpec};
 use shared::conf::model::{Conf, Isolation, Resource};
 use shared::conf::secret::is_secret;
+use shared::conf::{Document, client_check};
 use shared::ids::ServiceName;
 use shared::sentence;
 
@@ -50,8 +50,10 @@ pub fn occupied(document: &Document, service: &ServiceName) -> Result<Vec<Occupi
     walk(&mut original(document, service)?.resources, "", &mut |place, spec| {
         let mut own = defined(document, spec);
         let used = uses(&own);
-        if used.iter().any(|thing| spec.reference.is_none() || thing.is_for_one_node()) {
-            let has_label = is_label(&own);
+        let has_label = is_label(&own);
+        // Some attributes are unique in the cluster although they occupy nothing, such as the file of a script.
+        let is_inline = spec.reference.is_none() && spec.kind != client_check::ELEMENT;
+        if (is_inline && (has_label || !used.is_empty())) || used.iter().any(Thing::is_for_one_node) {
             own.attributes.retain(|key, _| !(key.starts_with("__") || is_secret(key) || (has_label && key == "name")));
             found.push(Occupied { place: place.to_owned(), title: identity(spec), attributes: own.attributes });
         }

@@ -111,6 +111,8 @@ pub struct NodeState {
     pub fault: Option<fn(&mut NodeHealth)>,
     /// Runs the first release of ricci.
     pub is_old: bool,
+    /// The version that ricci and rgmanager report, if not the current one.
+    pub release: Option<&'static str>,
     /// Lines of the journal besides the events.
     pub journal: Vec<management::logs::Record>,
     /// Overrides the default version.
@@ -812,15 +814,16 @@ async fn report(State(server): State<Server>) -> Json<NodeReport> {
         enabled_at_boot: node.enabled,
         version: Some("3.1.7".into()),
     };
+    let release = node.release.unwrap_or(env!("CARGO_PKG_VERSION"));
     let corosync = DaemonState { version: node.corosync_version.clone().or(daemon.version.clone()), ..daemon.clone() };
     let conf = node.conf.as_ref().and_then(|text| parsed(text).as_deref().map(|conf| (conf.clone(), digest(text))));
     Json(NodeReport {
         hostname: server.name,
         boot_id,
-        ricci_version: if node.is_old { "0.2.0" } else { env!("CARGO_PKG_VERSION") }.into(),
+        ricci_version: release.into(),
         uptime_s: 7200,
         corosync,
-        rgmanager: DaemonState { version: Some("0.1.0".into()), ..daemon },
+        rgmanager: DaemonState { version: Some(release.into()), ..daemon },
         conf: conf.map(|(conf, digest)| ConfOnDisk { cluster: conf.name, version: conf.version, digest }),
         has_corosync_key: node.key.is_some(),
         secrets_missing: secrets_missing(&node),

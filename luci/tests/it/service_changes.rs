@@ -85,7 +85,7 @@ async fn events_outages_and_availability_follow_a_rename() {
 #[tokio::test]
 async fn rename_is_refused_while_a_node_has_an_older_release() {
     let mut stage = shop().await;
-    stage.fake.change(|world| world.nodes.get_mut("node3").expect("node3").is_old = true);
+    stage.fake.change(|world| world.nodes.get_mut("node3").expect("node3").release = Some("0.2.0"));
     stage.luci.app.watchers.nudge(stage.luci.app.cluster("alpha").await.expect("alpha").id);
     stage.browser.wait_for(&format!("{API}/nodes"), "0.2.0").await;
     let refused = change(&mut stage, "POST", "/services/web/rename", json!({ "name": "www" })).await;
@@ -108,7 +108,8 @@ async fn copy_needs_its_own_address_and_disk_and_stays_disabled() {
     let refused = stage.browser.submit(&form, &form, &fields).await;
     assert!(refused.text().contains("ip 10.0.0.10 belongs to web"), "{}", refused.text());
     assert!(refused.body.contains("value=\"/dev/vg0/test\""), "the form keeps what was entered");
-    fields.push(("resource-1-address", "10.0.0.11"));
+    assert!(page.contains("name=\"resource-0.0-file\""), "{page}");
+    fields.extend([("resource-1-address", "10.0.0.11"), ("resource-0.0-file", "/etc/init.d/test")]);
     stage.done(&form, &form, &fields).await;
 
     let copy = service(&stage, "test").expect("the copy");
