@@ -89,7 +89,9 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         ensure!(usage["links"][0]["node_id"] == 2 && usage["load"]["receive_rate"].as_u64() > Some(0), "{usage}");
         window.visit(&stage.cluster_url("/nodes")).await?;
         ensure!(window.read("[data-test=links-node1]").await?.contains(" ms"));
-        window.pictures("links").await?;
+        window.visit(&stage.cluster_url("/nodes/node1")).await?;
+        ensure!(window.read("[data-test=graph-memory]").await?.contains("in total"));
+        window.pictures("graphs").await?;
 
         let everything = [
             "nodes/node1/cluster.conf",
