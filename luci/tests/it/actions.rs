@@ -405,6 +405,7 @@ fn names_and_tags() -> Vec<Story> {
                 ("name", "twin"),
                 ("resource-0-device", "/dev/vg0/twin"),
                 ("resource-0-mountpoint", "/srv/twin"),
+                ("resource-0.0-file", "/etc/init.d/twin"),
                 ("resource-1-address", "10.0.0.77"),
             ],
             Check::Conf("10.0.0.77"),
