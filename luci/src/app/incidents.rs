@@ -8,6 +8,7 @@ use super::{App, AppError};
 use crate::clock;
 use crate::ids::ClusterId;
 use crate::incidents::{BATCH, Found, Incident, Progress, Timing};
+use crate::repo::RepoError;
 use crate::repo::clusters::Cluster;
 use crate::repo::event_kinds;
 use crate::repo::events::Event;
@@ -147,7 +148,7 @@ impl App {
 }
 
 fn json<T: serde::Serialize>(value: &T) -> Result<String, AppError> {
-    serde_json::to_string(value).map_err(|error| AppError::Internal(format!("cannot store an incident: {error}")))
+    serde_json::to_string(value).map_err(|source| RepoError::Stored { what: "incident", source }.into())
 }
 
 fn row(incident: &Incident, settled: bool) -> Result<StoredIncident, AppError> {
