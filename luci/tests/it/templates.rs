@@ -50,7 +50,11 @@ fn settings(facts: &mut ServerFacts) -> &mut Settings {
 #[tokio::test]
 async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
     let mut stage = cluster().await;
-    stage.change_server("node2", |facts| settings(facts).data.as_mut().expect("data").bytes *= 2);
+    stage.change_server("node2", |facts| {
+        if let Some(data) = facts.settings.as_mut().and_then(|settings| settings.data.as_mut()) {
+            data.bytes *= 2;
+        }
+    });
     let review = stage.review(&[&REDIS[..], &[("accept", "another review")]].concat()).await.text();
     for correction in [
         "Disable redis.service at boot on node1, node2",
