@@ -43,6 +43,8 @@ async fn backup_of_each_release_opens_whole() {
         let token = admin.get("/login").await.hidden("csrf").expect("token");
         let fields = [("csrf", token.as_str()), ("name", "admin"), ("password", PASSWORD)];
         assert_eq!(admin.post("/login", &fields).await.status, StatusCode::SEE_OTHER);
+        let overview = admin.get("/clusters/demo").await;
+        assert!(overview.body.contains("data-test=\"service-service:web\""), "{}", overview.text());
         for (page, words) in [
             ("/clusters/demo", &["web", "broken", "node3"][..]),
             ("/clusters/demo/events", &["node2", "broken is"]),
