@@ -112,7 +112,8 @@ fn default_check_repairs_within_a_minute_and_measures_a_move_as_a_client_does() 
 #[ignore = "`cargo xtask test --all` runs it"]
 fn two_thousand_checks_cost_little() {
     const MEASURED_S: u64 = 20;
-    let mut cluster = Cluster::boot(options("")).unwrap();
+    // A machine that is busy with starting 2,000 services must not lose a member.
+    let mut cluster = Cluster::boot(ClusterOptions { token_ms: 20_000, ..options("") }).unwrap();
     cluster.formed().unwrap();
     // In hundredths of a second.
     let used = |cluster: &Cluster| -> u64 {
@@ -120,18 +121,24 @@ fn two_thousand_checks_cost_little() {
         cluster.lab.sh_ok(Place::Host(1), script).unwrap().trim().parse().unwrap()
     };
     let check = format!("<clientcheck type=\"http\" address=\"{SERVICE_ADDRESS}\"/>");
-    cluster.options.rm.extend((1..2000).map(|number| format!("<service name=\"s{number}\">{check}</service>\n")));
-    cluster.put_conf(1, 2).unwrap();
-    let passing = wait_for("2,000 checks to pass", Duration::from_secs(300), || {
-        let checks = cluster.status(1)?.services.into_iter().flat_map(|service| service.checks);
-        (checks.filter(|check| check.state == ClientCheckState::Passed && check.probes.len() == 2).count() == 2000)
-            .then_some(())
-    });
-    assert!(passing.is_ok(), "{:#?}", cluster.service(1, "s1"));
-    let before = used(&cluster);
-    std::thread::sleep(Duration::from_secs(MEASURED_S));
-    let percent = (used(&cluster) - before) as f64 / MEASURED_S as f64;
-    println!("rgmanager used {percent:.1} % of a processor");
-    // An unoptimized build needs several times as much.
-    assert!(percent < if cfg!(debug_assertions) { 25.0 } else { 5.0 }, "{percent} %");
+    let web = cluster.options.rm.clone();
+    for (version, services, checks) in [(2, 250, 8), (3, 2000, 1)] {
+        let service = |number| format!("<service name=\"s{number}\">{}</service>\n", check.repeat(checks));
+        cluster.options.rm = web.clone() + &(0..services).map(service).collect::<String>();
+        cluster.put_conf(1, version).unwrap();
+        let passing = wait_for("all checks to pass", Duration::from_secs(150), || {
+            let status = cluster.status(1).filter(|status| status.services.len() > services)?;
+            let mut checks = status.services.into_iter().flat_map(|service| service.checks);
+            checks.all(|check| check.state == ClientCheckState::Passed && check.probes.len() == 2).then_some(())
+        });
+        let state = "clustat 2>&1 | head -20; top -bn1 | head -12; journalctl -n 30 -u rgmanager -u corosync";
+        let state = |host| cluster.lab.sh(Place::Host(host), state).map(|said| said.stdout).unwrap_or_default();
+        assert!(passing.is_ok(), "{}\n{}\n{:?}", state(1), state(2), cluster.fencings());
+        let before = used(&cluster);
+        std::thread::sleep(Duration::from_secs(MEASURED_S));
+        let percent = (used(&cluster) - before) as f64 / MEASURED_S as f64;
+        println!("{services} services with {checks} checks each: rgmanager used {percent:.1} % of a processor");
+        // An unoptimized build needs several times as much.
+        assert!(percent < if cfg!(debug_assertions) { 25.0 } else { 5.0 }, "{percent} %");
+    }
 }
