@@ -79,7 +79,7 @@ impl EventsPanel {
             }
             for pair in own.windows(2) {
                 let gap = (events[pair[0]].at - events[pair[1]].at).max(0);
-                lines[pair[0]].after = Some(format!("+{}.{:03} s", gap / 1000, gap % 1000));
+                lines[pair[0]].after = Some(format!("+{}", clock::seconds(gap)));
             }
         }
         Self { events: fold_moves(lines, events), chosen: false }
@@ -156,7 +156,7 @@ mod tests {
         ];
         let incidents = incidents(&events, Timing::default(), None, 1_000_000);
         let all = EventsPanel::new(&events, &incidents);
-        assert_eq!(all.events[0].after.as_deref(), Some("+0.900 s"));
+        assert_eq!(all.events[0].after.as_deref(), Some("+0.9 s"));
         let whole = all.events[0].incident.as_ref().expect("an incident");
         assert_eq!(whole.time, "5.1 s");
         for selected in [&events[1..], &events[3..], &events[..1]] {

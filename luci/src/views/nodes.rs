@@ -5,7 +5,7 @@ use management::api::NodeReport;
 use management::health::telling_line;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
 use shared::status::{FencedHow, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice};
 use shared::watch::Watch;
 
@@ -378,7 +378,11 @@ pub fn fencing_note(node: &NodeStatus) -> String {
 
 /// What to do about the fencing of a node. The pages have a button for the command that the engine suggests.
 pub fn advice(node: &NodeStatus, fencing: &FencingStatus) -> Text {
-    let mut advice = fencing_advice(&node.name, node.member, fencing.step, fencing.last.as_ref());
+    beside_button(fencing_advice(&node.name, node.member, fencing.step, fencing.last.as_ref()))
+}
+
+/// The advice about a failed node without its command.
+pub fn beside_button(mut advice: Sentence) -> Text {
     advice.id = advice.id.replace("run: fence_ack_manual {name}", "confirm it").into();
     advice.into()
 }

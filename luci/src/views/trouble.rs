@@ -99,7 +99,10 @@ impl Trouble {
             let to = format!("/clusters/{}/risks?key={}", part(cluster), part(&problem.key));
             remedies.push(Remedy { label: shared::sentence!("Accept risk…").into(), to, form: None });
         }
-        let details = [&problem.cause, &problem.next, &problem.advice].into_iter().flatten().cloned();
+        let about_fencing =
+            problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == Kind::NodeFailed);
+        let advice = about_fencing.cloned().map(super::nodes::beside_button).or_else(|| problem.advice.clone());
+        let details = [&problem.cause, &problem.next, &advice].into_iter().flatten().cloned();
         Self {
             class: if problem.severity == Severity::Error { "bad" } else { "warn" },
             text: problem.summary.clone(),

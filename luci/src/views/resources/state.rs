@@ -36,10 +36,8 @@ impl States {
         };
         let rest = match status.state {
             _ if !status.resources.is_empty() => NOT_IN_FORCE,
-            // The service is not running. After a failed stop, the state of its resources is unknown.
-            ServiceState::Stopped | ServiceState::Disabled | ServiceState::Recoverable => {
-                badge::resource(ResourceState::Stopped)
-            }
+            // After a failed stop, and on a node that is not fenced yet, the state of the resources is unknown.
+            ServiceState::Stopped | ServiceState::Disabled => badge::resource(ResourceState::Stopped),
             _ => badge::UNKNOWN,
         };
         let by_name = status.resources.iter().map(|resource| (resource.name.0.clone(), resource.state));

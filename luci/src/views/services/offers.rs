@@ -9,6 +9,7 @@ use shared::ids::{NodeId, NodeName, ServiceName};
 use shared::placement::rules::{Usage, Veto, veto};
 use shared::sentence::Text;
 use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ServiceStatus};
+use shared::text::ServiceState;
 
 /// Why each request would be rejected; `None` if it would be accepted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -125,7 +126,7 @@ impl Offers {
         let ask = |command: Command| {
             let text: Text = match standing.admit(&command) {
                 Admission::Accepted => standing.admit_unfenced(&command, &lost)?.beside_buttons.into(),
-                Admission::Already(_) => already(&command).into(),
+                Admission::Already(_) => already(&command, service.state).into(),
                 Admission::Refused(obstacle) => obstacle.beside_buttons.into(),
             };
             Some(text)
@@ -147,10 +148,11 @@ impl Offers {
 }
 
 /// Why the request would have no effect.
-fn already(command: &Command) -> &'static str {
+fn already(command: &Command, state: ServiceState) -> &'static str {
     match command {
         Command::Convalesce { .. } => "no resources of the service are stopped",
         Command::Disable { .. } | Command::Stop { .. } => "the service is already disabled",
+        _ if state == ServiceState::Recoverable => "the service starts by itself as soon as it can be recovered",
         _ => "the service is already running",
     }
 }
