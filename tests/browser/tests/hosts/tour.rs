@@ -38,8 +38,6 @@ async fn demo_is_healthy_and_survives_a_power_cut_and_a_maintenance() -> Result<
         window.illustrate("outage", 720).await?;
         lab.set_bmc(owner, BmcMode::Works)?;
         window.wait_within(HEALTHY, FAILOVER).await?;
-        open(stage, "/availability", "main").await?;
-        window.illustrate("availability", 720).await?;
 
         until("the form of a maintenance", FAILOVER, async || {
             open(stage, "/maintenance", "main").await.ok()?;
