@@ -155,7 +155,7 @@ async fn follow_failover(user: &mut User) {
 }
 
 async fn create_service(user: &mut User) {
-    user.begin(7).await;
+    user.begin(6).await;
     user.click(&["@matrix @new-service", "@template-nginx"]).await;
     user.sees("@service-template", "").await;
     user.fill("#name", "shop").await;
