@@ -77,6 +77,18 @@ pub(super) async fn cluster_shell(
     Ok(Shell { draft, ..frame(app, who, &cluster.name, tab, Some(&cluster.name), live).await? })
 }
 
+/// The frame of a form or a confirmation about a part of a cluster: the cluster's menu stays.
+pub(super) async fn form_shell(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    title: impl Into<Text>,
+    tab: &'static str,
+) -> Result<Shell, PageError> {
+    let live = format!("/clusters/{}/events-stream?tab={tab}", encode(&cluster.name));
+    frame(app, who, title, tab, Some(&cluster.name), live).await
+}
+
 /// The known state of the cluster; empty if luci does not watch it.
 pub(super) fn snapshot(app: &App, cluster: &Cluster) -> Snapshot {
     app.watchers.snapshot_or_unknown(cluster)

@@ -15,7 +15,7 @@ use crate::app::{App, Who};
 use crate::http::bulk::{Tally, chosen};
 use crate::http::consequences::{consequences, of_joining};
 use crate::http::error::PageError;
-use crate::http::pages::{Page, at, follow, go, render, render_refused, shell};
+use crate::http::pages::{Page, at, follow, form_shell, go, render, render_refused};
 use crate::http::session::Posted;
 use crate::repo::clusters::Cluster;
 use crate::views::confirm::ConfirmPage;
@@ -124,7 +124,7 @@ async fn order_page(
     paragraphs.extend(consequences(app, cluster, node, order).await?);
     let back = node_address(cluster, node);
     Ok(ConfirmPage {
-        shell: shell(app, who, &heading, "nodes").await?,
+        shell: form_shell(app, who, cluster, &heading, "nodes").await?,
         heading,
         paragraphs,
         action: format!("{back}/{order}"),
@@ -225,7 +225,7 @@ async fn ask(
         paragraphs.extend(of_joining(app, cluster, nodes).await?);
     }
     Ok(ConfirmPage {
-        shell: shell(app, who, &heading, "nodes").await?,
+        shell: form_shell(app, who, cluster, &heading, "nodes").await?,
         paragraphs,
         action: at(cluster, "/nodes-order"),
         button: heading.clone(),

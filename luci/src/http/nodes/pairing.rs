@@ -6,7 +6,7 @@ use shared::sentence;
 use super::node_address;
 use crate::app::{App, AppError, Who};
 use crate::http::error::PageError;
-use crate::http::pages::{Page, at, render, shell};
+use crate::http::pages::{Page, at, form_shell, render};
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;
@@ -22,7 +22,7 @@ async fn add_page(
     errors: FormErrors,
 ) -> Result<NodeFormPage, PageError> {
     Ok(NodeFormPage {
-        shell: shell(app, who, "Add node", "nodes").await?,
+        shell: form_shell(app, who, cluster, "Add node", "nodes").await?,
         heading: sentence!("Add node to {cluster}", cluster = cluster.name).into(),
         intro: "First confirm the certificate of the node. luci then copies the cluster key to the node, adds it to \
             the configuration and starts the cluster software."
@@ -59,7 +59,7 @@ async fn pair_page(
 ) -> Result<NodeFormPage, PageError> {
     let back = node_address(cluster, &row.name);
     Ok(NodeFormPage {
-        shell: shell(app, who, "Pair node", "nodes").await?,
+        shell: form_shell(app, who, cluster, "Pair node", "nodes").await?,
         heading: sentence!("Pair {name} with luci", name = row.name).into(),
         intro: "luci shows the fingerprint of the node's ricci certificate. After you confirm it, luci and the node \
                 accept only each other's certificates."

@@ -14,7 +14,7 @@ use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, render, shell};
+use crate::http::pages::{Page, at, form_shell, render};
 use crate::http::resources::choices;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
@@ -196,7 +196,7 @@ pub(crate) async fn delete_form(
     let back = service_address(&known.cluster, name.as_str());
     let heading = Text::from(sentence!("Delete {name}", name));
     render(&ConfirmPage {
-        shell: shell(&app, who, &heading, "services").await?,
+        shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
         heading,
         paragraphs: vec![
             "Stops the service and removes it from the configuration with its own resources. Shared resources are \

@@ -13,7 +13,7 @@ use crate::app::{App, AppError, Who};
 use crate::http::conf::{changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, form_errors, render, render_refused, shell};
+use crate::http::pages::{Page, at, form_errors, form_shell, render, render_refused, shell};
 use crate::http::session::Posted;
 use crate::repo::clusters::Cluster;
 use crate::views::confirm::ConfirmPage;
@@ -138,7 +138,7 @@ pub(crate) async fn rehearse_form(
             .map(|node| shared::status::Command::Relocate { service: service.clone(), to: Some(node.clone()) })
             .map(|command| management::commands::of_request(&command))
             .collect(),
-        shell: shell(&app, who, &heading, "clusters").await?,
+        shell: form_shell(&app, who, &cluster, &heading, "services").await?,
         button: heading.clone(),
         heading,
         paragraphs,
