@@ -63,7 +63,7 @@ pub struct PamLogin {
 /// Result of a login with name and password.
 #[derive(Debug)]
 pub enum Login {
-    Open(NewSession),
+    Open(Box<NewSession>),
     /// The account has a second factor; the token identifies the browser that must enter the code.
     Code {
         token: String,
@@ -258,7 +258,7 @@ impl App {
         if self.repo.factor(user.id).await?.is_some() {
             return Ok(Login::Code { token: self.pending.begin(user.id, from.browser) });
         }
-        Ok(Login::Open(self.open_session(user, from).await?))
+        Ok(Login::Open(Box::new(self.open_session(user, from).await?)))
     }
 
     /// Completes a login with an authenticator code or a recovery code.

@@ -49,7 +49,7 @@ pub(super) async fn login(State(app): State<App>, posted: EntryPosted) -> Result
     let name = fields.text("name").to_owned();
     let next = local(fields.text("next")).to_owned();
     match app.login(&name, fields.raw("password").to_owned(), from).await {
-        Ok(Login::Open(session)) => Ok(enter(session, &next)),
+        Ok(Login::Open(session)) => Ok(enter(*session, &next)),
         Ok(Login::Code { token: step }) => {
             let jar = CookieJar::new().add(cookie(STEP_COOKIE, step));
             Ok((jar, render(&LoginCodePage { csrf: token, next, error: None })?).into_response())
