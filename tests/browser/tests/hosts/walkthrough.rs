@@ -212,11 +212,9 @@ async fn everything_is_green(stage: &Stage) -> Result<()> {
         window.has("[data-test=guide-complete]").await.then_some(())
     })
     .await?;
-    let open_overview = async || {
-        window.visit(&overview).await?;
-        window.wait("[data-test=cluster-head][data-kind=ok]").await.map(drop)
-    };
-    window.illustrate_both("walkthrough-done", 720, open_overview).await
+    window.visit(&overview).await?;
+    window.wait("[data-test=cluster-head][data-kind=ok]").await?;
+    picture(stage, "13-green").await
 }
 
 /// `clustat` agrees on both nodes.
