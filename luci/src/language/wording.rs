@@ -32,12 +32,21 @@ fn with_bare_names(text: &str) -> Cow<'_, str> {
         let begins_word = plain.chars().next_back().is_none_or(|last| matches!(last, ' ' | '(') || !last.is_ascii());
         if !begins_word || !after.starts_with(|first: char| first.is_alphanumeric() || first == '_') {
             plain.push_str(PREFIX);
-        } else if plain == "Service " || plain.ends_with(" Service ") || plain.ends_with(" service ") {
+        } else if ends_with_label(&plain) {
             plain.truncate(plain.len() - "service ".len());
         }
     }
     plain.push_str(rest);
     plain.into()
+}
+
+/// Whether the last word is a `service` that only labels the name after it. After an article, the sentence needs it.
+fn ends_with_label(text: &str) -> bool {
+    let mut words = text.rsplit(' ');
+    let is_article = |word: &str| ["the", "a", "another"].iter().any(|article| word.eq_ignore_ascii_case(article));
+    words.next() == Some("")
+        && matches!(words.next(), Some("service" | "Service"))
+        && !words.next().is_some_and(is_article)
 }
 
 /// The sentence without the exit codes of agents; `None` if it has none.
@@ -116,6 +125,7 @@ mod tests {
             ("Service service:web is now running on node1", "web is now running on node1"),
             ("Starting service service:web on node1", "Starting web on node1"),
             ("relocate web: Service service:web is stopped", "relocate web: web is stopped"),
+            ("The service service:shop already uses it", "The service shop already uses it"),
             ("service:a, service:b (service:c)", "a, b (c)"),
             ("服务 service:web 已停止：service:db", "服务 web 已停止：db"),
             ("add needs=\"service:web\"", "add needs=\"service:web\""),
