@@ -221,8 +221,8 @@ async fn look_at_everything(suite: &Suite, console: &Console) -> Result<usize> {
             ensure!(!page.html.contains(canary), "{path} shows {canary}");
         }
         for link in page.html.split("href=\"/").skip(1).filter_map(|rest| rest.split('"').next()) {
-            let link = link.split('#').next().unwrap_or_default();
-            let link = format!("/{}", link.replace("&#38;", "&").replace("&amp;", "&"));
+            let link = link.replace("&#38;", "&").replace("&amp;", "&");
+            let link = format!("/{}", link.split('#').next().unwrap_or_default());
             if link.starts_with(&root) || link.starts_with("/tasks/") {
                 waiting.push(link);
             }
