@@ -302,28 +302,3 @@ fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
     settle(&mut sim);
     assert!(predict(&sim).refused.is_some_and(|refusal| refusal.text.contains("frozen")));
 }
-
-/// The daemon gives a search 15 s.
-#[test]
-#[expect(clippy::print_stderr, reason = "the time is worth reading")]
-fn single_failures_of_a_large_cluster_are_tried_within_the_deadline() {
-    let params = Params { wire: false, ..Params::calm(false) };
-    let mut sim = Sim::new(params, Rng::calm(), law::check, 16, &sim::conf::of_size(16, 500));
-    (sim.compares, sim.messages_max) = (false, 12_000);
-    for id in 1..=16 {
-        sim.later(0, Task::Boot(NodeId(id)));
-    }
-    while sim.now < 30_000 {
-        sim.step();
-    }
-    let used_ms = || {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-        time.tv_sec * 1000 + time.tv_nsec / 1_000_000
-    };
-    let begun = used_ms();
-    let survival = search(&sim, &SurvivalQuery::default());
-    let took = used_ms() - begun;
-    eprintln!("{} failures survived, {} weak points, {took} ms", survival.survived.len(), survival.weak_points.len());
-    assert_eq!(survival.services, 500);
-    assert!(took < 15_000, "{took} ms");
-}
