@@ -212,7 +212,7 @@ async fn look_at_everything(suite: &Suite, console: &Console) -> Result<usize> {
     let mut seen = BTreeSet::new();
     while let Some(path) = waiting.pop() {
         // Streams never end; the page that opens one shows the same data.
-        if path.contains("/stream") || path.contains("/events/live") || !seen.insert(path.clone()) {
+        if path.contains("/stream") || path.contains("/events/live") || !seen.insert(kind_of_page(&path)) {
             continue;
         }
         let page = console.page(&path).await.with_context(|| format!("{path} did not come to an end"))?;
@@ -240,6 +240,13 @@ async fn look_at_everything(suite: &Suite, console: &Console) -> Result<usize> {
         }
     }
     Ok(told)
+}
+
+/// Links differ endlessly in their times and combinations of filters. Those with the same first parameter count as one.
+fn kind_of_page(path: &str) -> String {
+    let first = path.split('&').next().unwrap_or_default();
+    let is_time = ["?since=", "?until=", "?before=", "?after="].iter().any(|name| first.contains(name));
+    first.split(if is_time { '=' } else { '&' }).next().unwrap_or_default().to_owned()
 }
 
 /// Commands whose output is searched on each host.
