@@ -1189,6 +1189,14 @@ async fn set_up(seat: Seat) {
     play.end().await;
 }
 
+/// Forms that other tests submit: `logs` and `survival` here, and `support`, `survival` and `templates` on hosts.
+const ELSEWHERE: &[&str] = &[
+    "/clusters/{cluster}/support-bundle",
+    "/clusters/{cluster}/start-drill",
+    "/clusters/{cluster}/drills/{task}/abort",
+    "/clusters/{cluster}/services/{service}/rehearse",
+];
+
 /// Forms of the second factor.
 const FACTOR: &[&str] = &[
     "/account/second-factor/begin",
@@ -1246,7 +1254,7 @@ async fn every_action(seat: Seat) {
     second_factor(seat).await;
     let mut play = Play::begin(seat).await;
     play.pressed.insert("/setup");
-    play.pressed.extend(FACTOR);
+    play.pressed.extend(FACTOR.iter().chain(ELSEWHERE));
     play.tell_all(accounts()).await;
     if play.holds(&Check::LoggedIn(false), 0).await {
         play.tell_all(farewell().into_iter().take(1).collect()).await;
