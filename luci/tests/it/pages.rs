@@ -391,11 +391,8 @@ async fn every_page_of_the_table_answers() {
             assert_eq!(answer.status, expected, "give {page} an address in this test: {}", answer.text());
         }
     };
-    let mut asking = Vec::new();
-    for pages in pages.chunks(8) {
-        asking.push(ask(pages.to_vec(), luci.login_again("admin").await));
-    }
-    futures_util::future::join_all(asking).await;
+    let browser = luci.login_again("admin").await;
+    futures_util::future::join_all(pages.chunks(8).map(|pages| ask(pages.to_vec(), browser.clone()))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -86,7 +86,8 @@ async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
     assert!(password.len() == 32 && !stored.contains(&password));
 
     let again = [("template", "redis"), ("name", "cache"), ("a-ip-address", "10.0.0.7")];
-    assert!(stage.review(&again).await.text().contains("The service shop already uses redis.service"));
+    let refused = stage.review(&again).await.text();
+    assert!(refused.contains("The service shop already uses redis.service"), "{refused}");
 }
 
 #[tokio::test]
