@@ -36,6 +36,8 @@ const TOOLS: &[&str] = &[
     "dbus",
     "libpam-systemd",
     "ca-certificates",
+    "corosync-qdevice",
+    "corosync-qnetd",
     "curl",
     "e2fsprogs",
     "iproute2",
@@ -53,11 +55,13 @@ const TOOLS: &[&str] = &[
     "python3",
     "fence-virt",
     "apache2",
+    "mariadb-backup",
     "mariadb-server",
     "nginx-light",
     "postgresql",
     "redis-server",
     "samba",
+    "sbd",
     "smbclient",
     "xfsprogs",
 ];
@@ -66,6 +70,7 @@ const TOOLS: &[&str] = &[
 const DISABLED: &str = "apache2 apache-htcacheclean keepalived mariadb nginx postgresql redis-server fence_virtd \
     ldirectord iscsid.socket open-iscsi lvm2-monitor lvm2-lvmpolld.socket dm-event.socket blk-availability \
     nfs-server nfs-blkmap nfs-client.target rpcbind rpcbind.socket smbd nmbd samba-ad-dc \
+    corosync-qdevice corosync-qnetd sbd \
     apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap fstrim.timer man-db.timer";
 
 /// Ends the installation of Debian; the argument is its folder. What our packages need is installed as they word it,
