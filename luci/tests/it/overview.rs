@@ -252,6 +252,7 @@ async fn buttons_show_the_effect_before_they_stop_or_move_a_service() {
         (one, &[("ask", "relocate node2")][..], "clusvcadm -r web001 -m node2"),
         (one, &[("verb", "stop")], "clusvcadm -s web001"),
         (one, &[("ask", "disable")], "clusvcadm -d web001"),
+        (one, &[("verb", "unfreeze")], "clusvcadm -U web001"),
         ("/clusters/alpha/services-request", &several, "clusvcadm -R web001 clusvcadm -R web002"),
         ("/clusters/alpha/lock", &[("verb", "lock")], "clusvcadm -l"),
         ("/clusters/alpha/lock", &[("verb", "unlock")], "clusvcadm -u"),

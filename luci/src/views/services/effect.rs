@@ -44,6 +44,11 @@ impl Effect {
                 let text = "The service stops and stays stopped until you start it.";
                 (sentence!("Disable {name}", name = services), text)
             }
+            Command::Unfreeze { .. } => {
+                let text =
+                    "Checks and failover resume. If the service has failed meanwhile, it restarts or moves at once.";
+                (sentence!("Unfreeze {services}", services), text)
+            }
             Command::Lock => {
                 let text = "Until you unlock them, no service starts or moves, even after a failure.";
                 (sentence!("Lock services"), text)
