@@ -6,6 +6,7 @@ pub mod addresses;
 pub mod catalogue;
 pub mod corosync;
 pub mod corosync_conf;
+pub mod databases;
 pub mod distribution;
 pub mod fence_addresses;
 pub mod files;
