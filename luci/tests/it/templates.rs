@@ -88,6 +88,7 @@ async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
     let again = [("template", "redis"), ("name", "cache"), ("a-ip-address", "10.0.0.7")];
     let refused = stage.review(&again).await.text();
     assert!(refused.contains("another resource also has unit=&quot;redis.service&quot;"), "{refused}");
+    assert!(refused.contains("The services shop and cache cannot both use it"), "{refused}");
     assert!(!stage.conf("node1").contains("cache"));
 }
 

@@ -191,6 +191,13 @@ fn check_attributes_of_references(ctx: &mut Context<'_>) {
     }
 }
 
+/// The name of the service in whose tree an element is.
+fn service_around(ctx: &Context<'_>, element: ElementId) -> Option<String> {
+    let mut parents = std::iter::successors(ctx.document.parent(element), |inner| ctx.document.parent(*inner));
+    let service = parents.find(|parent| is_service(ctx.document.name(*parent)))?;
+    ctx.document.attribute(service, "name").map(str::to_owned)
+}
+
 fn check_unique_values(ctx: &mut Context<'_>) {
     let mut seen: BTreeMap<(&str, &str, &str), ElementId> = BTreeMap::new();
     for element in defining(ctx) {
@@ -206,10 +213,17 @@ fn check_unique_values(ctx: &mut Context<'_>) {
                     value,
                     line = ctx.document.place(*first).line
                 );
-                let hint = sentence!(
-                    "two resources of type {kind} cannot use the same value; define one in <resources> and use ref",
-                    kind
-                );
+                let hint = match (service_around(ctx, *first), service_around(ctx, element)) {
+                    (Some(one), Some(other)) if one != other => sentence!(
+                        "the services {one} and {other} cannot both use it; change the value in one of them",
+                        one,
+                        other
+                    ),
+                    _ => sentence!(
+                        "two resources of type {kind} cannot use the same value; define one in <resources> and use ref",
+                        kind
+                    ),
+                };
                 ctx.error("value-duplicate", ctx.document.attribute_place(element, attribute.name), text, hint);
             }
             seen.entry(key).or_insert(element);
