@@ -163,6 +163,16 @@ async fn data_on_a_local_disk_gets_a_warning_in_every_language() {
 }
 
 #[tokio::test]
+async fn fields_of_earlier_releases_are_refused_by_name_unless_they_are_empty() {
+    let mut stage = cluster().await;
+    let with = |value| [&REDIS[..], &[("a-program-pgdata", value), ("a-fs-fstype", value)]].concat();
+    let refused = stage.review(&with("x")).await;
+    assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
+    assert!(refused.text().contains("do not accept a-program-pgdata, a-fs-fstype"), "{}", refused.text());
+    assert!(stage.review(&with(" ")).await.hidden("accept").is_some());
+}
+
+#[tokio::test]
 async fn unit_that_no_node_has_is_refused_by_every_form() {
     let mut stage = cluster().await;
     let template = [("template", "systemd"), ("name", "app"), ("a-program-unit", "nosuch.service")];

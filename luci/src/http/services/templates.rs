@@ -56,8 +56,24 @@ pub(super) async fn form(app: &App, who: Who, cluster: &str, id: &str) -> Page {
     render(&page(app, who, cluster, found(id)?, None).await?)
 }
 
+/// The forms of earlier releases had fields for paths, which the nodes now report. A script may still send them.
+fn refuse_unknown_entries(fields: &Fields) -> Result<(), AppError> {
+    let mut unknown = fields.prefixed("a-");
+    unknown.retain(|(name, value)| !value.is_empty() && ENTRIES.iter().all(|(_, known, _)| *known != name.as_str()));
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    let names = Vec::from_iter(unknown.iter().map(|(name, _)| format!("a-{name}"))).join(", ");
+    let text = sentence!(
+        "Templates do not accept {names}, because the nodes report these settings. To set them, create the service without a template.",
+        names
+    );
+    Err(AppError::field("form", text))
+}
+
 fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError> {
     check_service_name(fields.text("name"))?;
+    refuse_unknown_entries(fields)?;
     Ok(Wanted {
         template,
         name: fields.text("name").to_owned(),
