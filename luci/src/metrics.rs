@@ -280,7 +280,8 @@ fn service_families(text: &mut Text<'_>, now: i64) {
         }
     }
     text.of_services("ha_service_down", "Whether a service is down although it should run.", |_, _, status| {
-        flag(status.map(is_down))
+        // The server of a frozen service may have been stopped on purpose.
+        flag(status.map(|it| is_down(it) || (!it.frozen && it.checks.iter().any(|check| check.state.is_failed()))))
     });
     text.out.family("ha_service_owner_info", "The node that runs a service; empty if none does.");
     for cluster in text.clusters {

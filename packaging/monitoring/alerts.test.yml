@@ -27,7 +27,9 @@ tests:
   - interval: 15s
     input_series:
       - {series: 'ha_client_check_passed{cluster="alpha",service="service:web",check="http"}', values: '1 0 NaN 1'}
+      - {series: 'ha_service_down{cluster="alpha",service="service:web"}', values: '0 1 1 0'}
     alert_rule_test:
+      - {eval_time: 15s, alertname: ClusterServiceDown, exp_alerts: []}
       - eval_time: 15s
         alertname: ClusterClientCheckFails
         exp_alerts:

@@ -25,8 +25,9 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has a problem of the kind {{ $labels.kind }}"
           description: "The overview of the cluster in luci shows the reason and what to do."
+      # A service that fails a client check is down, too, and has the next alert.
       - alert: ClusterServiceDown
-        expr: ha_service_down == 1
+        expr: ha_service_down == 1 unless on (cluster, service) ha_client_check_passed == 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} is down in cluster {{ $labels.cluster }}"

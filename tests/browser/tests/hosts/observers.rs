@@ -154,6 +154,8 @@ impl<'a> Observers<'a> {
         let expected = (f64::from(level), f64::from(level.min(1)));
         ensure!((sum("ha_health{"), sum("ha_problems{")) == expected, "the metrics; {told}\n{metrics}");
 
+        ensure!((sum("ha_service_down{") < 1.0) == served, "ha_service_down; {told}\n{metrics}");
+
         let clustat = lab.sh(Place::Host(host), "clustat --problems")?;
         let is_of_nodes = words.is_some() && OF_LUCI.iter().all(|kind| first["kind"] != *kind);
         let (code, line) = if is_of_nodes { (i32::from(level), summary) } else { (0, "No problems.") };
