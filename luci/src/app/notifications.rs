@@ -18,7 +18,7 @@ use crate::repo::notifications::{
 use crate::tls::{self, TlsError};
 
 /// An incident that ends within this time triggers one message instead of two.
-const HOLD_MS: i64 = 20_000;
+pub(crate) const HOLD_MS: i64 = 20_000;
 /// Older incidents cause no notification.
 const NEWS_MS: i64 = 24 * 3600 * 1000;
 /// Maximum duration of planned work in hours.

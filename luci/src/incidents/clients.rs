@@ -220,7 +220,7 @@ fn end_of(open: &Gap, status: &ClusterStatus) -> Option<Event> {
 }
 
 /// Whether all checks pass, or the service is off on purpose.
-fn has_no_failing_checks(service: &ServiceStatus) -> bool {
+pub fn has_no_failing_checks(service: &ServiceStatus) -> bool {
     let is_off = matches!(service.state, ServiceState::Stopped | ServiceState::Disabled) && !is_down(service);
     is_off || service.checks.iter().all(|check| check.state == ClientCheckState::Passed)
 }

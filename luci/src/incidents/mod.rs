@@ -17,6 +17,7 @@ use shared::sentence::Text;
 
 use crate::repo::events::Event;
 pub use crate::repo::events::Timing;
+pub use clients::has_no_failing_checks;
 pub use progress::{BATCH, Found, Progress};
 
 /// What a part of an outage was spent on.

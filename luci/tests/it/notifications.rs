@@ -310,3 +310,31 @@ async fn silent_ricci_is_reported_once_and_stops_the_heartbeat_until_it_is_back(
     }
     assert_eq!(app.repo.recent_notices(9).await.expect("messages").len(), 2, "none for the heartbeat");
 }
+
+#[tokio::test]
+async fn failing_client_check_is_reported_once_although_its_service_restarts() {
+    use shared::status::ClientCheckState::{NoAnswer, Waiting};
+    let mut stage = healthy().await;
+    let app = stage.luci.app.clone();
+    let fields = [("template", "redis"), ("name", "shop"), ("a-ip-address", "10.0.0.6"), ("save", "now")];
+    let task = stage.create_from_template(&fields).await;
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
+    let (hook, _messages) = recorder("").await;
+    let hook = format!("http://{hook}/");
+    let ops = [("kind", "webhook"), ("name", "ops"), ("url", &hook), ("severity", "warning")];
+    stage.done("/notifications/1", "/notifications/1", &ops).await;
+    let mut reporter = Reporter::default();
+    for (state, shown, count) in [
+        (Some(NoAnswer), "no-answer", 1),
+        (Some(Waiting), "waiting", 1),
+        (Some(NoAnswer), "no-answer", 1),
+        (None, "passed", 2),
+    ] {
+        stage.fake.change(|world| world.failed_checks = state);
+        stage.browser.wait_for("/api/v1/clusters/alpha", &format!("\"state\":\"{shown}\"")).await;
+        for later in [0, HOLD_MS] {
+            reporter.pass(&app, luci::clock::now_ms() + later).await.expect("reported");
+        }
+        assert_eq!(app.repo.recent_notices(9).await.expect("messages").len(), count, "{shown}");
+    }
+}

@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use management::health::{Kind, Problem};
+use shared::ids::ServiceName;
 
-use crate::app::{App, AppError};
+use crate::app::{App, AppError, notifications};
 use crate::clock;
 use crate::ids::{ChannelId, ClusterId};
+use crate::incidents::{Incident, Outage, has_no_failing_checks};
 use crate::notify::{Subject, severity_of};
 use crate::repo::checks::Message;
 use crate::repo::clusters::{Cluster, ClusterState};
@@ -37,6 +39,32 @@ fn is_reported(kind: Kind) -> bool {
         // An operator has caused these, and sees them in the console.
         Kind::Locked | Kind::NoFenceMethod | Kind::FencingUntested => false,
     }
+}
+
+/// The service, if this is the key of a failing client check.
+fn checked_service(key: &str) -> Option<&str> {
+    key.strip_prefix(Kind::ClientCheck.key())?.strip_prefix('/')
+}
+
+/// The outages with messages of their own that last until the client checks of this problem pass.
+fn outages_of<'a>(key: &'a str, incidents: &'a [Incident]) -> impl Iterator<Item = (&'a Incident, &'a Outage)> {
+    let reported = incidents.iter().filter(|incident| !incident.is_only_of_clients());
+    let outages = reported.flat_map(|incident| incident.outages.iter().map(move |outage| (incident, outage)));
+    outages.filter(move |(_, outage)| outage.by_clients && checked_service(key) == Some(outage.service.as_str()))
+}
+
+/// Whether the first message of an incident lists a problem that was first seen at `since`. A later problem needs its
+/// own message, because the first one may have said that no action is needed.
+fn begins_with_incident(key: &str, since: i64, incidents: &[Incident]) -> bool {
+    outages_of(key, incidents).any(|(incident, outage)| {
+        let acted = outage.reported.map_or(incident.from, |span| span.from);
+        outage.until.is_none() && since <= acted.max(incident.from + notifications::HOLD_MS)
+    })
+}
+
+/// Whether the last message of an incident reports the end of a problem.
+fn ends_with_incident(key: &str, now: i64, incidents: &[Incident]) -> bool {
+    outages_of(key, incidents).any(|(_, outage)| outage.until.is_none_or(|until| now - until < HOLD_MS))
 }
 
 /// Runs until luci stops.
@@ -80,7 +108,8 @@ impl Reporter {
 
 impl Seen {
     async fn report(&mut self, app: &App, cluster: &Cluster, channels: &[Channel], now: i64) -> Result<(), AppError> {
-        let mut problems = app.watchers.snapshot_or_unknown(cluster).health().problems;
+        let snapshot = app.watchers.snapshot_or_unknown(cluster);
+        let mut problems = snapshot.health().problems;
         // These hide other problems, which therefore cannot count as solved.
         let hides =
             |one: &Problem| matches!(one.kind, Kind::Unknown | Kind::Stopped | Kind::NoQuorum | Kind::NodeFailed);
@@ -92,14 +121,25 @@ impl Seen {
             return Ok(());
         }
         self.is_settled = false;
-        let is_over = |one: &Reported| !is_obscured && !self.since.contains_key(&one.name);
-        let (over, mut reported): (Vec<_>, Vec<_>) =
+        // A check has no result while its service restarts or moves. That solves nothing.
+        let is_unanswered = |key: &str| {
+            let service = checked_service(key).and_then(|name| snapshot.live()?.service(&ServiceName::parse(name)));
+            service.is_some_and(|service| !has_no_failing_checks(service))
+        };
+        let is_over = |one: &Reported| !is_obscured && !self.since.contains_key(&one.name) && !is_unanswered(&one.name);
+        let (mut over, mut reported): (Vec<_>, Vec<_>) =
             app.repo.reported_problems(cluster.id).await?.into_iter().partition(is_over);
         let work = app.repo.planned_work(cluster.id).await?;
         let is_planned = work.is_some_and(|work| (work.from_at..=work.until_at).contains(&now));
         problems.retain(|one| {
             !is_planned && now - self.since[&one.key] >= HOLD_MS && reported.iter().all(|old| old.name != one.key)
         });
+        let has_ended = !over.is_empty();
+        if has_ended || !problems.is_empty() {
+            let incidents = app.recent_incidents(cluster).await?;
+            problems.retain(|one| !begins_with_incident(&one.key, self.since[&one.key], &incidents));
+            over.retain(|one| !ends_with_incident(&one.name, now, &incidents));
+        }
         let subject = Subject { cluster: &cluster.name, console: &app.console };
         let mut messages: Vec<Message> = Vec::new();
         for severity in [Severity::Error, Severity::Warning] {
@@ -115,11 +155,44 @@ impl Seen {
             severity: severity_of(problem),
             summary: problem.summary.to_string(),
         }));
-        if !messages.is_empty() {
+        if has_ended || !messages.is_empty() {
             app.repo.report_problems(cluster.id, &reported, &messages).await?;
             app.outbox.notify_one();
         }
         self.is_settled = reported.is_empty();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    const KEY: &str = "client-check/service:web";
+
+    /// An outage of web from 100 s on. `reported`: what the cluster did.
+    fn incident(reported: &Value, until: Option<i64>) -> [Incident; 1] {
+        let outage = json!({ "service": "service:web", "from": 100_000, "until": until, "parts": [],
+            "by_clients": true, "reported": reported });
+        let incident = json!({ "from": 100_000, "until": until, "losses": [], "outages": [outage], "events": [1] });
+        [serde_json::from_value(incident).unwrap()]
+    }
+
+    #[test]
+    fn failing_check_has_no_message_beside_that_of_its_incident() {
+        let restart = json!({ "from": 101_000, "until": 103_000 });
+        let open = incident(&restart, None);
+        assert!(begins_with_incident(KEY, 111_000, &open));
+        assert!(!begins_with_incident(KEY, 121_000, &open), "the first message lacks its advice");
+        assert!(!begins_with_incident("client-check/service:db", 111_000, &open));
+        assert!(!begins_with_incident("service-degraded/service:web", 111_000, &open));
+        assert!(!begins_with_incident(KEY, 111_000, &incident(&Value::Null, None)), "it has no message");
+
+        let over = incident(&restart, Some(200_000));
+        assert!(ends_with_incident(KEY, 203_000, &over) && !ends_with_incident(KEY, 900_000, &over));
+        assert!(!begins_with_incident(KEY, 111_000, &over));
+        assert!(!ends_with_incident(KEY, 203_000, &incident(&Value::Null, Some(200_000))));
     }
 }
