@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use shared::ids::{NodeName, RequestId};
+use shared::ids::{NodeName, RequestId, Time};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{Command, Outcome, Refusal, Request};
+use shared::status::{Command, Failure, Outcome, Refusal, Request};
 use tokio::sync::oneshot;
 
 use super::{App, AppError, Who};
@@ -44,9 +44,28 @@ fn result(command: &Command, outcome: &Outcome) -> (RequestState, Text) {
         text = sentence!("{result}; running on {owner}", result = text, owner).into();
     }
     if !outcome.text.is_empty() && outcome.text != outcome.code.text() {
-        text = sentence!("{subject}: {detail}", subject = text, detail = outcome.text).into();
+        let detail = failure_in(&outcome.text).map_or_else(|| Text::from(&outcome.text), |it| it.with_node().into());
+        text = sentence!("{subject}: {detail}", subject = text, detail).into();
     }
     (state, text)
+}
+
+/// The failure of which `Failure::with_node` gives this text. Members of all releases send a result as finished text.
+fn failure_in(text: &str) -> Option<Failure> {
+    let (operation, rest) = text.split_once(" on ")?;
+    let (kind, rest) = rest.split_once(" \"")?;
+    let (name, rest) = rest.split_once("\" ")?;
+    let (end, rest) = rest.split_once(" on ")?;
+    let (node, output) = rest.split_once(": ").unwrap_or((rest, ""));
+    let failure = Failure {
+        at: Time(0),
+        node: node.into(),
+        resource: format!("{kind}:{name}").as_str().into(),
+        operation: operation.to_owned(),
+        code: end.split(' ').nth(1).and_then(|code| code.parse().ok()),
+        output: output.to_owned(),
+    };
+    (failure.with_node().text() == text).then_some(failure)
 }
 
 impl App {
@@ -283,5 +302,32 @@ fn refusal_text(error: &RicciError) -> Text {
         Some(Refusal { code, text }) if text.is_empty() || **text == *code.text() => code.text().into(),
         Some(Refusal { code, text }) => sentence!("{subject}: {detail}", subject = code.text(), detail = text).into(),
         None => error.text(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use shared::text::ResultCode;
+
+    use super::*;
+    use crate::language::{Language, Speech as _};
+
+    #[test]
+    fn failure_in_a_result_is_translated_and_keeps_its_english_text() {
+        let command = Command::Relocate { service: "service:web".into(), to: Some("node2".into()) };
+        for (detail, chinese) in [
+            (
+                "start on systemd \"www\" returned 1 (generic error) on node2: port 80 is in use by apache2",
+                "端口 80 已被 apache2 占用",
+            ),
+            ("start on ip \"fd00::1\" timed out or could not be run on node2", "node2 上：fd00::1"),
+            ("waits on the \"other\" service on node2", "waits on the"),
+        ] {
+            let outcome = Outcome { code: ResultCode::Success, owner: Some("node1".into()), text: detail.to_owned() };
+            let (_, text) = result(&command, &outcome);
+            assert_eq!(text.as_str(), format!("Failed to start on node2; running on node1: {detail}"));
+            let translated = text.translated(Language::Simplified).unwrap();
+            assert!(translated.contains(chinese) && !translated.contains("start on"), "{translated}");
+        }
     }
 }

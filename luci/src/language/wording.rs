@@ -2,6 +2,7 @@
 //! codes of agents; pages name services as people do, and say what a code means.
 
 use std::borrow::Cow;
+use std::net::SocketAddr;
 
 use shared::sentence;
 use shared::sentence::{Sentence, Text, Value};
@@ -49,7 +50,28 @@ fn ends_with_label(text: &str) -> bool {
         && !words.next().is_some_and(is_article)
 }
 
-/// The sentence without the exit codes of agents; `None` if it has none.
+/// A cause that rgmanager has worded itself. It arrives as a line of the agent's output; other lines stay as they are.
+fn own_cause(line: &str) -> Option<Sentence> {
+    let of_port = || {
+        let (port, program) = line.strip_prefix("port ")?.split_once(" is in use by ")?;
+        Some(sentence!("port {port} is in use by {program}", port, program))
+    };
+    let of_link = || {
+        let named = line.strip_prefix("the link ")?.strip_suffix(" is down (monitor_link)")?;
+        let (link, address) = named.split_once(" with the address ")?;
+        Some(sentence!("the link {link} with the address {address} is down (monitor_link)", link, address))
+    };
+    let of_client_check = || {
+        let (target, rest) = line.split_once(" from ").filter(|(target, _)| target.parse::<SocketAddr>().is_ok())?;
+        let (node, fault) = rest.split_once(": ")?;
+        let seconds = fault.strip_prefix("no answer within ").and_then(|rest| rest.strip_suffix(" s"));
+        let silence = seconds.map(|seconds| Text::from(sentence!("no answer within {seconds} s", seconds)));
+        Some(sentence!("{target} from {node}: {fault}", target, node, fault = silence.unwrap_or_else(|| fault.into())))
+    };
+    of_port().or_else(of_link).or_else(of_client_check)
+}
+
+/// The sentence without the exit codes of agents, and with rgmanager's causes as clauses; `None` if it has neither.
 pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
     let value = |name: &str| sentence.args.get(name);
     match sentence.id.as_ref() {
@@ -72,9 +94,12 @@ pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
         _ => {
             let mut changed = None;
             for (name, part) in &sentence.args {
-                if let Value::Sentence(part) = part
-                    && let Some(part) = without_codes(part)
-                {
+                let reworded = match part {
+                    Value::Sentence(part) => without_codes(part),
+                    Value::Text(line) if name == "cause" || name == "output" => own_cause(line),
+                    Value::Text(_) => None,
+                };
+                if let Some(part) = reworded {
                     changed.get_or_insert_with(|| sentence.clone()).args.insert(name.clone(), Value::Sentence(part));
                 }
             }
@@ -151,6 +176,26 @@ mod tests {
         assert!(text.contains("returned 5"), "{text}");
         assert_eq!(plain_told(&text), "web is failed: data: start failed (program not installed)");
         assert_eq!(plain_told(text.as_str()), "web is failed: start on fs \"data\" failed (program not installed)");
+    }
+
+    #[test]
+    fn causes_of_rgmanager_are_translated_and_lines_of_a_log_are_not() {
+        use crate::language::{Language, Speech as _};
+        for (cause, chinese) in [
+            ("port 80 is in use by apache2", "端口 80 已被 apache2 占用"),
+            (
+                "the link eth0 with the address 10.0.0.6 is down (monitor_link)",
+                "地址 10.0.0.6 所在的链路 eth0 已断开（monitor_link）",
+            ),
+            ("10.0.0.6:80 from node1: connection refused", "从 node1 访问 10.0.0.6:80：连接被拒绝"),
+            ("10.0.0.6:80 from node1: no answer within 5 s", "从 node1 访问 10.0.0.6:80：5 秒内无响应"),
+            ("cannot read from disk: timeout", "cannot read from disk: timeout"),
+        ] {
+            let failure = sentence!("client check {name} failed", name = "http");
+            let text = Text::from(sentence!("{failure}: {cause}", failure, cause));
+            assert_eq!(text.translated(Language::Simplified), Some(format!("客户端检查 http 失败：{chinese}")));
+            assert_eq!(plain_told(&text), text.as_str());
+        }
     }
 
     #[test]
