@@ -20,6 +20,12 @@ use crate::waiting::Waiting;
 /// How long a changed status waits for further changes, so that many changes at once (a lost node with hundreds of
 /// services) are published once.
 const STATUS_GATHERING: Duration = Duration::from_millis(5);
+/// A status costs time for every service. Changes wait this many times as long as the last status took, so that a
+/// burst of events in a large cluster leaves most of the loop's time to the engine.
+const GATHERING_PER_COST: u32 = 4;
+/// Limits of that wait, because a stalled machine makes even a small status look expensive.
+const GATHERING_PER_SERVICE: Duration = Duration::from_millis(1);
+const STATUS_GATHERING_MAX: Duration = Duration::from_secs(1);
 
 /// A question whose answer depends on the current votes.
 #[derive(Debug)]
@@ -34,6 +40,8 @@ pub(super) struct Clients {
     pub(super) waiting: Waiting,
     /// When the changed status is published.
     pub(super) status_due: Option<Instant>,
+    /// How long the next change waits.
+    gathering: Duration,
     pub(super) stop: CancellationToken,
     pub(super) server: Option<JoinHandle<()>>,
     /// Allows one search for weak points at a time.
@@ -49,6 +57,7 @@ impl Clients {
             feed,
             waiting: Waiting::default(),
             status_due: None,
+            gathering: STATUS_GATHERING,
             stop,
             server: Some(server),
             searches: Arc::new(Semaphore::new(1)),
@@ -131,10 +140,12 @@ impl Driver {
     }
 
     pub(super) fn status_changes(&mut self) {
-        self.clients.status_due.get_or_insert_with(|| Instant::now() + STATUS_GATHERING);
+        let gathering = self.clients.gathering;
+        self.clients.status_due.get_or_insert_with(|| Instant::now() + gathering);
     }
 
     pub(super) fn publish(&mut self) {
+        let begun = Instant::now();
         self.clients.status_due = None;
         let mut status = self.engine.status(self.clock.now());
         for node in status.nodes.iter_mut().filter(|node| node.local) {
@@ -146,6 +157,9 @@ impl Driver {
         for request in self.evacuation.requests(&status, |service| self.engine.explain(status.at, service)) {
             self.happen(Event::RequestReceived { request });
         }
+        let limit = (GATHERING_PER_SERVICE * u32::try_from(status.services.len()).unwrap_or(u32::MAX))
+            .min(STATUS_GATHERING_MAX);
         self.clients.feed.publish(status);
+        self.clients.gathering = (begun.elapsed() * GATHERING_PER_COST).min(limit).max(STATUS_GATHERING);
     }
 }
