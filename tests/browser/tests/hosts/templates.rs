@@ -183,8 +183,9 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
         let said = lab.sh(CLIENT, &format!("{login}; {command} 2>&1"))?;
         ensure!(!said.ok() && said.stdout.contains(refusal), "a client without the password got {said:?}");
     }
-    let started_at_boot = "systemctl list-dependencies --all --plain multi-user.target | grep -E";
-    let enabled = lab.sh(Place::Host(first), &format!("{started_at_boot} ' {}(@.*)?.service'", server.unit))?.stdout;
+    // `systemctl list-dependencies` would also list an instance that the cluster has started.
+    let wanted = "find /etc/systemd/system /run/systemd/generator -path '*.wants/*' -printf '%f\\n' | grep -E";
+    let enabled = lab.sh(Place::Host(first), &format!("{wanted} '^{}(@.*)?.service'", server.unit))?.stdout;
     // On Debian, this unit only starts the instances.
     ensure!(enabled.replace("postgresql.service", "").trim().is_empty(), "still enabled at boot: {enabled}");
     Ok(())
