@@ -32,21 +32,7 @@ enum Trouble {
     DeadWitness,
 }
 
-/// Stands in for corosync-qdevice, which the hosts lack: it votes while it reaches the witness.
-const QDEVICE: &str = r#"
-import ctypes as c, re, socket, subprocess, time
-class Ring(c.Structure): _fields_ = [("node", c.c_uint32), ("seq", c.c_uint64)]
-votes, handle = c.CDLL("libvotequorum.so.8"), c.c_uint64()
-assert votes.votequorum_initialize(c.byref(handle), None) == 1
-assert votes.votequorum_qdevice_register(handle, b"Qdevice") == 1
-while True:
-    node, seq = re.search(r"Ring ID: +(\w+)\.(\w+)", subprocess.getoutput("corosync-quorumtool -s")).groups()
-    with socket.socket() as witness:
-        is_reached = witness.connect_ex(("luci", 5403)) == 0
-    votes.votequorum_qdevice_poll(handle, b"Qdevice", int(is_reached), Ring(int(node, 16), int(seq, 16)))
-    time.sleep(1)
-"#;
-const WITNESS: &str = "systemd-run --quiet --collect --unit=witness python3 -m http.server --directory /mnt 5403";
+const WITNESS: &str = "systemctl start corosync-qnetd";
 
 /// An empty file system on a loop device; detached when dropped.
 struct Disk {
@@ -133,12 +119,6 @@ impl Case<'_> {
             }
             Trouble::DeadWitness => {
                 lab.sh_ok(Place::Luci, WITNESS)?;
-                for host in 1..=3 {
-                    lab.put(host, "/opt/qdevice.py", QDEVICE, 0o644)?;
-                    let unit = "[Service]\nExecStart=python3 /opt/qdevice.py\nRestart=on-failure\nRestartSec=1\n";
-                    lab.put(host, "/etc/systemd/system/corosync-qdevice.service", unit, 0o644)?;
-                }
-                self.everywhere("systemctl daemon-reload")?;
                 self.insert("<clusternodes", &format!("<qdevice host=\"{}\"/>", Place::Luci.address())).await?;
                 // corosync counts the votes of a device only after a restart.
                 self.everywhere(
@@ -179,7 +159,7 @@ impl Case<'_> {
             Trouble::StoppedRgmanager => self.on(spare, "systemctl stop rgmanager"),
             Trouble::LostGateway => self.firewall(spare, "output", &format!("ip daddr {}", Place::Client.address())),
             Trouble::UnfencedOwner => lab.set_bmc(owner, BmcMode::Silent).and_then(|_| lab.power_off(owner)).map(drop),
-            Trouble::DeadWitness => lab.sh_ok(Place::Luci, "systemctl stop witness").map(drop),
+            Trouble::DeadWitness => lab.sh_ok(Place::Luci, "systemctl stop corosync-qnetd").map(drop),
         }
     }
 
