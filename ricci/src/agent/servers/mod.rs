@@ -209,7 +209,7 @@ async fn prepare_files(setup: &Setup, credentials: Option<&Credentials>) -> Resu
         (Some(Server::Postgresql), _) => postgresql::prepare_data(unit, setup, credentials).await?,
         (Some(Server::Mariadb), _) => mariadb::prepare_data(credentials).await?,
         (Some(Server::Redis), _) if setup.sync_writes => return redis::prepare_data(unit).await.map(|()| None),
-        (Some(Server::Samba), Some(directory)) => return disk::hand_over(directory, "nobody", "750").await,
+        (Some(Server::Samba), Some(directory)) => return disk::hand_over(directory, samba::OWNER, "750").await,
         // The sticky bit protects the state of the NFS server, which is stored there.
         (Some(Server::Nfs), Some(directory)) => return disk::hand_over(directory, "root", "1777").await,
         _ => return Ok(None),

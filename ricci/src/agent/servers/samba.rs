@@ -9,6 +9,9 @@ use super::{Credentials, system};
 use crate::agent::problem::ApiError;
 
 const FILE: &str = "/etc/samba/smb.conf";
+/// Owns the files of a share. The account of the clients has another user ID on each node; this user has the same.
+/// `nobody` does not work: Samba maps it to the guest account, which is denied the rights of a file's owner.
+pub(super) const OWNER: &str = "daemon";
 
 async fn parameter(name: &str) -> Result<String, ApiError> {
     system::output("testparm", &["--suppress-prompt", "--parameter-name", name]).await
@@ -42,8 +45,7 @@ pub(super) async fn configure(setup: &Setup, account: &Credentials) -> Result<Pa
     if ended.code != Some(0) {
         return Err(system::failure("smbpasswd", &ended));
     }
-    // The account has another user ID on each node; nobody has the same.
-    let lines = format!("[{share}]\npath = {directory}\nvalid users = {user}\nread only = no\nforce user = nobody\n");
+    let lines = format!("[{share}]\npath = {directory}\nvalid users = {user}\nread only = no\nforce user = {OWNER}\n");
     config::write_block(Path::new(FILE), &lines)?;
     Ok(FILE.into())
 }

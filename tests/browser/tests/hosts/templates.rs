@@ -77,8 +77,10 @@ const SAMBA: Server = Server {
     template: "samba",
     unit: "smbd",
     existing: "",
-    write: "echo $V >/run/row && smbclient //$A/shop -U $U%$P -c \"put /run/row $V\"",
-    read: "for row in first second; do smbclient //$A/shop -U $U%$P -E -c \"get $row -\" || exit; done",
+    // A file in a new folder is replaced, too.
+    write: "echo $V >/run/row && smbclient //$A/shop -U $U%$P \
+        -c \"mkdir $V; put /etc/passwd $V/row; put /run/row $V/row\"",
+    read: "for row in first second; do smbclient //$A/shop -U $U%$P -E -c \"get $row/row -\" || exit; done",
     stranger: Some(("smbclient //$A/shop -N -c ls", "NT_STATUS_ACCESS_DENIED")),
 };
 
