@@ -125,6 +125,7 @@ fn two_thousand_checks_cost_little() {
     for (version, services, checks) in [(2, 250, 8), (3, 2000, 1)] {
         let service = |number| format!("<service name=\"s{number}\">{}</service>\n", check.repeat(checks));
         cluster.options.rm = web.clone() + &(0..services).map(service).collect::<String>();
+        let begun = Instant::now();
         cluster.put_conf(1, version).unwrap();
         let passing = wait_for("all checks to pass", Duration::from_secs(150), || {
             let status = cluster.status(1).filter(|status| status.services.len() > services)?;
@@ -134,6 +135,7 @@ fn two_thousand_checks_cost_little() {
         let state = "clustat 2>&1 | head -20; top -bn1 | head -12; journalctl -n 30 -u rgmanager -u corosync";
         let state = |host| cluster.lab.sh(Place::Host(host), state).map(|said| said.stdout).unwrap_or_default();
         assert!(passing.is_ok(), "{}\n{}\n{:?}", state(1), state(2), cluster.fencings());
+        println!("all checks of {services} services passed after {:.1?}", begun.elapsed());
         let before = used(&cluster);
         std::thread::sleep(Duration::from_secs(MEASURED_S));
         let percent = (used(&cluster) - before) as f64 / MEASURED_S as f64;
