@@ -43,7 +43,7 @@ async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>)
         request = request.bearer_auth(&webhook.token);
     }
     // The URL is secret.
-    let answer = request.send().await.map_err(|error| shared::chain(&error.without_url()))?;
+    let answer = request.send().await.map_err(|error| root_cause(&error.without_url()))?;
     let status = answer.status();
     let text = beginning(answer).await;
     if status.is_success() && formats::is_confirmed(webhook.format, &text) {
@@ -51,6 +51,11 @@ async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>)
     }
     let reason: String = text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(REASON_MAX).collect();
     Err(if reason.is_empty() { format!("HTTP {status}") } else { format!("HTTP {status}: {reason}") })
+}
+
+/// The innermost error. The outer ones only name the layers of the HTTP client.
+fn root_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
 }
 
 /// The beginning of a response, without NUL, which PostgreSQL cannot store.

@@ -122,6 +122,7 @@ async fn copy_needs_its_own_address_and_disk_and_stays_disabled() {
     assert_eq!(copy.tree[0].children[0].isolation.independent_subtree, 1);
     assert_eq!(service(&stage, "web"), original);
 
+    assert_eq!(stage.browser.get("/clusters/alpha/services/service:db2/delete").await.status, StatusCode::NOT_FOUND);
     let wrong = json!({ "name": "db2", "resources": { "5": { "file": "/x" } } });
     assert_eq!(change(&mut stage, "POST", "/services/db/copy", wrong).await.status, StatusCode::NOT_FOUND);
     let right = json!({ "name": "db2", "resources": { "0": { "file": "/etc/init.d/other" } } });

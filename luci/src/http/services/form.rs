@@ -193,6 +193,7 @@ pub(crate) async fn delete_form(
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
     let name = ServiceName::parse(&service);
+    known.conf.service(&name).ok_or(AppError::NoSuch { what: "service", name: service })?;
     let back = service_address(&known.cluster, name.as_str());
     let heading = Text::from(sentence!("Delete {name}", name));
     render(&ConfirmPage {
