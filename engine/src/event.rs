@@ -49,6 +49,9 @@ pub enum Event {
     FenceFinished { id: FenceId, succeeded: bool, devices: Vec<FenceDeviceRun> },
     /// The fence devices of a silent member report that it is off. It is fenced all the same, but cannot fence back.
     FoundOff { node: NodeId },
+    /// A member is about to make corosync drop this node without the usual timeouts. Another node that is dropped
+    /// with it may only have paused.
+    Hurried { node: NodeId },
     /// An operator runs `fence_node` on this node. Followed by `FencedByHand`.
     FencingByHand { victim: NodeId },
     /// The fence methods that were tried, in order. The last one determines the result.

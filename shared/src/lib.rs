@@ -8,6 +8,7 @@ pub mod agents;
 pub mod conf;
 pub mod delays;
 mod error_chain;
+pub mod fast_detection;
 pub mod feature;
 pub mod ids;
 pub mod pauses;

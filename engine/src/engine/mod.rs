@@ -9,6 +9,7 @@ mod conditions;
 mod connectivity;
 mod decisions;
 mod fencing;
+mod hurry;
 mod joining;
 mod leaving;
 pub(crate) mod progress;
@@ -93,6 +94,7 @@ pub struct Engine {
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
     /// When a node was last found off, unless it has joined since.
     pub(crate) found_off: BTreeMap<NodeId, Time>,
+    hurry: Option<hurry::Hurry>,
     /// As of the last event; `None`: not joined, or every service must be examined.
     conditions: Option<Conditions>,
     agenda: Agenda,
@@ -154,6 +156,7 @@ impl Engine {
             runner: Runner::default(),
             losses: BTreeMap::new(),
             found_off: BTreeMap::new(),
+            hurry: None,
             conditions: None,
             agenda: Agenda::everything(),
             pending_decisions: PendingDecisions::default(),
@@ -274,6 +277,7 @@ impl Engine {
             Event::FoundOff { node } => {
                 self.found_off.insert(node, now);
             }
+            Event::Hurried { node } => self.handle_hurried(now, node),
             Event::FencingByHand { victim } => self.handle_fencing_by_hand(victim, out),
             Event::FencedByHand { victim, tried } => self.handle_fenced_by_hand(now, victim, tried),
             Event::RequestReceived { request } => self.handle_request(now, request, out),
@@ -347,7 +351,8 @@ impl Engine {
         self.joining.buffer.clear();
         self.joining.own_hello_seen = false;
         for (member, reason) in left {
-            let seen = LossSeen { at: now, reason: *reason, quorum_back: None };
+            let seen =
+                LossSeen { at: self.loss_counts_from(now, member.node, *reason), reason: *reason, quorum_back: None };
             self.losses.entry(member.node).or_insert(seen);
             self.joining.members_with_state.remove(&member.node);
             self.connectivity.members.forget(member.node);

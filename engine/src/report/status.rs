@@ -147,7 +147,7 @@ impl Engine {
         });
         let member = if self.in_grace(id) && !lost.victim { Membership::Grace } else { Membership::Lost };
         let advice = fencing_advice(&name, member, step, lost.last.as_ref()).text();
-        let since = lost.since.or(self.losses.get(&id).map(|loss| loss.at)).unwrap_or_default();
+        let since = lost.since.or(self.losses.get(&id).map(|loss| self.lost_since(loss.at))).unwrap_or_default();
         let waits = matches!(step, FencingStep::Waiting | FencingStep::Unwitnessed);
         FencingStatus {
             since,

@@ -528,6 +528,12 @@ pub const ELEMENTS: &[Element] = &[
                 "If a fenced node does not reboot within this time, it is fenced again.",
             )
             .default("600"),
+            attribute(
+                "fast_detection",
+                Values::OnOff("1", "0"),
+                "Skip the token timeout if the fence device reports a silent node as off, or if a node's corosync has died.",
+            )
+            .default("1"),
             unused("override_path", Values::Path, "fence_ack_manual needs no file"),
         ],
     ),

@@ -139,6 +139,9 @@ pub struct FenceDaemon {
     /// With `require_witness`: how long the node may take to come back before it is fenced again. Default 600.
     #[serde(default)]
     pub witness_timeout_s: u64,
+    /// `fast_detection="0"`: every failure waits for corosync's timeouts.
+    #[serde(default)]
+    pub no_fast_detection: bool,
 }
 
 /// `<clusternode>`.

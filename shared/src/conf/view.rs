@@ -214,6 +214,7 @@ impl Reader<'_> {
             override_time_s: 3,
             require_witness: false,
             witness_timeout_s: 600,
+            no_fast_detection: false,
         };
         let Some(element) = self.document.select("/cluster/fence_daemon").first().copied() else { return default };
         let post_join_delay_s = match self.text(element, "post_join_delay") {
@@ -229,6 +230,7 @@ impl Reader<'_> {
             override_time_s: self.number(element, "override_time").unwrap_or(default.override_time_s),
             require_witness: self.switch(element, "require_witness"),
             witness_timeout_s: self.number(element, "witness_timeout").unwrap_or(default.witness_timeout_s),
+            no_fast_detection: self.text(element, "fast_detection").is_some_and(|text| !is_true(text)),
         }
     }
 
