@@ -96,6 +96,7 @@ impl Driver {
             corosync::Event::MembershipChanged { members, left, joined } => {
                 let joined: Vec<_> = joined.into_iter().map(|(new, _)| new).collect();
                 let group::Change { members, left, joined } = self.connection.group.change(&members, &left, &joined);
+                joined.iter().for_each(|member| self.forget_failure(member.node));
                 self.happen(Event::MembershipChanged { members, left, joined });
             }
             corosync::Event::RingChanged { ring, members } => {
@@ -104,6 +105,7 @@ impl Driver {
                     self.fencing.warm_up.cancel();
                 }
                 self.ask_service_link();
+                self.hurry.ring = Some((ring.seq, members.clone()));
                 self.happen(Event::RingChanged { ring_seq: ring.seq, members });
             }
             corosync::Event::Delivered { from, payload } => {
@@ -121,6 +123,7 @@ impl Driver {
             }
             corosync::Event::Lost { reason } => {
                 tracing::error!("lost the connection to corosync: {reason}");
+                self.hurry.corosync_lost();
                 self.connection.handle = None;
                 self.connection.outbox.clear();
                 self.happen(Event::CorosyncLost);

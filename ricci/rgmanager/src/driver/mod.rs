@@ -10,6 +10,7 @@ mod conf;
 mod connection;
 mod drill;
 mod fencing;
+mod hurry;
 mod shutdown;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -30,6 +31,7 @@ use self::conf::{ActiveConf, Validated};
 use self::connection::Connection;
 pub(super) use self::fencing::log_devices;
 use self::fencing::{FenceEnded, Fencing};
+use self::hurry::Hurrying;
 use self::shutdown::{Shutdown, leaves_nothing_running};
 use crate::agents::{RunFinished, Runs};
 use crate::alarms::{self, Alarms, Evacuation};
@@ -38,6 +40,7 @@ use crate::clock::Clock;
 use crate::control::Question;
 use crate::disk::{Disk, Done};
 use crate::files::Files;
+use crate::hurry::Heartbeats;
 use crate::leaving::Leaving;
 use crate::notice::{self, Appeared, Notice, Noticed, Watched};
 use crate::options::{Options, StartError};
@@ -115,6 +118,7 @@ enum Beside {
     },
     /// The fence devices of a silent member report that it is off.
     FoundOff(NodeId),
+    Hurry(crate::hurry::Output),
     /// `fence_node` has ended.
     FencedByHand {
         victim: NodeId,
@@ -161,6 +165,7 @@ pub(super) struct Driver {
     connection: Connection,
     conf: ActiveConf,
     fencing: Fencing,
+    hurry: Hurrying,
     clients: Clients,
     shutdown: Shutdown,
     disk: Disk,
@@ -191,6 +196,8 @@ impl Driver {
         let (targets, seen) = Targets::new(clock);
         let (alarms, alarm_reports) = Alarms::new(clock, &options);
         let (client_checks, check_updates) = ClientChecks::new(clock, options.places.secrets.clone());
+        let detected = done_beside.clone();
+        let heartbeats = Heartbeats::start(clock, move |output| drop(detected.blocking_send(Beside::Hurry(output))))?;
         let reports = Reports {
             runs,
             fences,
@@ -218,6 +225,7 @@ impl Driver {
             connection: Connection::new(NodeId(0)),
             conf: ActiveConf::default(),
             fencing: Fencing { warm_up: WarmUp::default(), ended: fence_ended },
+            hurry: Hurrying::new(heartbeats),
             clients: Clients::serve(listener, feed, ask),
             shutdown: Shutdown::default(),
             disk: Disk::start(files, written)?,
@@ -240,7 +248,8 @@ impl Driver {
         self.connection = Connection::new(node);
         self.use_conf(&conf);
         let late = self.beside.clone();
-        pauses::record(self.options.paths.pauses.clone(), move |late_ms| {
+        self.restore_consensus();
+        pauses::record(self.options.paths.pauses.clone(), self.hurry.steady.clone(), move |late_ms| {
             drop(late.try_send(Beside::TokenLate { late_ms }))
         });
         // If a watchdog is configured, no service may run without it.
@@ -262,6 +271,7 @@ impl Driver {
         self.happen(Event::Booted { node, incarnation, boot, conf, intents, started });
         let reason = loop {
             self.settle();
+            self.follow_view();
             // Only here: the watchdog must be updated only while the loop runs.
             if !self.shutdown.starving {
                 self.watchdog.feed(Instant::now());
@@ -347,6 +357,7 @@ impl Driver {
             }
             Woken::Beside(Beside::Joined(joined)) => self.take_joined(joined, reports),
             Woken::Beside(Beside::Votes { ring_seq, votes, votes_expected }) => {
+                self.follow_links();
                 self.take_votes(ring_seq, votes, votes_expected);
             }
             Woken::Beside(Beside::Times(answer)) => {
@@ -361,6 +372,7 @@ impl Driver {
                 self.prepare_fencing(late_ms);
             }
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
+            Woken::Beside(Beside::Hurry(output)) => self.take_hurry(output),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Validated(validated)) => self.take_validated(validated),
             Woken::Beside(Beside::Counted { ring_seq, counted, forecast }) => {
@@ -457,7 +469,8 @@ impl Driver {
                 self.publish();
                 self.clients.waiting.answer_offer(offer, result);
             }
-            Action::Publish(fact) => {
+            Action::Publish(mut fact) => {
+                self.explain_loss(&mut fact);
                 self.client_checks.note(&fact);
                 self.clients.feed.tell(fact);
                 self.status_changes();
