@@ -503,13 +503,17 @@ pub(crate) async fn add_volume(
     cluster: &Cluster,
     user: &str,
     plan: &management::storage::Plan,
+    facts: &[management::storage::NodeFacts],
 ) -> Result<Option<ConfVersion>, AppError> {
-    let edits = |current: &Current| management::storage::edits(plan, &current.loaded.document).map_err(refused);
+    let edits = |current: &Current| management::storage::edits(plan, &current.loaded.document, facts).map_err(refused);
     if edits(&app.current_conf(cluster).await?)?.is_empty() {
         return Ok(None);
     }
-    let change =
-        Change { cluster, user, who: None, message: sentence!("volume added to its service").into(), base: None };
+    let message = match plan {
+        management::storage::Plan::SetUpSbd(_) => sentence!("SBD added as a fence method"),
+        _ => sentence!("volume added to its service"),
+    };
+    let change = Change { cluster, user, who: None, message: message.into(), base: None };
     change.carry_out(app, |current| edited(current, &edits(current)?)).await.map(|changed| Some(changed.version))
 }
 

@@ -44,6 +44,7 @@ pub mod predictions;
 pub mod requests;
 pub mod resources;
 pub mod risks;
+pub mod sbd;
 pub mod schema_form;
 pub mod search;
 pub mod services;

@@ -15,6 +15,7 @@ pub mod lock_managers;
 pub mod managers;
 pub mod process;
 pub mod refusal;
+pub mod sbd;
 pub mod secrets;
 
 pub use journal;

@@ -104,7 +104,11 @@ pub const PARSERS: [Parser; 14] = [
         check: kernel::check,
         samples: kernel::samples,
         large: kernel::large,
-        sources: &["shared/management/src/storage/drbd", "shared/management/src/balancer/table.rs"],
+        sources: &[
+            "shared/management/src/storage/drbd",
+            "shared/management/src/storage/sbd.rs",
+            "shared/management/src/balancer/table.rs",
+        ],
     },
     Parser {
         name: "server-config",

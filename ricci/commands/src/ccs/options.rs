@@ -104,6 +104,7 @@ Shared storage (requires -h):
   --adddrbd NAME disks=NODE/DISK,NODE/DISK mountpoint=DIR service=SERVICE
             [fstype=ext4|xfs] [erase=DISK,DISK]
   --resolvedrbd NAME discard=NODE confirm=NODE
+  --addsbd DISK[,DISK,DISK] [timeout=SECONDS] [erase=DISK,...] [softdog=1]
 Quorum disk and other sections:
   --lsquorum  --setquorumd [OPTIONS]  --addheuristic OPTIONS
   --rmheuristic OPTIONS  --lsmisc  --settotem  --setcman  --setrm
@@ -213,6 +214,7 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("convertgroup", "GROUP", NOTHING, "convert a clustered volume group of RHEL 6").then("OPTIONS"),
     long_value("adddrbd", "NAME", NOTHING, "create a DRBD resource and add it to a service").then("OPTIONS"),
     long_value("resolvedrbd", "NAME", NOTHING, "resolve a split brain of a DRBD resource").then("OPTIONS"),
+    long_value("addsbd", "DISKS", NOTHING, "set up fencing through shared disks").then("[OPTIONS]"),
     long("lsquorum", "show the quorum disk"),
     long("setquorumd", "configure the quorum disk").then("[OPTIONS]"),
     long("addheuristic", "add a quorum disk heuristic").then("OPTIONS"),
