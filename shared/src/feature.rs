@@ -45,6 +45,8 @@ pub enum Feature {
     UpgradeRequired,
     /// `<clientcheck>`.
     ClientChecks,
+    /// The watchdog as a fence method.
+    Watchdog,
 }
 
 impl Feature {
@@ -65,6 +67,7 @@ impl Feature {
             | Self::StartRetry
             | Self::RemovedOutcome
             | Self::Renaming
+            | Self::Watchdog
             | Self::UpgradeRequired => 8,
         }
     }
@@ -89,6 +92,9 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     let renamed = Requirement { attribute: "instance", feature: Feature::Renaming };
     if conf.services.iter().any(|service| service.instance.is_some()) && !renamed.feature.is_in(protocol) {
         return Some(renamed);
+    }
+    if !Feature::Watchdog.is_in(protocol) && crate::conf::watchdog::is_used(conf) {
+        return Some(Requirement { attribute: crate::conf::watchdog::AGENT, feature: Feature::Watchdog });
     }
     let mut used = conf.services.iter().flat_map(|service| {
         let own = [service.copies.then_some(copies), (!service.checks.is_empty()).then_some(checks)];

@@ -384,6 +384,7 @@ impl World {
                     conf_version: version.filter(|_| running),
                     fencing: self.fencing.get(name.as_str()).cloned(),
                     last_fenced: self.fenced.get(name.as_str()).cloned(),
+                    watchdog: None,
                     fence_proofs: self
                         .proven
                         .get(name.as_str())

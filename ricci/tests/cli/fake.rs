@@ -180,6 +180,7 @@ pub(crate) fn node(id: u32, name: &str) -> NodeStatus {
         conf_version: Some(ConfVersion(42)),
         fencing: None,
         last_fenced: None,
+        watchdog: None,
         fence_proofs: Vec::new(),
         standby: false,
         targets: Vec::new(),

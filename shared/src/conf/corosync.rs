@@ -230,7 +230,7 @@ fn render_quorum(text: &mut String, conf: &Conf, options: &RenderOptions) {
         None if two_node => text.push_str("    wait_for_all: 1\n"),
         None => {}
     }
-    if let Some(device) = &conf.qdevice {
+    if let Some(device) = super::watchdog::quorum_device(conf) {
         device.render(text, conf.nodes.len(), options);
     }
     text.push_str("}\n");

@@ -34,6 +34,7 @@ mod splice;
 pub mod tags;
 pub mod validation;
 pub mod view;
+pub mod watchdog;
 mod xml;
 
 use std::fmt::Write as _;

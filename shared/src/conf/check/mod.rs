@@ -18,6 +18,7 @@ mod resources;
 mod secrets;
 mod services;
 mod spelling;
+mod watchdog;
 
 use std::collections::BTreeMap;
 
@@ -50,6 +51,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         logging::RULES,
         fencing::RULES,
         fence_methods::RULES,
+        watchdog::RULES,
         services::RULES,
         connectivity::RULES,
         client_checks::RULES,

@@ -119,6 +119,7 @@ fn status() -> ClusterStatus {
         conf_version: Some(ConfVersion(42)),
         fencing: None,
         last_fenced: None,
+        watchdog: None,
         fence_proofs: Vec::new(),
         standby: false,
         targets: Vec::new(),
