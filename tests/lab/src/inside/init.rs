@@ -41,6 +41,7 @@ pub(super) fn main(folder: &Path, host: usize) -> Result<i32> {
     mount_volatile(&root)?;
     make_devices(&root)?;
     mount_kernel(&root)?;
+    super::watchdog::show(&base, &root)?;
     fs::create_dir_all(root.join("run/host"))?;
     File::create(root.join(NOTIFY))?;
     bind(&base.join(NOTIFY_OUTSIDE), &root.join(NOTIFY), false)?;
@@ -82,7 +83,7 @@ fn mount_volatile(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Creates a private /dev with terminals, shared memory and message queues, but no disks, watchdog or kvm.
+/// Creates a private /dev with terminals, shared memory and message queues, but no device of the machine.
 fn make_devices(root: &Path) -> Result<()> {
     let dev = root.join("dev");
     for (name, major, minor) in
