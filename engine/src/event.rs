@@ -10,13 +10,14 @@ use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, 
 use shared::socket::PutConf;
 use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 
+use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
 use crate::types::{ConfText, Incarnation, Intents, MethodTried};
 
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// The daemon has started. The first event, sent once. `conf` is the cluster.conf on disk, `intents` the file
+    /// The daemon has started. Sent once, before all events but `RosterLoaded`. `conf` is the cluster.conf on disk, `intents` the file
     /// beside it, `started` what `Action::KeepStarted` has saved since this node booted.
     Booted {
         node: NodeId,
@@ -73,6 +74,12 @@ pub enum Event {
     /// This node reached or lost a connectivity target, or has new response times. `silent`: no target responded to
     /// the last check, although none may count as lost yet.
     TargetsSeen { targets: Vec<TargetStatus>, silent: bool },
+    /// What `Action::SaveRoster` has saved on this node. One event per database, before `Booted`.
+    RosterLoaded { database: String, saved: SavedRoster },
+    /// The driver has carried out the oldest unanswered `Action::SaveRoster` of the database, or failed to.
+    RosterSaved { database: String, result: Result<(), String> },
+    /// The state of the copy on this node under a job: at least once for every job, then after every change.
+    DatabaseObserved { database: String, job: JobId, observation: Observation },
     /// Stop requested: the services move away, then the node sends its goodbye. Ends with `Action::Exit`.
     LeaveRequested,
     /// Restart requested: the daemon waits for its running agents, leaves the services running and ends with
@@ -197,6 +204,13 @@ pub enum Action {
     KeepStarted { service: ServiceName, trees: Vec<Arc<Service>> },
     /// Save the administrators' intents atomically. Nothing waits for it.
     SaveIntents(Intents),
+    /// Save the roster of a database atomically (fsync); answered by `RosterSaved`.
+    SaveRoster { database: String, saved: SavedRoster },
+    /// Bring the copy on this node into a state; answered by `DatabaseObserved`. It replaces the previous job.
+    RunDatabase { id: JobId, job: Box<Job> },
+    /// The database is no longer in cluster.conf. End its job, delete its roster, and leave a plain server with its data:
+    /// running and writable if this node had the last primary, otherwise stopped. Not answered.
+    ReleaseDatabase { database: String, was_primary: bool },
     /// The immediate response to `RequestReceived`.
     Answer { id: RequestId, answer: Answer },
     /// An accepted request has finished. Returned on every member; members without a waiting client ignore it.

@@ -7,7 +7,7 @@
 //!
 //! | layer | what it holds |
 //! |---|---|
-//! | `types`, `hash` | small shared types |
+//! | `types`, `hash`, `database` | small shared types; jobs and rosters of databases |
 //! | `state` | the state that all members share, and its queries |
 //! | `event`, `message` | what goes in and out: events and actions, messages between members |
 //! | `fold`, `law` | how a delivered message changes the state; what no decision may break |
@@ -17,6 +17,7 @@
 //! | `report` | status, explanations, predictions |
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
+pub mod database;
 mod engine;
 mod event;
 mod fold;

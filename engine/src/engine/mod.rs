@@ -304,6 +304,7 @@ impl Engine {
             Event::TargetsSeen { targets, silent } => self.connectivity.take_in(targets, silent),
             Event::LeaveRequested => self.departure.leave(),
             Event::RestartRequested => self.departure.restart(),
+            Event::RosterLoaded { .. } | Event::RosterSaved { .. } | Event::DatabaseObserved { .. } => {}
             Event::TimePassed => {}
             Event::CorosyncLost => self.handle_corosync_lost(now, out),
         }

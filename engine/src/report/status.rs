@@ -227,6 +227,7 @@ impl Engine {
             copies: has_copies,
             next_attempt: record.next_attempt(),
             checks: Vec::new(),
+            database: None,
             resources: record.resources.clone(),
             ready: self.readiness(state, conf, name, record),
         }

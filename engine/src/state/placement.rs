@@ -109,6 +109,10 @@ impl<'a> Load<'a> {
 /// Every answer that changes when a service moves sets `asked`. The policy then examines the service again after each
 /// change, whichever rule asked.
 impl Usage for Load<'_> {
+    fn has_data(&self, _: NodeId, _: &ServiceName) -> bool {
+        false
+    }
+
     fn is_in_standby(&self, node: NodeId) -> bool {
         self.state.standby.contains(&node)
     }

@@ -426,6 +426,7 @@ impl World {
                 failure: None,
                 ready: Vec::new(),
                 next_attempt: None,
+                database: None,
                 checks: service.checks.iter().map(|check| client_check(check, known, self.failed_checks)).collect(),
                 copies: false,
                 resources: resources

@@ -158,6 +158,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        database: None,
         checks: Vec::new(),
         copies: false,
         resources: Vec::new(),

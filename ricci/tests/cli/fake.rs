@@ -210,6 +210,7 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        database: None,
         checks: Vec::new(),
         copies: false,
         resources: Vec::new(),

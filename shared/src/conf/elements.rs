@@ -4,6 +4,7 @@
 //! Read by the checks. `docs/reference/cluster-conf.md` is generated from it.
 
 use super::client_check::{self, CheckKind};
+use super::database::{self, DatabaseKind, ReplicationMode};
 use super::duration::is_duration;
 use super::logging::{FACILITIES, PRIORITIES};
 
@@ -293,6 +294,36 @@ pub const ACTION: Element = element(
         attribute("interval", Values::Duration, "Time between two checks."),
         attribute("timeout", Values::Duration, "The action fails after this time."),
     ],
+)
+.repeats();
+
+/// `<database>` below a service.
+pub const DATABASE: Element = element(
+    database::ELEMENT,
+    "A replicated database. Every node of the service's failover domain has a copy; the owner has the primary.",
+    &[
+        text("name", "Unique in the cluster. Another name means another database.").required(),
+        attribute("type", Values::Words(&DatabaseKind::NAMES), "The server. redis also stands for Valkey.").required(),
+        attribute(
+            "mode",
+            Values::Words(&ReplicationMode::NAMES),
+            "sync: a commit waits for one standby, if there is one. strict: it always does. async: it never does.",
+        )
+        .default("sync"),
+        attribute("port", PORT, "Default: the usual port of the server."),
+        text("version", "The major version of the server, if several are installed.").example("15"),
+        attribute("directory", Values::Path, "The data folder. Default: the folder of the distribution."),
+        text("source", "The node whose data is used at the first start. Default: the first node with a copy."),
+        text("clients", "The networks from which clients may log in.").example("192.0.2.0/24"),
+        text("password", "The password of the replication account."),
+    ],
+);
+
+/// `<setting>` below a database.
+pub const DATABASE_SETTING: Element = element(
+    database::SETTING,
+    "A setting of the database server, for all copies. If it needs a restart, the copies restart one by one.",
+    &[text("name", "As in the manual of the server.").required(), text("value", "Without quotes.").example("64MB")],
 )
 .repeats();
 

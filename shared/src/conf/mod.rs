@@ -9,6 +9,7 @@ pub mod check;
 pub mod client_check;
 pub mod connectivity;
 pub mod corosync;
+pub mod database;
 pub mod delta;
 pub mod diff;
 mod diff_stack;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::client_check;
 use super::connectivity::{NO_TARGETS, words};
+use super::database;
 use super::document::{Document, ElementId};
 use super::duration::{atoi, parse_duration_ms};
 use super::finding::{Finding, Place, Severity};
@@ -408,6 +409,7 @@ impl Reader<'_> {
             copies,
             needs: attribute("needs").into_iter().flat_map(words).map(ServiceName::parse).collect(),
             checks: self.read_client_checks(element, &tree),
+            database: self.read_database(element).filter(|_| kind == "service").map(Box::new),
             name,
             tree,
         })
@@ -440,7 +442,8 @@ impl Reader<'_> {
         names: &mut Names,
     ) -> Vec<Resource> {
         let document = self.document;
-        let is_resource = |child: &ElementId| !matches!(document.name(*child), "action" | client_check::ELEMENT);
+        let is_resource =
+            |child: &ElementId| !matches!(document.name(*child), "action" | client_check::ELEMENT | database::ELEMENT);
         let children = document.children(parent).filter(is_resource);
         children.filter_map(|child| self.read_resource(child, service, above, names)).collect()
     }

@@ -137,6 +137,7 @@ impl Sim {
                 let delay = self.rng.between(self.params.reboot_ms);
                 self.later(delay, Task::Boot(id));
             }
+            Action::SaveRoster { .. } | Action::RunDatabase { .. } | Action::ReleaseDatabase { .. } => {}
             Action::StatusChanged | Action::ReloadCorosync => {}
             Action::Exit { reason } => self.exit(id, pid, reason),
         }

@@ -450,6 +450,7 @@ impl Driver {
                     );
                 }
             }
+            Action::SaveRoster { .. } | Action::RunDatabase { .. } | Action::ReleaseDatabase { .. } => {}
             Action::SaveIntents(intents) => match serde_json::to_vec(&intents) {
                 Ok(content) => self.disk.save_intents(content),
                 Err(error) => tracing::error!("cannot save disabled and frozen services: {error}"),

@@ -7,6 +7,7 @@ mod client_checks;
 mod cluster;
 mod connectivity;
 mod copies;
+mod databases;
 mod drbd;
 mod fence_methods;
 mod fencing;
@@ -60,6 +61,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         drbd::RULES,
         overlap::RULES,
         copies::RULES,
+        databases::RULES,
         secrets::RULES,
         spelling::RULES,
     ];

@@ -373,7 +373,11 @@ impl Fitting<'_> {
             | Command::Restart { service }
             | Command::Freeze { service }
             | Command::Unfreeze { service }
+            | Command::AcceptLoss { service }
             | Command::Convalesce { service } => *service = known,
+            Command::RebuildCopy { service, node } | Command::DiscardData { service, node } => {
+                (*service, *node) = (known, name)
+            }
             Command::Fence { node }
             | Command::AcknowledgeFence { node }
             | Command::Standby { node }

@@ -144,6 +144,7 @@ fn status() -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        database: None,
         checks: Vec::new(),
         copies: false,
         resources: vec![
