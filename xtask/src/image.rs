@@ -98,8 +98,8 @@ printf '#!/bin/sh\nexit 101\n' >"$new/root/usr/sbin/policy-rc.d"
 chmod 755 "$new/root/usr/sbin/policy-rc.d"
 chroot "$new/root" sh -c 'apt-get install -q -y -o Dpkg::Options::=--force-unsafe-io /mnt/*.deb'
 rm "$new/root/usr/sbin/policy-rc.d"
-# The lab enables it on the machine that is to run it.
-chroot "$new/root" systemctl disable --quiet luci
+# The lab and the tests enable them on the machine that is to run them.
+chroot "$new/root" systemctl disable --quiet luci corosync-qnetd
 [ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
 "#;
 
@@ -204,7 +204,10 @@ fn needed_by(archives: &[PathBuf], fields: &[&str]) -> Result<Vec<String>> {
         let list = run::output("dpkg-deb", &["-f", &archive.to_string_lossy(), field])?;
         needed.extend(list.trim().split(',').map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()));
     }
-    needed.retain(|one| !["ricci", "luci"].contains(&one.split(' ').next().unwrap_or_default()));
+    // The last two are among the tools.
+    needed.retain(|one| {
+        !["ricci", "luci", "corosync-qdevice", "corosync-qnetd"].contains(&one.split(' ').next().unwrap_or_default())
+    });
     Ok(needed.into_iter().collect())
 }
 

@@ -96,6 +96,12 @@ pub mod path {
     /// The fence_xvm key. GET → `FenceKey`, to copy it to another node. PUT `FenceKey` → 204. POST `MakeFenceKey` →
     /// `FenceKey`.
     pub const FENCE_KEY: &str = "/v1/fence/key";
+    /// GET → `WitnessCertificate`. PUT `WitnessCertificate`. DELETE.
+    pub const WITNESS: &str = "/v1/witness";
+    /// POST `ProbeWitness` → `WitnessProbe`.
+    pub const WITNESS_PROBE: &str = "/v1/witness/probe";
+    /// GET → `WitnessVote`, as soon as this node has the vote of the quorum device, or after 25 s.
+    pub const WITNESS_VOTE: &str = "/v1/witness/vote";
     /// GET → `CorosyncKey`. PUT `CorosyncKey`. POST: create one if there is none → `CorosyncKey`.
     pub const COROSYNC_KEY: &str = "/v1/cluster/key";
     /// POST `StartCluster`: start corosync and rgmanager on this node → 202.

@@ -20,3 +20,4 @@ pub mod period;
 pub mod servers;
 pub mod storage;
 pub mod usage;
+pub mod witness;

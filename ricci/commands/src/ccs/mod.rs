@@ -16,6 +16,7 @@ mod section;
 mod storage;
 mod storage_plan;
 mod target;
+mod witness;
 
 use std::process::ExitCode;
 
@@ -69,6 +70,7 @@ fn run() -> Result<String, Fault> {
         Some("discard") => discard(&options)?,
         Some("checkconf") => check_conf(&options)?,
         Some("movesecrets") => move_secrets(&options)?,
+        Some(command) if witness::COMMANDS.contains(&command) => witness::run(command, &options)?,
         Some(command) if storage::COMMANDS.contains(&command) => storage::run(command, &options)?,
         Some(command) if let Some(format) = import::format_of(command) => import::run(command, format, &options)?,
         Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, &options)?,
@@ -87,7 +89,10 @@ fn run() -> Result<String, Fault> {
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
     let others = ["movesecrets", "start", "stop", "startall", "stopall", "destroycluster"];
-    storage::COMMANDS.contains(&command) || others.contains(&command) || import::format_of(command).is_some()
+    storage::COMMANDS.contains(&command)
+        || witness::COMMANDS.contains(&command)
+        || others.contains(&command)
+        || import::format_of(command).is_some()
 }
 
 /// The name of the draft for the selected cluster; `None` for a file.

@@ -105,6 +105,8 @@ Shared storage (requires -h):
             [fstype=ext4|xfs] [erase=DISK,DISK]
   --resolvedrbd NAME discard=NODE confirm=NODE
   --addsbd DISK[,DISK,DISK] [timeout=SECONDS] [erase=DISK,...] [softdog=1]
+Witness (requires -h):
+  --setwitness HOST [certificate=FILE]  --rmwitness
 Quorum disk and other sections:
   --lsquorum  --setquorumd [OPTIONS]  --addheuristic OPTIONS
   --rmheuristic OPTIONS  --lsmisc  --settotem  --setcman  --setrm
@@ -215,6 +217,8 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("adddrbd", "NAME", NOTHING, "create a DRBD resource and add it to a service").then("OPTIONS"),
     long_value("resolvedrbd", "NAME", NOTHING, "resolve a split brain of a DRBD resource").then("OPTIONS"),
     long_value("addsbd", "DISKS", NOTHING, "set up fencing through shared disks").then("[OPTIONS]"),
+    long_value("setwitness", "HOST", NOTHING, "make a machine outside the cluster its quorum device").then("[OPTIONS]"),
+    long("rmwitness", "remove the quorum device"),
     long("lsquorum", "show the quorum disk"),
     long("setquorumd", "configure the quorum disk").then("[OPTIONS]"),
     long("addheuristic", "add a quorum disk heuristic").then("OPTIONS"),

@@ -25,6 +25,8 @@ pub(super) struct ActiveConf {
     pub(super) text: Option<ConfText>,
     pub(super) model: Option<Arc<Conf>>,
     units_prepared: Option<JoinHandle<()>>,
+    /// corosync-qdevice must end after the next reload of corosync.
+    qdevice_outdated: bool,
 }
 
 /// The result of validating a new configuration with the agents.
@@ -50,6 +52,7 @@ impl Driver {
             cgroups.tidy(conf.services.iter().map(|service| service.instance()));
         }
         crate::log::follow(conf.log_level());
+        self.conf.qdevice_outdated |= self.conf.model.as_ref().is_some_and(|old| qdevice::is_outdated(old, &conf));
         self.conf.model = Some(Arc::clone(&conf));
         let done = self.beside.clone();
         let mut answers = self.agents.times.ask(&conf, &self.options.places);
@@ -128,6 +131,7 @@ impl Driver {
     pub(super) fn reload_corosync(&mut self, asks: bool, accepted: Vec<Accepted>) {
         let corosync_conf = self.options.paths.corosync_conf.clone();
         let has_device = self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some());
+        let is_outdated = std::mem::take(&mut self.conf.qdevice_outdated);
         let ring_seq = self.connection.ring_seq();
         let beside = self.beside.clone();
         self.tasks.spawn(async move {
@@ -136,6 +140,9 @@ impl Driver {
                 tracing::error!("{why}");
             }
             accepted.into_iter().for_each(|accepted| accepted.answer(followed.as_ref().err().map(String::as_str)));
+            if is_outdated && followed.is_ok() {
+                qdevice::replace(has_device).await;
+            }
             qdevice::follow(has_device).await;
             // The votes may differ although the members are the same.
             if let Some(ring_seq) = ring_seq {

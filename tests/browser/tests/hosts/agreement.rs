@@ -32,7 +32,9 @@ enum Trouble {
     DeadWitness,
 }
 
-const WITNESS: &str = "systemctl start corosync-qnetd";
+/// The nodes of this test have no certificates.
+const WITNESS: &str =
+    "echo 'COROSYNC_QNETD_OPTIONS=\"-s on\"' >/etc/default/corosync-qnetd; systemctl start corosync-qnetd";
 
 /// An empty file system on a loop device; detached when dropped.
 struct Disk {
