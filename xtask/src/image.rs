@@ -111,10 +111,10 @@ pub(crate) fn build(suite: Suite, profile: deb::Profile) -> Result<()> {
 }
 
 /// For benchmarks. Tests run without Pacemaker, because resource agents use its tools if they are installed.
-pub(crate) fn build_with_pacemaker(suite: Suite) -> Result<()> {
+pub(crate) fn build_with_pacemaker(suite: Suite, profile: deb::Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    install(suite, &deb::build(deb::Profile::Dist)?, &["pacemaker", "pacemaker-cli-utils", "pcs"])
+    install(suite, &deb::build(profile)?, &["pacemaker", "pacemaker-cli-utils", "pcs"])
 }
 
 /// Builds the image from existing archives, with `extra` packages of Debian.

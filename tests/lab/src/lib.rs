@@ -16,6 +16,7 @@ pub mod chaos;
 pub mod cluster;
 mod disk;
 mod dns;
+mod fast_detection;
 mod forward;
 mod handle;
 mod image;

@@ -250,6 +250,12 @@ impl Stage<'_> {
                 sim.tell(|| format!("world: the fence device of {node} wrongly reports to {by} that it is off"));
                 sim.happen(parse_node(by)?, Event::FoundOff { node: parse_node(node)? });
             }
+            ["hurry", "for", node, "on", ref members @ ..] => {
+                sim.tell(|| format!("world: corosync is about to drop {node} without its timeouts"));
+                for member in members {
+                    sim.happen(parse_node(member)?, Event::Hurried { node: parse_node(node)? });
+                }
+            }
             ["link", node, word @ ("down" | "up")] => {
                 sim.tell(|| format!("world: the service network of {node} is {word}"));
                 sim.set_plugged(parse_node(node)?, word == "up");

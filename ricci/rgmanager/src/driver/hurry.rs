@@ -194,12 +194,13 @@ impl Driver {
         let short_ms = fast_detection::short_consensus_ms(&view.conf, view.ring.len() - 1);
         let latest = latest.min(std::time::Instant::now() + TOKEN_MARGIN / 2);
         let hurry = Hurry { node, rings: steady.rings, consensus_ms: short_ms.try_into().unwrap_or(u32::MAX), latest };
+        let heartbeats = self.hurry.heartbeats.clone();
         self.tasks.spawn(async move {
             let why = match forced::force(hurry, COROSYNC_DEADLINE).await {
                 Ok(Hurried::Done) => return tracing::info!("removing {name} without waiting for the token timeout"),
                 Ok(Hurried::NoQuorum) => "the other nodes would have no quorum".to_owned(),
                 Ok(Hurried::Changing) => "the membership is already changing".to_owned(),
-                Ok(Hurried::TooLate) => "this node was delayed".to_owned(),
+                Ok(Hurried::TooLate) => return heartbeats.tell(Input::Delayed),
                 Err(error) => {
                     restore_consensus().await;
                     shared::chain(&error)

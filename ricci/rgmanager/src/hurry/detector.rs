@@ -78,6 +78,8 @@ pub(crate) enum Input {
     Power(Power),
     /// The answer to [`Output::Check`].
     Checked { is_steady: bool },
+    /// [`Output::Hurry`] came too late, and corosync is unchanged.
+    Delayed,
 }
 
 /// What the driver is to do.
@@ -141,7 +143,7 @@ enum Stage {
     /// The time of an announcement also names its round.
     Announced { failure: Failure, at: Time, missing: BTreeSet<NodeId> },
     /// Until the next ring.
-    Done,
+    Done(Failure),
 }
 
 #[derive(Debug, Default)]
@@ -170,6 +172,12 @@ impl Detector {
         match input {
             Input::View(view) => self.take_view(now, view),
             Input::Power(power) => self.take_power(now, power),
+            Input::Delayed => {
+                // The next tick announces it again.
+                if let Stage::Done(failure) = self.stage {
+                    self.stage = Stage::Announced { failure, at: Time(0), missing: BTreeSet::new() };
+                }
+            }
             Input::Checked { is_steady } => {
                 if let Some((to, round)) = self.check.take().filter(|_| is_steady) {
                     self.send(now, to, Message::Confirm { round });
@@ -255,13 +263,15 @@ impl Detector {
         self.report(now, Message::Alive);
         let Some(token_ms) = self.view.as_ref().map(|view| view.conf.totem.token_ms) else { return };
         match self.stage {
-            Stage::Announced { failure, .. } if now.since_ms(failure.at) >= token_ms => self.stage = Stage::Done,
+            Stage::Announced { failure, .. } if now.since_ms(failure.at) >= token_ms => {
+                self.stage = Stage::Done(failure)
+            }
             Stage::Announced { failure, at, .. } if now.since_ms(at) >= ROUND_MS => self.announce(now, failure),
             Stage::Watching => {
                 self.note_readiness(now);
                 self.query_if_due(now);
             }
-            Stage::Announced { .. } | Stage::Done => {}
+            Stage::Announced { .. } | Stage::Done(_) => {}
         }
     }
 
@@ -361,7 +371,9 @@ impl Detector {
             (Some(at), Power::Off) if baseline.was_on && watched.heard == Some(at) => {
                 self.find(now, Failure { node, evidence: Evidence::PowerOff, at });
             }
-            (Some(_), _) => {}
+            // The node has been heard since, so the devices are wrong or it has just failed.
+            (Some(_), Power::Off) => baseline.was_on = false,
+            (Some(_), Power::On | Power::Unknown) => {}
         }
     }
 
@@ -391,7 +403,7 @@ impl Detector {
             && now.since_ms(*at) < ROUND_MS
         {
             self.out.outputs.push(Output::Hurry { node: failure.node, latest: at.plus_ms(2 * ROUND_MS) });
-            self.stage = Stage::Done;
+            self.stage = Stage::Done(*failure);
         }
     }
 }

@@ -287,3 +287,36 @@ fn old_packets_and_reports_to_the_wrong_member_are_ignored() {
         assert_eq!(cluster.hurries().len(), hurries, "{packet:?}");
     }
 }
+
+#[test]
+fn delayed_hurry_needs_new_confirmations() {
+    let mut cluster = Cluster::ready(3);
+    cluster.power_off(3);
+    cluster.run(150);
+    cluster.unsteady.insert(2);
+    cluster.detectors[0].take(cluster.now, Input::Delayed);
+    cluster.run(400);
+    assert_eq!(cluster.hurries().len(), 1);
+    cluster.unsteady.clear();
+    cluster.run(400);
+    assert_eq!(cluster.hurries().len(), 2);
+}
+
+#[test]
+fn off_for_a_node_that_is_heard_during_the_query_disqualifies_the_device() {
+    let mut cluster = Cluster::ready(2);
+    let mut now = cluster.now;
+    for _ in 0..3 {
+        now = now.plus_ms(BEAT_MS);
+        cluster.detectors[0].tick(now);
+    }
+    assert_eq!(std::mem::take(&mut cluster.detectors[0].out).outputs, [Output::Query { node: NodeId(2) }]);
+    cluster.now = now;
+    cluster.run(50);
+    cluster.off.insert(2);
+    cluster.detectors[0].take(cluster.now, Input::Power(Power::Off));
+    cluster.run(100);
+    cluster.silent.insert(2);
+    cluster.run(1000);
+    assert_eq!(cluster.hurries(), []);
+}

@@ -24,6 +24,8 @@ const FORMING: Duration = Duration::from_secs(120);
 const RECOVERED: Duration = Duration::from_secs(60);
 /// A fault that ends after the token has timed out still costs the node its membership, and its fencing takes until then.
 const FENCED_AFTER_REPAIR: Duration = Duration::from_secs(10);
+/// A fault of an earlier round can delay it by a minute.
+const WATCHED: Duration = Duration::from_secs(3);
 /// Faults of a round are at most this far apart, and the repair comes at most this long after them.
 const PAUSE_MS: u64 = 6000;
 
@@ -60,6 +62,8 @@ pub struct Report {
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u32>,
     pub rounds: u32,
+    /// Failures for which corosync skipped its timeouts.
+    pub hurries: usize,
     /// From the last repair until everything ran again, in seconds.
     pub recoveries: Vec<f64>,
 }
@@ -107,6 +111,8 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
     let mut suspect_until: BTreeMap<usize, SystemTime> = BTreeMap::new();
     while began.elapsed() < time {
         report.rounds += 1;
+        // Otherwise most faults would come before fast failure detection is ready.
+        (1..=HOSTS).try_for_each(|host| cluster.wait_watched(host, WATCHED)).ok();
         let fenced_before = cluster.fencings()?.len();
         let (story, faulty) = round(&cluster, &mut surroundings, &mut chance, &mut report)?;
         let repaired = Instant::now();
@@ -137,6 +143,8 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
             );
         }
     }
+    report.hurries = cluster.hurries();
+    say(&format!("corosync skipped its timeouts {} times", report.hurries));
     Ok(report)
 }
 

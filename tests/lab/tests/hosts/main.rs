@@ -8,6 +8,7 @@ mod commands;
 mod copies;
 mod corosync;
 mod diagnose;
+mod fast_detection;
 mod faults;
 mod heartbeat;
 mod identity;
