@@ -18,6 +18,7 @@ use management::api::schemas::BodyType;
 use management::api::{self, ProblemCode, path};
 use management::balancer::{KernelTable, NodeNetwork, TestedServer};
 use management::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
+use management::databases::{CopyFacts, CopyQuery};
 use management::diagnosis::Diagnosis;
 use management::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::diagnosis::repair::{RepairNode, Repaired};
@@ -244,6 +245,14 @@ pub(super) fn table() -> Vec<Route> {
         route(Post, path::SERVER_STEP, "Prepare a server for the cluster.", servers::step)
             .within(3600)
             .takes::<ServerStep>()
+            .gives::<StepDone>(200),
+        route(Post, path::COPY_INSPECTION, "Whether this node can hold a copy of a database.", servers::inspect_copy)
+            .within(40)
+            .takes::<CopyQuery>()
+            .gives::<CopyFacts>(200),
+        route(Post, path::COPY_SET_ASIDE, "Stop a database server and rename its data.", servers::set_copy_aside)
+            .within(600)
+            .takes::<CopyQuery>()
             .gives::<StepDone>(200),
         route(Get, path::BALANCER, "Load balancers in the kernel of this node.", handlers::load_balancer)
             .gives::<KernelTable>(200),

@@ -45,6 +45,10 @@ pub mod path {
     pub const SERVER_INSPECTION: &str = "/v1/servers/inspection";
     /// POST `ServerStep` → `StorageStepDone`: prepares a server for the cluster.
     pub const SERVER_STEP: &str = "/v1/servers/step";
+    /// POST `CopyQuery` → `CopyFacts`: whether this node can hold a copy of a replicated database.
+    pub const COPY_INSPECTION: &str = "/v1/databases/inspection";
+    /// POST `CopyQuery` → `StorageStepDone`: stops the server of the distribution, and renames its data folder.
+    pub const COPY_SET_ASIDE: &str = "/v1/databases/set-aside";
     /// GET → `NodeStorage`: disks, volume groups and iSCSI sessions of this node.
     pub const STORAGE: &str = "/v1/storage";
     /// POST `Inspect` → `Inspection`: examines the disk and the mount point of a new file system.

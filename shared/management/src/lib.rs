@@ -10,6 +10,7 @@ pub mod balancer;
 pub mod bundle;
 pub mod checks;
 pub mod commands;
+pub mod databases;
 pub mod diagnosis;
 pub mod health;
 pub mod logs;

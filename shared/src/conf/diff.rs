@@ -283,6 +283,20 @@ fn diff_resource(changes: &mut Changes, subject: &Value, old: &GlobalResource, n
     changes.compare_attributes(subject, &pairs(&old.attributes), &pairs(&new.attributes));
 }
 
+fn diff_database(changes: &mut Changes, subject: &Value, old: &Service, new: &Service) {
+    fn given(values: &BTreeMap<String, String>) -> BTreeMap<&str, &str> {
+        values.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    }
+    let name = |service: &Service| service.database.as_ref().map(|database| database.name.clone());
+    match (&old.database, &new.database) {
+        (Some(before), Some(after)) if before.name == after.name => {
+            changes.compare_attributes(subject, &given(&before.attributes), &given(&after.attributes));
+            changes.compare_attributes(subject, &given(&before.settings), &given(&after.settings));
+        }
+        _ => changes.compare_option(subject, "replicated database", &name(old), &name(new)),
+    }
+}
+
 fn diff_client_checks(changes: &mut Changes, subject: &Value, old: &[ClientCheck], new: &[ClientCheck]) {
     fn given(check: &ClientCheck) -> BTreeMap<&str, &str> {
         check.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
@@ -325,6 +339,7 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
         Some(targets) => targets.join(", "),
     };
     changes.compare(subject, "connectivity targets", &targets(old), &targets(new));
+    diff_database(changes, subject, old, new);
     diff_client_checks(changes, subject, &old.checks, &new.checks);
     let (before, after) = (flatten(&old.tree), flatten(&new.tree));
     let (in_old, in_new) = (by_key(&before, |(path, _)| path), by_key(&after, |(path, _)| path));

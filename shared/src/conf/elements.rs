@@ -316,6 +316,8 @@ pub const DATABASE: Element = element(
         text("source", "The node whose data is used at the first start. Default: the first node with a copy."),
         text("clients", "The networks from which clients may log in.").example("192.0.2.0/24"),
         text("password", "The password of the replication account."),
+        text("user", "An account for clients. It is created with a database of the same name, if it is missing."),
+        text("user_password", "The password of that account."),
     ],
 );
 

@@ -83,8 +83,9 @@ fn add_sbd(new: &NewSbd, document: &Document, facts: &[NodeFacts]) -> Result<Vec
 
 fn add_drbd(new: &NewDrbd, document: &Document) -> Result<Vec<Edit>, EditError> {
     let NewDrbd { resource: name, service, mountpoint, file_system, .. } = new;
-    let (checks, mut present): (Vec<_>, Vec<_>) =
-        read(document, service)?.resources.into_iter().partition(|one| one.kind == shared::conf::client_check::ELEMENT);
+    let (checks, mut present): (Vec<_>, Vec<_>) = read(document, service)?.resources.into_iter().partition(|one| {
+        matches!(one.kind.as_str(), shared::conf::client_check::ELEMENT | shared::conf::database::ELEMENT)
+    });
     if present.iter().any(|one| one.kind == "drbd" && one.attributes.get("resource") == Some(name)) {
         return Ok(Vec::new());
     }
