@@ -484,6 +484,19 @@ pub(crate) async fn delete_node(
     change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| Some(changed.version))
 }
 
+/// Adds, replaces or removes the witness.
+pub(crate) async fn change_witness(
+    app: &App,
+    cluster: &Cluster,
+    user: &str,
+    edit: Edit,
+) -> Result<ConfVersion, AppError> {
+    let message =
+        if matches!(edit, Edit::RemoveQdevice) { sentence!("witness removed") } else { sentence!("witness set up") };
+    let (change, edits) = (Change { cluster, user, who: None, message: message.into(), base: None }, [edit]);
+    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
+}
+
 /// Adds the service of a template.
 pub(crate) async fn add_service(
     app: &App,

@@ -43,6 +43,7 @@ pub mod tags;
 pub mod tasks;
 pub mod templates;
 pub mod users;
+pub mod witness;
 
 use std::sync::Arc;
 

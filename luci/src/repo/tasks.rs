@@ -40,6 +40,7 @@ pub enum TaskKind {
     CreateService,
     Rehearse,
     Drill,
+    Witness,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
@@ -137,6 +138,12 @@ pub enum StepKind {
     Healthy,
     /// End the standby, and wait until the services have returned.
     EndStandby,
+    /// Install the certificate of the witness on the node, or delete it.
+    WitnessCertificate,
+    /// Add the witness to the configuration, or remove it.
+    WitnessConf,
+    /// Wait until the node has the vote of the witness.
+    WitnessVote,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]

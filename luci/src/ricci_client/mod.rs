@@ -6,6 +6,7 @@ mod servers;
 mod stream;
 mod support;
 mod survival;
+mod witness;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -248,6 +249,8 @@ fn ability(asked: &str) -> &'static str {
         "store passwords"
     } else if asked == path::FENCE_KEY {
         "store the fence_xvm key"
+    } else if asked.starts_with(path::WITNESS) {
+        "use a witness"
     } else if asked == path::PACKAGE_UPDATE {
         "update packages"
     } else if asked == path::HEARTBEAT {

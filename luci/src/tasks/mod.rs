@@ -10,6 +10,7 @@ mod maintenance;
 mod services;
 mod steps;
 mod storage;
+mod witness;
 
 use shared::sentence::Text;
 

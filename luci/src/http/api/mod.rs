@@ -28,6 +28,7 @@ mod templates;
 mod usage;
 mod users;
 mod versions;
+mod witness;
 
 use axum::Json;
 use axum::extract::{FromRequest, Request, State};
@@ -83,6 +84,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(checks::routes());
     routes.extend(nodes::routes());
     routes.extend(maintenance::routes());
+    routes.extend(witness::routes());
     routes.extend(survival::routes());
     routes.extend(versions::routes());
     routes.extend(resources::routes());
