@@ -151,6 +151,7 @@ enum Woken {
     LeaveReportDue,
     BusChanged,
     OutboxDue,
+    VotesDue,
     LeaveWanted(&'static str),
     RestartWanted,
     Ignored,
@@ -316,6 +317,7 @@ impl Driver {
             () = at(self.clients.status_due) => Woken::StatusDue,
             () = at(self.shutdown.leaving.as_ref().map(Leaving::due)) => Woken::LeaveReportDue,
             () = at(retry) => Woken::OutboxDue,
+            () = at(self.votes_due()) => Woken::VotesDue,
             () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => Woken::Ignored,
             _ = reports.terminate.recv() => Woken::LeaveWanted("SIGTERM"),
             _ = reports.interrupt.recv() => Woken::LeaveWanted("SIGINT"),
@@ -386,6 +388,7 @@ impl Driver {
             Woken::StatusDue => self.publish(),
             Woken::BusChanged => self.status_changes(),
             Woken::OutboxDue => self.send_outbox(),
+            Woken::VotesDue => self.ask_votes(),
             Woken::LeaveReportDue => self.report_leaving(),
             Woken::LeaveWanted(why) => {
                 tracing::info!("leaving the cluster: {why}");
