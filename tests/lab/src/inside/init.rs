@@ -132,7 +132,7 @@ fn mount_kernel(root: &Path) -> Result<()> {
     bind(&boot_id, &proc.join("sys/kernel/random/boot_id"), true)
 }
 
-fn bind_given(options: &LabOptions, root: &Path) -> Result<()> {
+pub(super) fn bind_given(options: &LabOptions, root: &Path) -> Result<()> {
     for (from, to) in &options.binds {
         let at = root.join(to.strip_prefix("/").unwrap_or(to));
         if from.is_dir() {

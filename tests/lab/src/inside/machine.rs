@@ -16,7 +16,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::mount::MountPropagationFlags;
 
 use super::enter::TIMED_OUT;
-use super::init::{NOTIFY_OUTSIDE, mount_disk};
+use super::init::{NOTIFY_OUTSIDE, bind_given, mount_disk};
 use crate::netns;
 use crate::options::LabOptions;
 use crate::plan::{self, Nic};
@@ -46,6 +46,7 @@ pub(super) fn boot(folder: &Path, host: usize, options: &LabOptions, kernel: &Pa
     let root = place.join("root");
     rustix::mount::mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
     mount_disk(options, &place, &root)?;
+    bind_given(options, &root)?;
     let mut command = Command::new("qemu-system-x86_64");
     let mut append = KERNEL_OPTIONS.to_owned();
     let mut lines = Vec::new();
