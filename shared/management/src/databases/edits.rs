@@ -63,7 +63,7 @@ pub(super) fn own_domain(conf: &Conf, database: &str, nodes: &[NodeName]) -> Dom
 /// A service with its database.
 pub fn find<'a>(conf: &'a Conf, name: &ServiceName) -> Result<(&'a Service, &'a Database, &'static Offer), Invalid> {
     let found = conf.service(name).and_then(|service| {
-        let database = service.database.as_ref()?;
+        let database = service.database.as_deref()?;
         Some((service, database, Offer::of(database.kind)?))
     });
     found.ok_or_else(|| no_database(name))
