@@ -95,6 +95,13 @@ Services:
   --addvm NAME [OPTIONS]  --rmvm NAME
   --addsubservice SERVICE PATH [OPTIONS]  --rmsubservice SERVICE PATH
   --addaction NAME ACTION [OPTIONS]  --rmaction NAME [ACTION [OPTIONS]]
+Replicated databases (--adddatabase and --addcopy require -h):
+  --adddatabase NAME type=postgresql address=ADDRESS [clients=NETWORK,...]
+                [nodes=NODE,...] [source=NODE] [read_address=ADDRESS]
+                [mode=sync|strict|async] [replace=NODE,...]
+  --setdatabase NAME [clients=NETWORK,...] [mode=MODE]  --rmdatabase NAME
+  --setparameter NAME [OPTIONS] (settings of the server, for all copies)
+  --addcopy NAME NODE [replace=NODE]  --rmcopy NAME NODE
 Shared storage (requires -h):
   --lsstorage  --loginiscsi SERVER [TARGET [user=NAME]]
   --addvolume DISK group=NAME mountpoint=DIR service=SERVICE
@@ -206,6 +213,13 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("rmsubservice", "SERVICE", SERVICE, "remove a resource from a service").then("PATH"),
     long_value("addaction", "NAME", NOTHING, "set the interval or timeout of an action").then("ACTION [OPTIONS]"),
     long_value("rmaction", "NAME", NOTHING, "reset the interval or timeout of an action").then("[ACTION [OPTIONS]]"),
+    long_value("adddatabase", "NAME", NOTHING, "check the nodes, and add a replicated database").then("OPTIONS"),
+    long_value("setdatabase", "SERVICE", SERVICE, "change the clients or the mode of a database").then("OPTIONS"),
+    long_value("setparameter", "SERVICE", SERVICE, "list or change the server settings of a database")
+        .then("[OPTIONS]"),
+    long_value("addcopy", "SERVICE", SERVICE, "give a node a copy of a database").then("NODE [OPTIONS]"),
+    long_value("rmcopy", "SERVICE", SERVICE, "remove the copy of a database on a node").then("NODE"),
+    long_value("rmdatabase", "SERVICE", SERVICE, "remove a database from the cluster; its data stays"),
     long("lsstorage", "list disks, volumes and iSCSI sessions of all nodes"),
     long_value("loginiscsi", "SERVER", NOTHING, "list iSCSI targets, or log in to one on all nodes")
         .then("[TARGET [user=NAME]]"),

@@ -17,6 +17,7 @@ use shared::ids::{ConfVersion, NodeName};
 
 use super::fault::Fault;
 use super::home::Home;
+use super::hosts::Hosts;
 use super::options::Options;
 use super::remote::{Remote, SLOW, ask_password};
 use super::storage_plan::plan;
@@ -41,7 +42,14 @@ pub(super) const COMMANDS: [&str; 9] = [
 ];
 
 /// A node and its ricci.
-type Node = (NodeName, Result<Remote, Fault>);
+pub(super) type Node = (NodeName, Result<Remote, Fault>);
+
+/// Connects to every node of the configuration `text`, which was read from `host`.
+pub(super) fn open_nodes(hosts: &Hosts<'_>, host: &str, text: &str, conf: &Conf) -> Vec<Node> {
+    let addresses = hosts.nodes(text, Some(&super::remote::address(host)));
+    let names = conf.nodes.iter().map(|node| node.name.clone());
+    names.zip(addresses.iter().map(|address| hosts.open(address))).collect()
+}
 
 pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let host = options.host.as_deref().ok_or_else(|| Fault::usage(format!("--{command} requires -h HOST")))?;
@@ -49,10 +57,7 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let source = target.read()?;
     let conf = load_view(&source.text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
     let (home, credentials) = (Home::open()?, credentials(options));
-    let hosts = hosts(options, &home, &credentials);
-    let addresses = hosts.nodes(&source.text, Some(&super::remote::address(host)));
-    let names = conf.nodes.iter().map(|node| node.name.clone());
-    let nodes: Vec<Node> = names.zip(addresses.iter().map(|address| hosts.open(address))).collect();
+    let nodes = open_nodes(&hosts(options, &home, &credentials), host, &source.text, &conf);
     let words: Vec<&str> = options.words.iter().map(String::as_str).collect();
     let plan = match (command, &words[..]) {
         ("lsstorage", []) => return Ok(render(&facts(&nodes), &conf)),
@@ -88,7 +93,7 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     Ok(said)
 }
 
-fn remote<'a>(nodes: &'a [Node], name: &NodeName) -> Result<&'a Remote, Fault> {
+pub(super) fn remote<'a>(nodes: &'a [Node], name: &NodeName) -> Result<&'a Remote, Fault> {
     let found = nodes.iter().find(|(node, _)| node == name);
     let (_, remote) = found.ok_or_else(|| Fault::new(format!("there is no node {name}")))?;
     remote.as_ref().map_err(Clone::clone)
@@ -116,7 +121,7 @@ fn inspect(nodes: &[Node], plan: &Plan, conf: &Conf) -> Vec<Inspected> {
 }
 
 /// Prints warnings and aborts the command on errors.
-fn refuse(findings: Vec<Finding>) -> Result<(), Fault> {
+pub(super) fn refuse(findings: Vec<Finding>) -> Result<(), Fault> {
     let text = |finding: &Finding| format!("{}. {}", finding.text, finding.remedy);
     let (errors, others): (Vec<_>, Vec<_>) = findings.iter().partition(|one| one.severity == Severity::Error);
     others.into_iter().for_each(|finding| complain(&format!("ccs: {}", text(finding))));

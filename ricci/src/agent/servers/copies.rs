@@ -77,7 +77,7 @@ async fn describe(found: Found, port: Option<u16>) -> Result<Installed, ApiError
         free_bytes: free_bytes(&found.data),
         is_mounted: data.is_shared || disk::is_mounted(&found.data),
         port,
-        listeners: system::other_listeners(port, found.unit.as_deref().unwrap_or_default()).await?,
+        listeners: system::other_listeners(port, found.unit.as_deref().unwrap_or("no unit")).await?,
         unit: found.unit,
     })
 }
