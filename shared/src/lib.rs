@@ -10,6 +10,7 @@ pub mod delays;
 mod error_chain;
 pub mod fast_detection;
 pub mod feature;
+pub mod forecast;
 pub mod ids;
 pub mod pauses;
 pub mod placement;

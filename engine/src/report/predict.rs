@@ -217,6 +217,12 @@ impl<'a> Simulation<'a> {
         Prediction { refused: None, steps: self.steps, changes }
     }
 
+    /// How long after `since` the members first decided to fence a node.
+    pub(super) fn first_fencing_ms(&self, since: &Self) -> u64 {
+        let first = self.steps.iter().skip(since.steps.len()).find(|step| step.kind == FactKind::FenceDecided);
+        first.map_or(0, |step| step.at.0.saturating_sub(since.now.0))
+    }
+
     /// Runs the policy until nothing changes.
     pub(super) fn settle(&mut self, failing: &FailingMethods) {
         for _ in 0..ROUNDS_MAX {

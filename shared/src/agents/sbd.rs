@@ -50,6 +50,5 @@ impl<'a> SbdUse<'a> {
 
 /// Whether rgmanager opens a watchdog. Only one program can, and sbd needs it.
 pub fn has_other_watchdog_user(conf: &Conf) -> bool {
-    let mut devices = conf.nodes.iter().flat_map(|node| &node.methods).flat_map(|method| &method.devices);
-    conf.rm.watchdog.is_some() || devices.any(|device| device.agent == "fence_watchdog")
+    conf.rm.watchdog.is_some() || crate::conf::watchdog::is_used(conf)
 }

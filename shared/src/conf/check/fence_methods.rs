@@ -324,7 +324,7 @@ fn check_sbd(ctx: &mut Context<'_>) {
     let hint = "remove one of them; sbd also resets a node that hangs";
     let text = || sentence!("sbd and rgmanager cannot use the same watchdog");
     let used: Vec<Use<'_>> = methods(ctx).into_iter().flat_map(|(_, method)| uses(ctx, &devices, method)).collect();
-    if used.iter().any(|one| one.agent == "fence_watchdog") {
+    if used.iter().any(|one| one.agent == crate::conf::watchdog::AGENT) {
         ctx.error("sbd-watchdog", document.place(first), text(), hint);
     } else if document.select("/cluster/rm").into_iter().any(|rm| ctx.text(rm, "watchdog").is_some()) {
         // A node can have a second watchdog for sbd.
