@@ -52,6 +52,7 @@ mod survival;
 mod tasks;
 mod users;
 mod versions;
+mod watchdog;
 mod witness;
 
 use std::time::Duration;
@@ -343,6 +344,8 @@ fn configuration_pages() -> Vec<Route> {
         post("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::set),
         get("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove_form),
         post("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove),
+        get("/clusters/{cluster}/watchdog", Rule::Cluster(VIEWER), watchdog::show),
+        post("/clusters/{cluster}/watchdog", Rule::Cluster(ADMINISTRATOR), watchdog::save),
         post("/clusters/{cluster}/fence-key", Rule::Cluster(ADMINISTRATOR), fence_key::send_fence_key),
         post("/clusters/{cluster}/fence-key/file", Rule::Cluster(ADMINISTRATOR), fence_key::download_fence_key),
         post("/clusters/{cluster}/move-secrets", Rule::Cluster(ADMINISTRATOR), fence_devices::move_secrets),

@@ -61,6 +61,7 @@ pub mod trouble;
 pub mod usage;
 pub mod users;
 pub mod versions;
+pub mod watchdog;
 pub mod witness;
 
 use shared::sentence::Text;

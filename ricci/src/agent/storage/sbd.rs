@@ -160,6 +160,8 @@ pub(super) async fn start(disks: &[String], slot: &str) -> Result<Sentence, ApiE
         }
         return Err(refused(&sentence!("sbd did not start; see: journalctl -u sbd")));
     }
+    // Debian's package enables the unit for Pacemaker's remote nodes, which fails and keeps dlm from starting.
+    end_of("systemctl", &["disable", "sbd_remote"]).await?;
     run("systemctl", &["enable", "sbd"]).await?;
     Ok(sentence!("sbd is running with the slot {slot}", slot))
 }
