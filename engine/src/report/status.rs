@@ -102,6 +102,7 @@ impl Engine {
                 .map(|(member, state)| if member.has_state { state.conf.version } else { member.conf_version })
                 .filter(|version| *version > ConfVersion(0)),
             fencing: lost.map(|lost| self.fencing(id, lost)),
+            watchdog: None,
             fence_proofs: state.map(|state| self.fence_proofs(state, id)).unwrap_or_default(),
             standby: state.is_some_and(|state| state.standby.contains(&id)),
             alarms: self.release_alarm(id).into_iter().collect(),
