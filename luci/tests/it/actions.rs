@@ -1191,6 +1191,9 @@ async fn set_up(seat: Seat) {
 
 /// Forms that other tests submit: `logs` and `survival` here, and `support`, `survival` and `templates` on hosts.
 const ELSEWHERE: &[&str] = &[
+    // `witness` here, and `quorum_device` on hosts.
+    "/clusters/{cluster}/witness",
+    "/clusters/{cluster}/witness/remove",
     "/clusters/{cluster}/support-bundle",
     "/clusters/{cluster}/start-drill",
     "/clusters/{cluster}/drills/{task}/abort",

@@ -5,6 +5,8 @@
 
 #[path = "fake_support.rs"]
 pub mod support;
+#[path = "fake_witness.rs"]
+pub mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -118,6 +120,7 @@ pub struct NodeState {
     /// Overrides the default version.
     pub corosync_version: Option<String>,
     pub allows_updates: bool,
+    pub witness: witness::Witness,
     pub update: Option<PackageUpdate>,
 }
 
@@ -249,6 +252,7 @@ impl Fake {
             .route(path::NODE, get(report))
             .route(path::HEALTH, get(health))
             .merge(support::routes())
+            .merge(witness::routes())
             .route(path::DIAGNOSIS, get(diagnosis))
             .route(path::HEARTBEAT, get(heartbeat_files))
             .route(path::BALANCER_NETWORK, get(balancer_network))

@@ -66,3 +66,4 @@ mod cli_pages;
 mod cluster_life;
 mod service_changes;
 mod tagged_operators;
+mod witness;

@@ -13,6 +13,7 @@ mod logs;
 mod secrets;
 mod servers;
 mod values;
+mod witness;
 
 use std::path::Path;
 
@@ -35,7 +36,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 14] = [
+pub const PARSERS: [Parser; 15] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -134,6 +135,13 @@ pub const PARSERS: [Parser; 14] = [
             "shared/management/src/masking.rs",
             "shared/management/src/period.rs",
         ],
+    },
+    Parser {
+        name: "witness-certificate",
+        check: witness::check,
+        samples: witness::samples,
+        large: witness::large,
+        sources: &["shared/management/src/witness.rs"],
     },
     Parser {
         name: "values",

@@ -8,6 +8,7 @@ mod maintenance;
 mod monitoring;
 mod observers;
 mod outages;
+mod quorum_device;
 mod story;
 mod support;
 mod survival;

@@ -11,6 +11,7 @@ mod nfs;
 mod panic;
 mod paths;
 mod preflight;
+mod quorum_device;
 mod volume;
 mod watchdog;
 
