@@ -511,6 +511,20 @@ fn things() -> Vec<Story> {
             Check::NoConf("name=\"bmc\""),
         ),
         story(
+            of_cluster!("/watchdog"),
+            alpha!("/watchdog"),
+            alpha!("/watchdog"),
+            &[("timeout", "7")],
+            Check::Conf("agent=\"fence_watchdog\""),
+        ),
+        story(
+            of_cluster!("/fence-devices/{name}/delete"),
+            alpha!("/watchdog"),
+            alpha!("/fence-devices/watchdog/delete"),
+            &[],
+            Check::NoConf("fence_watchdog"),
+        ),
+        story(
             of_cluster!("/move-secrets"),
             alpha!("/fence-devices"),
             alpha!("/move-secrets"),

@@ -388,7 +388,7 @@ impl World {
                     conf_version: version.filter(|_| running),
                     fencing: self.fencing.get(name.as_str()).cloned(),
                     last_fenced: self.fenced.get(name.as_str()).cloned(),
-                    watchdog: None,
+                    watchdog: conf.as_ref().and_then(|conf| armed_watchdog(conf, name)).filter(|_| running),
                     fence_proofs: self
                         .proven
                         .get(name.as_str())
@@ -941,6 +941,7 @@ async fn storage(State(server): State<Server>) -> Response {
         ],
         groups: vec![group("mail", is_owner)],
         clustered_groups: vec!["rhel6".into()],
+        sbd: Some(sbd_of(&world, &server.name)),
         ..NodeStorage::default()
     };
     found.locks.lockspaces.push(Lockspace { name: "data-files".into(), blocked: true });
@@ -963,6 +964,42 @@ async fn storage(State(server): State<Server>) -> Response {
         }
     }
     Json(found).into_response()
+}
+
+/// node3 has no watchdog.
+fn armed_watchdog(conf: &shared::conf::model::Conf, name: &NodeName) -> Option<shared::status::WatchdogStatus> {
+    let node = conf.node(name).filter(|_| name.as_str() != "node3")?;
+    Some(shared::status::WatchdogStatus {
+        device: "/dev/watchdog0".into(),
+        driver: "iTCO_wdt".into(),
+        timeout_ms: node.watchdog()?.timeout_s * 1000,
+        wait_ms: shared::conf::watchdog::wait_ms(conf, node)?,
+        reset_at: None,
+    })
+}
+
+/// SBD on the blank disk, as far as the steps have set it up.
+fn sbd_of(world: &World, name: &str) -> management::storage::sbd::NodeSbd {
+    use management::storage::sbd::{NodeSbd, SbdDisk, Slot};
+    let mut sbd = NodeSbd { watchdog: Some("iTCO_wdt".into()), ..NodeSbd::default() };
+    for (number, (node, step)) in (0..).zip(&world.storage_steps) {
+        match (step, sbd.disks.first_mut()) {
+            (Step::FormatSbd { disks, timeout_s, .. }, None) => sbd.disks.push(SbdDisk {
+                paths: vec![format!("/dev/disk/by-id/wwn-{}", disks[0])],
+                timeout_s: *timeout_s,
+                msgwait_s: timeout_s * 2,
+                slots: Vec::new(),
+                watched: None,
+            }),
+            (Step::StartSbd { slot, .. }, Some(disk)) => {
+                disk.slots.push(Slot { number, name: slot.clone(), message: "clear".into() });
+                disk.watched = disk.watched.or((node == name).then_some(number));
+            }
+            _ => {}
+        }
+    }
+    let is_running = sbd.disks.iter().any(|disk| disk.watched.is_some());
+    NodeSbd { is_running, is_armed: is_running, ..sbd }
 }
 
 /// Only `/var/www/html` of node2 contains files.
@@ -1358,6 +1395,16 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
             })
         });
         let points: Vec<WeakPoint> = points.collect();
+        found.forecasts.extend(shared::forecast::NodeFailure::ALL.into_iter().filter_map(|failure| {
+            let conf = conf.as_ref()?;
+            let given = shared::forecast::Circumstances { remaining: 2, delay_ms: 0, watchdog_wait_ms: None };
+            Some(shared::forecast::Forecast {
+                node: node.name.clone(),
+                failure,
+                runs_services: running().any(|service| service.owner.as_ref() == Some(&node.name)),
+                recovery: shared::forecast::FencedAfter::estimate(conf, conf.node(&node.name)?, failure, given),
+            })
+        }));
         found.survived.extend(points.is_empty().then_some(failure));
         found.weak_points.extend(points);
     }

@@ -59,6 +59,7 @@ mod survival;
 mod templates;
 mod timeline;
 mod tree;
+mod watchdog;
 mod window;
 
 #[path = "../../../ricci/tests/cli/pages.rs"]

@@ -12,6 +12,7 @@ mod panic;
 mod paths;
 mod preflight;
 mod quorum_device;
+mod sbd;
 mod volume;
 mod watchdog;
 
