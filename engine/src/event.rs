@@ -6,13 +6,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use shared::conf::finding::Finding;
 use shared::conf::model::{FenceMethod, Resource, Service};
-use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName};
+use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
 use shared::socket::PutConf;
 use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 
 use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
-use crate::types::{ConfText, Incarnation, Intents, MethodTried};
+use crate::types::{ConfText, Incarnation, Intents, MethodTried, WatchdogDevice};
 
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +53,9 @@ pub enum Event {
     /// A member is about to make corosync drop this node without the usual timeouts. Another node that is dropped
     /// with it may only have paused.
     Hurried { node: NodeId },
+    /// The driver has armed a watchdog that is fit for fencing, or has none. `inherited`: an earlier daemon has promised
+    /// to stop feeding it at this time. Sent directly after `Booted` if there is either, and after each change.
+    WatchdogChanged { device: Option<WatchdogDevice>, inherited: Option<Time> },
     /// An operator runs `fence_node` on this node. Followed by `FencedByHand`.
     FencingByHand { victim: NodeId },
     /// The fence methods that were tried, in order. The last one determines the result.
@@ -189,6 +192,9 @@ pub enum Action {
     AbortRun { id: RunId },
     /// Run all devices of a fence method in order; answered by `FenceFinished`.
     RunFence { id: FenceId, victim: NodeName, method: FenceMethod },
+    /// Feed the watchdog no longer than this, also in later daemons, and never disarm it: the other members rely on the
+    /// reset. `None`: they no longer do.
+    FeedWatchdog { until: Option<Time> },
     /// Reboot this node immediately, without stopping services: the other nodes rely on them not running here.
     Reboot { services: Vec<ServiceName>, reason: RebootReason },
     /// Save a new configuration beside the current one (fsync); answered by `ConfStored`.

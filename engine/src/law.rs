@@ -115,8 +115,19 @@ fn one_owner(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<
     }
 }
 
-/// Law 2: nothing starts while a lost node is not fenced; and only lost nodes are fenced.
-fn lost_members_first(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+/// Law 2: nothing starts while a lost node is not fenced; and only lost nodes are fenced. A watchdog has fenced a node
+/// only if the node reported it armed, and the whole wait is over.
+fn lost_members_first(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+    if let Proposal::Decide(_, Decide { decision: Decision::Reset { victim, waited_ms }, .. }) = proposal {
+        let is_victim = state.lost.get(victim).is_some_and(|lost| lost.victim);
+        return match state.watchdog_wait_ms(conf, *victim).filter(|_| is_victim) {
+            None => unlawful(2, format!("node ID {victim} is not being fenced by an armed watchdog")),
+            // The node may already use the new version, with a longer lease or without its watchdog.
+            Some(_) if state.offer.is_some() => unlawful(2, "a new configuration is being activated"),
+            Some(wait_ms) if *waited_ms < wait_ms => unlawful(2, format!("node ID {victim} may not have reset yet")),
+            Some(_) => Ok(()),
+        };
+    }
     // A migrating service always has a live owner.
     let migrates = matches!(proposal, Proposal::Decide(_, Decide { decision: Decision::Migrate { .. }, .. }));
     if !migrates

@@ -48,6 +48,8 @@ pub use state::placement;
 pub use state::record::{Order, Record};
 pub use state::replicated::{Member, Offer, Replicated, RequestRecord};
 pub use state::services::Services;
+pub use state::watchdogs::Promise;
 pub use types::{
     AfterStop, Branch, Claim, ConfText, Incarnation, Intent, Intents, MethodTried, Proof, Proofs, ViewTag,
+    WatchdogDevice,
 };

@@ -14,6 +14,7 @@ use shared::text::ServiceState;
 use crate::state::copies::CopyState;
 use crate::state::leftovers::Leftover;
 use crate::state::replicated::Replicated;
+use crate::state::watchdogs::Promise;
 use crate::types::{AfterStop, Branch, Claim, ConfText, Incarnation, Intents, MethodTried, ViewTag};
 
 /// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores unknown
@@ -69,6 +70,11 @@ pub enum Message {
         #[serde(rename = "readiness")]
         copy: CopyState,
     },
+    /// Confirms the sender's membership for its watchdog, or for its countdown. `promise`: the others may rely on its
+    /// watchdog.
+    Beat { incarnation: Incarnation, number: u64, promise: Option<Promise> },
+    /// The sender has the promise with which this daemon announced its restart.
+    RestartSeen { node: NodeId, incarnation: Incarnation },
     /// The service network of the sender works again.
     LinkRestored { at: Time },
     /// The node cannot join, because its release lacks a feature that the cluster uses. Released daemons cannot decode
@@ -164,6 +170,8 @@ pub enum Decision {
     Fence { victim: NodeId, by: NodeId, method: u32, attempt: u32 },
     /// The node must be fenced, but cluster.conf contains no fence method for it.
     Unfenceable { victim: NodeId },
+    /// The node has been unable to renew its lease for this long, so its watchdog has reset it.
+    Reset { victim: NodeId, waited_ms: u64 },
     /// The node is assumed to be off (`clean_start`, `skip_undefined`).
     Assume { node: NodeId, how: FencedHow },
     /// The new configuration is active from now on.
@@ -272,6 +280,7 @@ impl Decision {
     pub(crate) fn feature(&self) -> Option<Feature> {
         match self {
             Self::Prepare { .. } => Some(Feature::PreparedMove),
+            Self::Reset { .. } => Some(Feature::Watchdog),
             Self::Migrate { .. } | Self::Decline { .. } => Some(Feature::Migration),
             _ => None,
         }
@@ -297,6 +306,7 @@ impl Message {
             Self::FencingByHand { .. } | Self::FencedByHand { .. } => Feature::FenceByHand,
             Self::Copy { copy: CopyState::Stopping | CopyState::Stopped, .. } => Feature::Copies,
             Self::Copy { .. } => Feature::ReadyCopies,
+            Self::Beat { .. } | Self::RestartSeen { .. } => Feature::Watchdog,
             Self::Sees { .. } => Feature::Connectivity,
             Self::Cleared { .. } => Feature::SharedResources,
             Self::SnapshotPiece { .. } => Feature::SnapshotPieces,

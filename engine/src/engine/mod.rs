@@ -7,10 +7,12 @@ mod by_hand;
 mod changes;
 mod conditions;
 mod connectivity;
+mod countdown;
 mod decisions;
 mod fencing;
 mod hurry;
 mod joining;
+mod lease;
 mod leaving;
 pub(crate) mod progress;
 mod quorum;
@@ -31,6 +33,8 @@ use shared::sentence::Sentence;
 use shared::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 
 use crate::engine::conditions::Conditions;
+use crate::engine::countdown::Countdown;
+use crate::engine::lease::Lease;
 use crate::engine::progress::{Departure, Joining, Stage};
 use crate::engine::ring::{QuorumRecord, QuorumReport, Ring};
 use crate::event::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, RebootReason};
@@ -104,6 +108,8 @@ pub struct Engine {
     /// Fencing attempts of this node, and whether they are still running. Kept until the state contains their result.
     fences: BTreeMap<FenceId, bool>,
     by_hand: BTreeMap<NodeId, ByHand>,
+    lease: Lease,
+    countdown: Countdown,
     offers: BTreeMap<OfferId, ConfText>,
     storing: Option<ConfText>,
     /// The protocol of this member. Lower than `PROTOCOL` only in tests.
@@ -163,6 +169,8 @@ impl Engine {
             plan_at: None,
             fences: BTreeMap::new(),
             by_hand: BTreeMap::new(),
+            lease: Lease::default(),
+            countdown: Countdown::default(),
             offers: BTreeMap::new(),
             storing: None,
             protocol: PROTOCOL,
@@ -214,6 +222,7 @@ impl Engine {
             silent,
             reboot,
             self.by_hand_latest(),
+            self.lease.next_round,
         ]
         .into_iter()
         .flatten()
@@ -278,6 +287,7 @@ impl Engine {
                 self.found_off.insert(node, now);
             }
             Event::Hurried { node } => self.handle_hurried(now, node),
+            Event::WatchdogChanged { device, inherited } => self.handle_watchdog_changed(device, inherited),
             Event::FencingByHand { victim } => self.handle_fencing_by_hand(victim, out),
             Event::FencedByHand { victim, tried } => self.handle_fenced_by_hand(now, victim, tried),
             Event::RequestReceived { request } => self.handle_request(now, request, out),
@@ -346,6 +356,7 @@ impl Engine {
         self.view = members;
         self.view_at = now;
         self.dirty = true;
+        self.note_departures(now, left);
         self.joining.hellos.clear();
         self.forget_pending_decisions();
         self.joining.found_sent = false;
@@ -513,6 +524,10 @@ impl Engine {
             Message::Restarting { at, incarnation } => self.fold(out, |state, conf, folded| {
                 state.fold_restarting(at, conf, from, incarnation, folded);
             }),
+            Message::Beat { incarnation, number, promise } => {
+                self.handle_beat(now, from, (incarnation, number), promise, out)
+            }
+            Message::RestartSeen { node, incarnation } => self.handle_restart_seen(from, node, incarnation),
             Message::LinkRestored { at } => self.fold(out, |state, _, _| {
                 if state.members.contains_key(&from) {
                     state.retry_now(at);
@@ -555,6 +570,8 @@ impl Engine {
         }
         self.follow_state(now, out);
         self.remember_losses(now);
+        self.follow_countdown(now);
+        self.follow_lease(now, out);
         self.tell_fenced_by_hand(now, out);
         self.send_ready(now, out);
         self.offer_newer(now, out);

@@ -14,6 +14,7 @@ use crate::fold::step::Folded;
 use crate::state::leftovers::{Leftover, left};
 use crate::state::record::Record;
 use crate::state::replicated::{Offer, Replicated};
+use crate::state::watchdogs::watchdog_method;
 use crate::types::ConfText;
 
 impl Replicated {
@@ -85,6 +86,7 @@ impl Replicated {
         for member in self.members.values_mut() {
             member.conf_version = self.conf.version;
         }
+        self.watchdogs.retain(|id, _| watchdog_method(conf, *id).is_some());
         self.standby.retain(|id| conf.node_by_id(*id).is_some());
         self.unpark();
     }

@@ -62,6 +62,7 @@ impl Replicated {
                 );
                 folded.fact(at, Subject::Node(name), FactSeverity::Error, FactKind::FenceFailed, text, Some(reason));
             }
+            Decision::Reset { victim, .. } => self.fold_reset(at, conf, *victim, folded),
             Decision::Assume { node, how } => self.account(at, conf, *node, how.clone(), false, folded),
             Decision::Switch { .. } => {
                 if let Some(offer) = self.offer.take() {

@@ -57,6 +57,7 @@ impl Replicated {
             joins: 0,
             last_fenced: BTreeMap::new(),
             by_hand: BTreeMap::new(),
+            watchdogs: BTreeMap::new(),
             proofs: intents.proofs.clone(),
             requests: Vec::new(),
         };

@@ -21,3 +21,4 @@ mod standby;
 pub(crate) mod step;
 mod targets;
 mod unheard;
+mod watchdogs;

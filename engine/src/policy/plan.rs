@@ -28,7 +28,9 @@ impl PendingDecision {
             | Decision::Decline { service, epoch, .. }
             | Decision::Settle { service, epoch, .. } => Self::Service(service.clone(), *epoch),
             Decision::Fence { victim, attempt, .. } => Self::Fence(*victim, *attempt),
-            Decision::Unfenceable { victim: node } | Decision::Assume { node, .. } => Self::Node(*node),
+            Decision::Unfenceable { victim: node }
+            | Decision::Reset { victim: node, .. }
+            | Decision::Assume { node, .. } => Self::Node(*node),
             Decision::Switch { version, .. } => Self::Switch(*version),
         }
     }

@@ -27,6 +27,7 @@ use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
 use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
+use crate::state::watchdogs::watchdog_method;
 use crate::types::{ConfText, ViewTag};
 
 /// After this many rounds, assume that the policy is looping: stop and show the steps so far.
@@ -304,14 +305,44 @@ impl<'a> Simulation<'a> {
         reported
     }
 
+    /// A watchdog that only the assumed configuration has is assumed to be armed.
+    fn watchdog_wait_ms(&self, victim: NodeId) -> Option<u64> {
+        match watchdog_method(&self.before.conf, victim) {
+            Some(_) => self.state.watchdog_wait_ms(&self.conf, victim),
+            None => shared::conf::watchdog::wait_ms(&self.conf, self.conf.node_by_id(victim)?),
+        }
+    }
+
+    /// Ends the wait for one watchdog.
+    fn report_reset(&mut self, failing: &FailingMethods) -> bool {
+        let due = self.state.lost.iter().find_map(|(&victim, lost)| {
+            let (_, index) = lost.running.filter(|(_, index)| !failing.contains(&(victim, *index)))?;
+            self.conf.node_by_id(victim)?.methods.get(index as usize).filter(|method| method.is_watchdog())?;
+            let since = self.losses.get(&victim).map_or(self.now, |loss| loss.at);
+            Some((victim, since.plus_ms(self.watchdog_wait_ms(victim)?)))
+        });
+        let Some((victim, at)) = due else { return false };
+        let at = at.max(self.now);
+        (self.now, self.until) = (at, self.until.plus_ms(at.since_ms(self.now)));
+        self.change(|state, conf, folded| state.fold_reset(at, conf, victim, folded));
+        true
+    }
+
     /// Ends the fencing attempts. If all methods of a node fail, its attempt never ends, because retries change nothing.
     fn report_fences(&mut self, failing: &FailingMethods) -> bool {
+        if self.report_reset(failing) {
+            return true;
+        }
         let (at, conf) = (self.now, &self.conf);
         let attempts = self.state.lost.iter().filter_map(|(&victim, lost)| {
             let (by, method) = lost.running?;
-            let methods = conf.node_by_id(victim).map_or(0, |node| node.methods.len());
-            let succeeded = !failing.contains(&(victim, method));
-            let is_hopeless = !succeeded && failing.iter().filter(|(node, _)| *node == victim).count() == methods;
+            let methods = conf.node_by_id(victim).map_or(&[][..], |node| &node.methods);
+            let works = |index: u32| {
+                let is_watchdog = methods.get(index as usize).is_some_and(|method| method.is_watchdog());
+                !failing.contains(&(victim, index)) && (!is_watchdog || self.watchdog_wait_ms(victim).is_some())
+            };
+            let succeeded = works(method);
+            let is_hopeless = !succeeded && !(0..).take(methods.len()).any(works);
             let (attempt, devices) = (lost.attempt, Vec::new());
             (!is_hopeless)
                 .then_some((by, FenceReport { at, victim, attempt, succeeded, devices, witnessed_gone: true }))

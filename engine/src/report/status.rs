@@ -7,7 +7,8 @@ use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::status::{
     ClusterStatus, Command, ConfInForce, FenceProof, FenceVerdict, FencingStatus, FencingStep, Membership,
-    NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus, ServiceStatus, fencing_advice,
+    NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus, ServiceStatus, WatchdogStatus,
+    fencing_advice,
 };
 use shared::text::ServiceState;
 
@@ -102,7 +103,7 @@ impl Engine {
                 .map(|(member, state)| if member.has_state { state.conf.version } else { member.conf_version })
                 .filter(|version| *version > ConfVersion(0)),
             fencing: lost.map(|lost| self.fencing(id, lost)),
-            watchdog: None,
+            watchdog: self.watchdog(id),
             fence_proofs: state.map(|state| self.fence_proofs(state, id)).unwrap_or_default(),
             standby: state.is_some_and(|state| state.standby.contains(&id)),
             alarms: self.release_alarm(id).into_iter().collect(),
@@ -111,6 +112,18 @@ impl Engine {
             targets: self.connectivity.members.of(id).to_vec(),
             last_fenced: state.and_then(|state| state.last_fenced.get(&id)).map(|fenced| fenced.outcome()),
         }
+    }
+
+    fn watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {
+        let (state, conf) = (self.replicated()?, self.conf()?);
+        let device = &state.watchdogs.get(&id)?.device;
+        Some(WatchdogStatus {
+            device: device.path.clone(),
+            driver: device.driver.clone(),
+            timeout_ms: device.timeout_ms,
+            wait_ms: state.watchdog_wait_ms(conf, id)?,
+            reset_at: self.count_of(id).map(|(since, wait_ms)| since.plus_ms(wait_ms)),
+        })
     }
 
     fn in_grace(&self, id: NodeId) -> bool {

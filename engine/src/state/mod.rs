@@ -16,3 +16,4 @@ mod renames;
 pub(crate) mod replicated;
 pub(crate) mod rivals;
 pub(crate) mod services;
+pub(crate) mod watchdogs;

@@ -66,6 +66,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
         joins: 0,
         last_fenced: BTreeMap::new(),
         by_hand: BTreeMap::new(),
+        watchdogs: BTreeMap::new(),
         proofs: BTreeMap::new(),
         requests: Vec::new(),
     }
@@ -94,6 +95,7 @@ fn lost() -> Lost {
         unfenceable: false,
         last: None,
         unwitnessed: false,
+        tested: false,
         conf_version: ConfVersion(1),
     }
 }

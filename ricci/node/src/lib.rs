@@ -17,6 +17,8 @@ pub mod process;
 pub mod refusal;
 pub mod sbd;
 pub mod secrets;
+#[expect(unsafe_code, reason = "the ioctls of watchdogs have no safe wrapper")]
+pub mod watchdog;
 
 pub use journal;
 pub use management::masking;

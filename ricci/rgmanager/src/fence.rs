@@ -187,6 +187,10 @@ impl FenceAgents {
         if let Some(why) = lacking {
             return told(None, why, Duration::ZERO);
         }
+        // Pacemaker installs a program of this name, which fences nothing.
+        if device.agent == shared::conf::watchdog::AGENT {
+            return told(None, "only a running cluster can fence with a watchdog".to_owned(), Duration::ZERO);
+        }
         let Some(path) = self.find(&device.agent) else {
             let mut output = format!("fence agent {} is not installed on this node", device.agent);
             if let Some(command) = node::distribution::here().install_command(&device.agent) {

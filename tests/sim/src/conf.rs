@@ -24,6 +24,8 @@ pub struct Spec {
     pub delay: u64,
     /// A fence agent's report alone does not permit recovery.
     pub require_witness: bool,
+    /// The last fence method of every node is its watchdog.
+    pub watchdogs: bool,
     /// Exclusive services evict each other by their numbers.
     pub central_processing: bool,
     /// Seconds after which a node without quorum that still runs something reboots itself; 0: never.
@@ -184,6 +186,7 @@ impl Spec {
             post_fail_delay: if rng.chance(200) { 3 } else { 0 },
             delay: if rng.chance(200) { 2 } else { 0 },
             require_witness: false,
+            watchdogs: false,
             central_processing: rng.chance(300),
             quorum_loss_reboot: if rng.chance(250) { 15 } else { 0 },
             targets: false,
@@ -271,9 +274,21 @@ impl Spec {
                     "<fencedevice name=\"d{node}-{method}\" agent=\"fence_ipmilan\" ip=\"10.9.{method}.{node}\" username=\"a\" password=\"{password}\"/>"
                 );
             }
+            if self.watchdogs {
+                text.push_str("<method name=\"watchdog\"><device name=\"watchdog\"/></method>");
+            }
             text.push_str("</fence></clusternode>\n");
         }
+        if self.watchdogs {
+            // Most new versions change the timeout and the lease.
+            let timeout = [5, 3, 8][self.version as usize % 3];
+            let _ =
+                writeln!(devices, "<fencedevice name=\"watchdog\" agent=\"fence_watchdog\" timeout=\"{timeout}\"/>");
+        }
         let _ = write!(text, "</clusternodes>\n<fencedevices>\n{devices}</fencedevices>\n");
+        if self.watchdogs {
+            let _ = writeln!(text, "<totem token=\"{}\"/>", [4000, 2000][self.version as usize % 2]);
+        }
         let central = u8::from(self.central_processing);
         let reboot = match self.quorum_loss_reboot {
             0 => String::new(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::{Decision, Event, Message};
+use shared::conf::watchdog;
 use shared::ids::{NodeId, ServiceName};
 use shared::status::Command;
 
@@ -392,8 +393,12 @@ impl Sim {
         // A leaving node accepts little besides stop requests.
         let (_, on, state) = working.min_by_key(|(leaving, id, _)| (*leaving, *id))?;
         let state = state.clone();
+        let is_unarmed = |lost: &engine::Lost| {
+            let tried = lost.last.iter().flat_map(|last| &last.devices);
+            lost.boot.is_some() && tried.filter(|run| run.code != Some(0)).any(|run| run.agent == watchdog::AGENT)
+        };
         let unfenceable: Vec<NodeId> =
-            state.lost.iter().filter(|(_, lost)| lost.unfenceable).map(|(&id, _)| id).collect();
+            state.lost.iter().filter(|(_, lost)| lost.unfenceable || is_unarmed(lost)).map(|(&id, _)| id).collect();
         for id in unfenceable {
             self.power_off(id);
             self.later(1000, Task::Boot(id));

@@ -8,6 +8,7 @@ use crate::params::Params;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
 use crate::sim::{EPOCH_MS, Sim, Task, Trace};
+use crate::watchdogs::DRIFT_PERMILLE_MAX;
 
 /// Simulated time that healing may take: some reboots, fencing rounds and check intervals one after another.
 const HEAL_BOUND_MS: u64 = 400_000;
@@ -46,6 +47,10 @@ pub struct Options {
     pub copies: bool,
     /// With `copies`: the world expects that the others need it, but cluster.conf does not say so.
     pub hides_needs: bool,
+    /// Watchdogs are the last or only fence method, and clocks run at different speeds.
+    pub watchdogs: bool,
+    /// With `watchdogs`: they expire this much later than they report, which makes the wait too short.
+    pub watchdogs_late_ms: u64,
 }
 
 impl Default for Options {
@@ -61,6 +66,8 @@ impl Default for Options {
             moves: false,
             copies: false,
             hides_needs: false,
+            watchdogs: false,
+            watchdogs_late_ms: 0,
         }
     }
 }
@@ -76,6 +83,11 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     let mut spec = Spec::draw(&mut rng);
     spec.require_witness = options.require_witness;
     spec.targets = options.targets;
+    if options.watchdogs {
+        (spec.watchdogs, spec.nodes) = (true, spec.nodes.max(3));
+        spec.methods.resize(spec.nodes as usize, 0);
+        spec.methods.iter_mut().for_each(|methods| *methods *= u32::from(seed.is_multiple_of(3)));
+    }
     for service in spec.services.iter_mut().filter(|_| options.moves) {
         service.overlaps = true;
         service.resources = service.resources.min(2);
@@ -92,7 +104,11 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     // The comparison doubles the run time of a seed.
     sim.compares = seed.is_multiple_of(4);
     sim.hidden_need = options.hides_needs.then(|| ServiceName::parse(STORE));
-    if sim.rng.chance(250) && !options.copies {
+    for node in sim.nodes.values_mut().filter(|_| options.watchdogs) {
+        node.drift_permille = if sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };
+        node.watchdog.late_ms = options.watchdogs_late_ms;
+    }
+    if sim.rng.chance(250) && !options.watchdogs && !options.copies {
         // A rolling upgrade is under way.
         let ids: Vec<NodeId> = sim.nodes.keys().copied().collect();
         for id in ids {
@@ -110,7 +126,8 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     prepare(&mut sim);
     trouble(&mut sim, &mut spec, options);
     if sim.violation.is_none() {
-        settle(&mut sim);
+        // The beats for watchdogs are most of the steps.
+        settle(&mut sim, if options.watchdogs { 5 * STEPS_MAX } else { STEPS_MAX });
     }
     look(&mut sim);
     let trace = sim.trace.take().map(|trace| trace.lines).unwrap_or_default();
@@ -156,7 +173,7 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, options: Options) {
     // Larger clusters get more faults and requests.
     let mut faults = [1, 2, 2, 3, 3, 4][sim.rng.index(6)] + u64::from(spec.nodes / 4);
     let mut works = sim.rng.below(10 + u64::from(spec.nodes));
-    let pace = [30, 100, 250][sim.rng.index(3)];
+    let pace = [30, 100, 250][sim.rng.index(3)] * if options.watchdogs { 5 } else { 1 };
     let mut next = sim.rng.below(pace * 6);
     let mut next_target = EPOCH_MS + 5_000;
     let mut next_move = EPOCH_MS + 5_000;
@@ -221,7 +238,7 @@ fn work(sim: &mut Sim, spec: &mut Spec, options: Options) {
     }
 }
 
-fn settle(sim: &mut Sim) {
+fn settle(sim: &mut Sim, steps_max: u64) {
     sim.heal();
     sim.maintain();
     let healed = sim.now;
@@ -229,8 +246,8 @@ fn settle(sim: &mut Sim) {
     let mut well = 0;
     while sim.violation.is_none() {
         sim.step();
-        if sim.steps > STEPS_MAX {
-            sim.violate(|| format!("more than {STEPS_MAX} steps"));
+        if sim.steps > steps_max {
+            sim.violate(|| format!("more than {steps_max} steps"));
         }
         if sim.now < next_check {
             continue;

@@ -355,6 +355,9 @@ impl Stage<'_> {
             ["disk", node, "slow"] => {
                 sim.slow_disks.insert(parse_node(node)?);
             }
+            ["watchdog", node, "missing"] => {
+                sim.nodes.get_mut(&parse_node(node)?).context("there is no such node")?.watchdog.is_missing = true;
+            }
             ["kernel", "silent"] => sim.params.notices = false,
             ["kernel", "certain"] => sim.params.notices_certain = true,
             ["at", moment, blow] => sim.ambush = Some(parse_ambush(moment, blow, None)?),

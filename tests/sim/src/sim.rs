@@ -17,6 +17,7 @@ use crate::params::Params;
 use crate::quorum::is_quorate;
 use crate::rng::Rng;
 use crate::targets::{TargetMoves, View};
+use crate::watchdogs::Watchdog;
 
 /// The start time of every simulation.
 pub const EPOCH_MS: u64 = 1_000_000_000;
@@ -92,6 +93,8 @@ pub enum Task {
         resource: ResourceName,
     },
     Thaw(NodeId),
+    /// The watchdog is fed or expires, if this is still the time for it.
+    Watchdog(NodeId, u64),
     /// The driver of a daemon reports which connectivity targets it reaches.
     LookAtTargets(NodeId, u32),
 }
@@ -103,6 +106,9 @@ pub struct Node {
     pub boots: u32,
     /// Its clock is ahead by this much.
     pub skew_ms: u64,
+    /// Its clock is faster by this much.
+    pub drift_permille: u64,
+    pub watchdog: Watchdog,
     pub frozen: bool,
     /// The cable of its service network is plugged in.
     pub plugged: bool,
@@ -356,6 +362,8 @@ impl Sim {
             power: false,
             boots: 0,
             skew_ms,
+            drift_permille: 0,
+            watchdog: Watchdog::default(),
             frozen: false,
             plugged: true,
             view: View::default(),
@@ -451,6 +459,7 @@ impl Sim {
                 }
             }
             Task::Thaw(node) => self.thaw(node),
+            Task::Watchdog(node, due) => self.look_at_watchdog(node, due),
             Task::LookAtTargets(node, pid) => self.look_at_targets(node, pid),
         }
     }
@@ -470,7 +479,8 @@ impl Sim {
 
     /// The time on a node's clock.
     pub fn time_on(&self, node: NodeId) -> Time {
-        Time(self.now + self.nodes.get(&node).map_or(0, |node| node.skew_ms))
+        let ahead_ms = |node: &Node| node.skew_ms + self.now.saturating_sub(EPOCH_MS) * node.drift_permille / 1000;
+        Time(self.now + self.nodes.get(&node).map_or(0, ahead_ms))
     }
 
     pub fn new_key(&mut self) -> u64 {
@@ -799,6 +809,7 @@ impl Sim {
         }
         self.tell(|| format!("world: rgmanager of n{id} starts"));
         self.happen(id, event);
+        self.follow_watchdog(id, true);
         if self.nodes.get(&id).is_some_and(|node| !node.plugged) {
             self.happen(id, Event::ServiceLinkChanged { works: false });
         }
@@ -818,6 +829,7 @@ impl Sim {
     pub fn power_off(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.power) else { return };
         node.power = false;
+        node.watchdog.power_off();
         node.frozen = false;
         node.frozen_tasks.clear();
         node.running.clear();
@@ -919,7 +931,7 @@ impl Task {
             | Self::StartCorosync(node)
             | Self::StopCorosync(node)
             | Self::StartDaemon(node) => Some(*node),
-            Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) => None,
+            Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) | Self::Watchdog(..) => None,
         }
     }
 }

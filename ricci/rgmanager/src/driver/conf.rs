@@ -1,8 +1,6 @@
 //! How the driver validates, saves and activates configurations.
 
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
 
 use engine::{ConfText, Event};
 use shared::conf::model::Conf;
@@ -16,7 +14,6 @@ use super::connection::count_votes;
 use super::{Beside, Driver};
 use crate::disk::Done;
 use crate::waiting::Accepted;
-use crate::watchdog::WatchdogError;
 use crate::{qdevice, reload, systemd, vacancy};
 
 /// The active configuration; empty before the engine has booted.
@@ -86,18 +83,9 @@ impl Driver {
         }));
     }
 
-    pub(super) fn arm_watchdog(&mut self) -> Result<(), WatchdogError> {
-        let wanted = self.conf.model.as_ref().and_then(|conf| conf.rm.watchdog.clone());
-        self.watchdog.follow(wanted.as_deref().map(Path::new), Instant::now())
-    }
-
     pub(super) fn switch_conf(&mut self, conf: ConfText, reload_corosync: bool) {
         self.use_conf(&conf);
-        if let Err(error) = self.arm_watchdog() {
-            // The configuration is already active. Services keep running, but rgmanager needs the device for its next
-            // start.
-            tracing::error!("{}", shared::chain(&error));
-        }
+        self.rearm_watchdog();
         let Some(model) = self.conf.model.clone() else { return };
         let version = conf.version;
         if let Err(why) = self.disk.switch(conf, model, reload_corosync) {

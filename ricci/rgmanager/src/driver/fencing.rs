@@ -83,18 +83,26 @@ impl Driver {
         };
         let (agents, clock, by) = (self.options.fence_agents.clone(), self.clock, self.local_name());
         let (victim, done) = (target.id, self.beside.clone());
-        if operation == FenceOperation::Fence {
+        let (fences, watchdog) =
+            (matches!(operation, FenceOperation::Fence | FenceOperation::Watchdog), self.watchdog_of(&node));
+        if fences {
             self.happen(Event::FencingByHand { victim });
         }
         self.tasks.spawn(async move {
             let (action, methods) = match operation {
                 FenceOperation::Fence => (FenceAction::Fence, target.methods),
+                FenceOperation::Watchdog => {
+                    (FenceAction::Fence, target.watchdog_method().cloned().into_iter().collect())
+                }
                 FenceOperation::Status => (FenceAction::Status, target.methods),
                 FenceOperation::Unfence => (FenceAction::Unfence, unfence_method(target.unfence)),
             };
             let mut attempts: Vec<FenceAttempt> = Vec::new();
             for (attempt, method) in (1..).zip(methods) {
-                let devices = agents.run(&method.devices, action, CancellationToken::new()).await;
+                let devices = match method.is_watchdog() {
+                    true => watchdog.run(&method, fences).await,
+                    false => agents.run(&method.devices, action, CancellationToken::new()).await,
+                };
                 let succeeded = fence::succeeded(&method.devices, &devices);
                 let (at, by) = (clock.now(), by.clone());
                 attempts.push(FenceAttempt { at, by, method: method.name, attempt, succeeded, devices });
@@ -103,7 +111,7 @@ impl Driver {
                     break;
                 }
             }
-            if operation == FenceOperation::Fence {
+            if fences {
                 let tried =
                     attempts.iter().map(|it| MethodTried { method: it.method.clone(), succeeded: it.succeeded });
                 let _ = done.send(Beside::FencedByHand { victim, tried: tried.collect() }).await;

@@ -12,6 +12,7 @@ mod drill;
 mod fencing;
 mod hurry;
 mod shutdown;
+mod watchdog;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -33,6 +34,7 @@ pub(super) use self::fencing::log_devices;
 use self::fencing::{FenceEnded, Fencing};
 use self::hurry::Hurrying;
 use self::shutdown::{Shutdown, leaves_nothing_running};
+use self::watchdog::Reported;
 use crate::agents::{RunFinished, Runs};
 use crate::alarms::{self, Alarms, Evacuation};
 use crate::client_checks::{self, ClientChecks};
@@ -119,6 +121,10 @@ enum Beside {
     /// The fence devices of a silent member report that it is off.
     FoundOff(NodeId),
     Hurry(crate::hurry::Output),
+    /// A watchdog that could not be armed is tried again.
+    WatchdogDue,
+    /// A request of `fence_node`.
+    Asked(Question),
     /// `fence_node` has ended.
     FencedByHand {
         victim: NodeId,
@@ -171,6 +177,7 @@ pub(super) struct Driver {
     shutdown: Shutdown,
     disk: Disk,
     watchdog: Watchdog,
+    reported: Reported,
     watched: Watched,
     targets: Targets,
     alarms: Alarms,
@@ -231,6 +238,7 @@ impl Driver {
             shutdown: Shutdown::default(),
             disk: Disk::start(files, written)?,
             watchdog: Watchdog::default(),
+            reported: Reported::default(),
             watched,
             targets,
             alarms,
@@ -244,9 +252,15 @@ impl Driver {
     }
 
     /// Runs until the engine exits.
-    pub(super) async fn drive(mut self, mut reports: Reports, booted: Booted) -> Result<End, StartError> {
+    pub(super) async fn drive(
+        mut self,
+        mut reports: Reports,
+        watchdog: Watchdog,
+        booted: Booted,
+    ) -> Result<End, StartError> {
         let Booted { node, incarnation, boot, conf, intents, started } = booted;
         self.connection = Connection::new(node);
+        (self.watchdog, self.reported.node) = (watchdog, Some(node));
         self.use_conf(&conf);
         let late = self.beside.clone();
         self.restore_consensus();
@@ -270,7 +284,10 @@ impl Driver {
             tracing::warn!("cannot save configuration {} in the list of versions: {why}", conf.version);
         }
         self.happen(Event::Booted { node, incarnation, boot, conf, intents, started });
+        self.inherit_lease();
         let reason = loop {
+            self.settle();
+            self.report_watchdog();
             self.settle();
             self.follow_view();
             // Only here: the watchdog must be updated only while the loop runs.
@@ -283,14 +300,17 @@ impl Driver {
             let woken = self.wait(&mut reports).await;
             self.take(woken, &mut reports);
         };
-        if !self.shutdown.starving && leaves_nothing_running(&reason) {
+        let is_of_rm = self.conf.model.as_ref().is_some_and(|conf| conf.rm.watchdog.is_some());
+        if !self.shutdown.starving && (leaves_nothing_running(&reason) || !is_of_rm) {
             self.watchdog.disarm();
         }
         if matches!(reason, End::Stuck(_)) {
             // This node did not leave the group, so no confirmation will arrive.
             reports.corosync = None;
         }
-        self.end(reports).await;
+        let mut watchdog =
+            if self.shutdown.starving { Watchdog::default() } else { std::mem::take(&mut self.watchdog) };
+        watchdog.feed_during(Box::pin(self.end(reports))).await;
         Ok(reason)
     }
 
@@ -334,7 +354,7 @@ impl Driver {
                 self.happen(Event::FenceFinished { id, succeeded, devices });
             }
             Woken::Disk(done) => self.take_disk(done),
-            Woken::Question(question) => self.take_question(question),
+            Woken::Question(question) | Woken::Beside(Beside::Asked(question)) => self.take_question(question),
             Woken::Notice((Notice { service, resource }, evidence)) => {
                 tracing::debug!("{resource} of {service} changed, as reported by the kernel; checking it");
                 let evidence = evidence.map(|cause| shared::status::with_cause("", &cause));
@@ -373,6 +393,7 @@ impl Driver {
                 self.client_checks.token_is_late(late_ms, self.clock.now());
                 self.prepare_fencing(late_ms);
             }
+            Woken::Beside(Beside::WatchdogDue) => self.retry_watchdog(),
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             Woken::Beside(Beside::Hurry(output)) => self.take_hurry(output),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
@@ -431,6 +452,7 @@ impl Driver {
             Action::RunAgent { id, run } => self.run_agent(id, run),
             Action::AbortRun { id } => self.abort_run(id),
             Action::RunFence { id, victim, method } => self.run_fence(id, &victim, method),
+            Action::FeedWatchdog { until } => self.lease_watchdog(until),
             Action::Reboot { services, reason } => {
                 // If the reboot fails, the watchdog resets the node.
                 self.shutdown.starving = true;

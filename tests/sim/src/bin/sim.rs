@@ -49,6 +49,12 @@ struct Arguments {
     /// One service runs on every node of its domain, and others need it.
     #[arg(long)]
     copies: bool,
+    /// Watchdogs are the last or only fence method, and clocks run at different speeds.
+    #[arg(long)]
+    watchdogs: bool,
+    /// With `--watchdogs`: they expire this many milliseconds later than they report.
+    #[arg(long, default_value_t = 0)]
+    watchdogs_late: u64,
     /// Continue after a violation and list all violations.
     #[arg(long)]
     all: bool,
@@ -70,6 +76,8 @@ fn main() -> anyhow::Result<ExitCode> {
         targets: arguments.targets,
         moves: arguments.moves,
         copies: arguments.copies,
+        watchdogs: arguments.watchdogs,
+        watchdogs_late_ms: arguments.watchdogs_late,
         ..Options::default()
     };
     if let Some(rule) = arguments.break_law {

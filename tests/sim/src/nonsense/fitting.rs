@@ -141,6 +141,10 @@ impl Fitting<'_> {
                 told
             }
             message @ (Message::LinkRestored { .. } | Message::UpgradeRequired { .. }) => one(from, message),
+            Message::Beat { number, promise, .. } => {
+                one(from, Message::Beat { incarnation: self.incarnation_of(from), number, promise })
+            }
+            message @ Message::RestartSeen { .. } => one(from, message),
             Message::Leaving { .. } => one(from, Message::Leaving { incarnation: self.incarnation_of(from) }),
             Message::Restarting { at, .. } => {
                 one(from, Message::Restarting { at, incarnation: self.incarnation_of(from) })
@@ -307,6 +311,7 @@ impl Fitting<'_> {
                     unfenceable: false,
                     last: None,
                     unwitnessed: false,
+                    tested: false,
                     conf_version: state.conf.version,
                 };
                 state.lost.insert(STRANGER, lost);
