@@ -100,6 +100,8 @@ chroot "$new/root" sh -c 'apt-get install -q -y -o Dpkg::Options::=--force-unsaf
 rm "$new/root/usr/sbin/policy-rc.d"
 # The lab and the tests enable them on the machine that is to run them.
 chroot "$new/root" systemctl disable --quiet luci corosync-qnetd
+# Installing sbd enables it, and dlm then requires it.
+chroot "$new/root" systemctl disable --quiet sbd_remote
 [ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
 "#;
 
