@@ -78,5 +78,12 @@ fn sbd_fences_after_a_split_and_a_pulled_plug() {
         alarms.into_iter().find(|alarm| alarm.cause.text().starts_with("sbd is not running on node2"))
     };
     wait_for("the alarm", SOON, has_alarm).unwrap();
+    // A node does not stay in the cluster without its daemon.
+    let states = sh(
+        &cluster,
+        2,
+        "systemctl enable --now sbd; systemctl stop sbd; systemctl is-active corosync rgmanager || true",
+    );
+    assert_eq!(states, "inactive\ninactive\n");
     assert_eq!(power_cuts(&cluster), 0);
 }
