@@ -35,8 +35,8 @@ pub use event::{
     Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, Operation, RebootReason, Run, RunId,
 };
 pub use message::{
-    Decide, Decision, DecodeError, FenceReport, Hello, MESSAGE_MAX_BYTES, Message, PartRemedy, Report, ReportOutcome,
-    SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
+    DatabaseNews, Decide, Decision, DecodeError, FenceReport, Hello, MESSAGE_MAX_BYTES, Message, PartRemedy, Report,
+    ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use report::why;
@@ -47,6 +47,7 @@ pub use state::losses::{Fenced, Lost};
 pub use state::placement;
 pub use state::record::{Order, Record};
 pub use state::replicated::{Member, Offer, Replicated, RequestRecord};
+pub use state::replication::{CopyReport, Promotion, Purpose, Replication, Vacancy};
 pub use state::services::Services;
 pub use state::watchdogs::Promise;
 pub use types::{

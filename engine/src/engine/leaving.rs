@@ -64,7 +64,7 @@ impl Engine {
                 false
             }
         };
-        if !holds && self.runner.is_idle() {
+        if !holds && self.runner.is_idle() && self.databases.is_idle() {
             self.departure = Departure::Goodbye;
             out.multicast(Message::Goodbye { incarnation });
         }

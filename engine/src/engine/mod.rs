@@ -8,6 +8,7 @@ mod changes;
 mod conditions;
 mod connectivity;
 mod countdown;
+mod databases;
 mod decisions;
 mod fencing;
 mod hurry;
@@ -46,6 +47,7 @@ use crate::policy::agenda::Agenda;
 use crate::policy::plan::{LossSeen, PendingDecisions};
 use crate::runner::Runner;
 use crate::runner::assignment::{Grants, LocalReport, QuorumHere};
+use crate::runner::databases::Databases;
 use crate::runner::local::not_running;
 use crate::state::by_hand::ByHand;
 use crate::state::connectivity::Connectivity;
@@ -95,6 +97,7 @@ pub struct Engine {
     joining: Joining,
     view_at: Time,
     pub(crate) runner: Runner,
+    databases: Databases,
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
     /// When a node was last found off, unless it has joined since.
     pub(crate) found_off: BTreeMap<NodeId, Time>,
@@ -160,6 +163,7 @@ impl Engine {
             joining: Joining::default(),
             view_at: Time(0),
             runner: Runner::default(),
+            databases: Databases::default(),
             losses: BTreeMap::new(),
             found_off: BTreeMap::new(),
             hurry: None,
@@ -222,6 +226,7 @@ impl Engine {
             silent,
             reboot,
             self.by_hand_latest(),
+            self.databases.next_timeout(),
             self.lease.next_round,
         ]
         .into_iter()
@@ -314,7 +319,11 @@ impl Engine {
             Event::TargetsSeen { targets, silent } => self.connectivity.take_in(targets, silent),
             Event::LeaveRequested => self.departure.leave(),
             Event::RestartRequested => self.departure.restart(),
-            Event::RosterLoaded { .. } | Event::RosterSaved { .. } | Event::DatabaseObserved { .. } => {}
+            Event::RosterLoaded { database, saved } => self.databases.handle_loaded(database, saved),
+            Event::RosterSaved { database, result } => self.databases.handle_saved(now, &database, result),
+            Event::DatabaseObserved { database, job, observation } => {
+                self.databases.handle_observed(now, &database, job, observation)
+            }
             Event::TimePassed => {}
             Event::CorosyncLost => self.handle_corosync_lost(now, out),
         }
@@ -491,6 +500,11 @@ impl Engine {
                     state.fold_copy(at, conf, from, (&service, copy), folded);
                 }
             }),
+            Message::Database { at, incarnation, database, news } => self.fold(out, |state, conf, folded| {
+                if state.members.get(&from).is_some_and(|member| member.incarnation == incarnation) {
+                    state.fold_database_news(at, conf, from, (&database, *news), folded);
+                }
+            }),
             Message::Cleared { service, leftovers } => {
                 self.fold(out, |state, _, _| state.fold_cleared(from, &service, &leftovers));
             }
@@ -568,6 +582,7 @@ impl Engine {
             self.dirty = true;
             out.actions.push(Action::JoinGroup);
         }
+        self.follow_databases(now, out);
         self.follow_state(now, out);
         self.remember_losses(now);
         self.follow_countdown(now);
@@ -584,7 +599,7 @@ impl Engine {
         }
         self.decide(now, out);
         self.protect(now, out);
-        if self.stage == Stage::Cut && self.runner.is_settled() {
+        if self.stage == Stage::Cut && self.runner.is_settled() && self.databases.is_settled() {
             let failed_to_stop = self.runner.failed_to_stop();
             self.stage = Stage::Ended;
             out.actions.push(Action::Exit { reason: ExitReason::CorosyncLost { failed_to_stop } });

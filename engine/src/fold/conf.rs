@@ -73,6 +73,7 @@ impl Replicated {
         for service in &conf.services {
             self.services.add(&service.name, Record::default());
         }
+        self.match_databases(conf);
         for name in self.services.select(|name, _| conf.service(name).is_none()) {
             let Some(mut record) = self.services.get_mut(&name) else { continue };
             let text = "it was removed from the configuration".to_owned();

@@ -6,6 +6,7 @@
 mod by_hand;
 mod conf;
 mod copies;
+mod databases;
 mod decision;
 mod fencing;
 mod membership;
@@ -14,7 +15,7 @@ mod parts;
 mod preparation;
 mod proof;
 mod renames;
-mod requests;
+pub(crate) mod requests;
 mod retry;
 mod service;
 mod standby;

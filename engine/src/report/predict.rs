@@ -276,7 +276,8 @@ impl<'a> Simulation<'a> {
             .services
             .iter()
             .filter_map(|(name, record)| {
-                let outcome = outcome(record.state, record.migration.arriving.is_some())?;
+                let is_held = self.state.database(&self.conf, name).is_some_and(|it| it.holds_resources());
+                let outcome = outcome(record.state, record.migration.arriving.is_some()).filter(|_| !is_held)?;
                 let owner = record.owner?;
                 let incarnation = self.state.members.get(&owner)?.incarnation;
                 Some((owner, Report { at, incarnation, service: name.clone(), epoch: record.epoch, outcome }))
@@ -297,6 +298,7 @@ impl<'a> Simulation<'a> {
         }
         reported |= self.report_fences(failing);
         reported |= self.report_copies();
+        reported |= self.report_databases();
         let Replicated { leftovers, services, .. } = &mut self.state;
         let known = leftovers.len();
         let stays = |record: &Record| record.frozen || record.state != ServiceState::Started;
@@ -368,6 +370,21 @@ impl<'a> Simulation<'a> {
                     _ => continue,
                 };
                 self.change(|state, conf, folded| state.fold_copy(at, conf, node, (name, copy), folded));
+                reported = true;
+            }
+        }
+        reported
+    }
+
+    /// Saves the rosters of databases, and gives their copies their roles.
+    fn report_databases(&mut self) -> bool {
+        let (at, conf, mut reported) = (self.now, Arc::clone(&self.conf), false);
+        for name in conf.services_with_database() {
+            for node in self.state.members.keys().copied().collect::<Vec<_>>() {
+                let Some(view) = self.state.database(&conf, name) else { continue };
+                let Some(news) = view.predicted_news(node) else { continue };
+                let database = view.database.name.clone();
+                self.change(|state, conf, folded| state.fold_database_news(at, conf, node, (&database, news), folded));
                 reported = true;
             }
         }

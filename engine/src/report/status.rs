@@ -6,9 +6,9 @@ use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::status::{
-    ClusterStatus, Command, ConfInForce, FenceProof, FenceVerdict, FencingStatus, FencingStep, Membership,
-    NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus, ServiceStatus, WatchdogStatus,
-    fencing_advice,
+    ClusterStatus, Command, ConfInForce, DatabaseReason, FenceProof, FenceVerdict, FencingStatus, FencingStep,
+    Membership, NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus, ServiceStatus,
+    WatchdogStatus, fencing_advice,
 };
 use shared::text::ServiceState;
 
@@ -241,7 +241,7 @@ impl Engine {
             copies: has_copies,
             next_attempt: record.next_attempt(),
             checks: Vec::new(),
-            database: None,
+            database: state.database(conf, name).map(|database| Box::new(database.status())),
             resources: record.resources.clone(),
             ready: self.readiness(state, conf, name, record),
         }
@@ -302,6 +302,11 @@ impl Engine {
             _ => false,
         };
         let wants_to_move = self.wants_to_move(state, record) && !state.lost.is_empty();
+        let database = state.database(conf, name);
+        let is_driven_out = record.owner.is_some_and(|owner| state.standby.contains(&owner));
+        if database.is_some() && is_driven_out && self.wants_to_move(state, record) && state.lost.is_empty() {
+            return Some(Reason::Database { why: DatabaseReason::NoCurrentCopy });
+        }
         if owner_lost.is_none() && !wants_start && !wants_to_move {
             return None;
         }
@@ -316,6 +321,9 @@ impl Engine {
         }
         if let Some(reason) = obstacle(state, conf, name, record) {
             return Some(reason);
+        }
+        if let Some(why) = database.and_then(|database| database.waits_for()) {
+            return Some(Reason::Database { why });
         }
         no_place(state, conf, conf.service(name)?, record)
     }

@@ -95,6 +95,8 @@ pub struct CopyFigures {
     pub last_commit: Option<Time>,
     /// The folder with earlier data that was renamed and kept.
     pub set_aside: Option<String>,
+    /// A fault that does not stop the copy, such as a setting that the server ignores.
+    pub warning: Option<String>,
 }
 
 /// Why a database waits, or why it is changed.

@@ -140,7 +140,9 @@ impl Fitting<'_> {
                 }
                 told
             }
-            message @ (Message::LinkRestored { .. } | Message::UpgradeRequired { .. }) => one(from, message),
+            message @ (Message::Database { .. } | Message::LinkRestored { .. } | Message::UpgradeRequired { .. }) => {
+                one(from, message)
+            }
             Message::Beat { number, promise, .. } => {
                 one(from, Message::Beat { incarnation: self.incarnation_of(from), number, promise })
             }
