@@ -497,17 +497,17 @@ pub(crate) async fn change_witness(
     change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
 }
 
-/// Adds the service of a template.
+/// Makes the edits that add the service of a template or a database.
 pub(crate) async fn add_service(
     app: &App,
     cluster: &Cluster,
     user: &str,
-    service: &edit::ServiceSpec,
+    service: &shared::ids::ServiceName,
+    edits: &[Edit],
 ) -> Result<ConfVersion, AppError> {
-    let message = sentence!("{subject} added", subject = service.name).into();
-    let edits = [Edit::AddService { service: service.clone() }];
+    let message = sentence!("{subject} added", subject = service).into();
     let change = Change { cluster, user, who: None, message, base: None };
-    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
+    change.carry_out(app, |current| edited(current, edits)).await.map(|changed| changed.version)
 }
 
 /// Adds a newly created volume to its service; `None` if it is already there.

@@ -88,6 +88,7 @@ pub fn routes() -> Vec<Route> {
     routes.extend(cluster_pages());
     routes.extend(configuration_pages());
     routes.extend(everyday_pages());
+    routes.extend(services::databases::routes());
     routes.extend(api::routes());
     routes
 }

@@ -126,6 +126,8 @@ pub enum StepKind {
     ServerConfigure,
     /// Add the service to the configuration.
     ServiceSave,
+    /// Wait until the copy of a new database on the node is ready.
+    DatabaseCopy,
     /// Start the service, and wait for its client checks.
     ServiceStart,
     /// Put the node in standby for its maintenance, and wait until its services have moved.

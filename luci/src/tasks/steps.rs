@@ -83,6 +83,7 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         StepKind::ServerStop
         | StepKind::ServerData
         | StepKind::ServerConfigure
+        | StepKind::DatabaseCopy
         | StepKind::ServiceSave
         | StepKind::ServiceStart => Box::pin(services::perform(app, task, step)).await,
         StepKind::Storage | StepKind::StorageCompare => storage::perform(app, task, &node, step.stage).await,

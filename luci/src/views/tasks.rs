@@ -128,6 +128,7 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::ServerStop => "Stop the server",
         StepKind::ServerData => "Prepare the data",
         StepKind::ServerConfigure => "Configure the server",
+        StepKind::DatabaseCopy => "Make the copy",
         StepKind::ServiceSave => "Save the service",
         StepKind::ServiceStart => "Start and test the service",
         StepKind::StorageCompare => "Compare the nodes",

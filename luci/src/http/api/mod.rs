@@ -8,6 +8,7 @@ mod balancers;
 mod checks;
 mod client_checks;
 mod clusters;
+mod databases;
 mod detection;
 mod diagnosis;
 mod heartbeat;
@@ -92,6 +93,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(balancers::routes());
     routes.extend(storage::routes());
     routes.extend(templates::routes());
+    routes.extend(databases::routes());
     routes.extend(tasks::routes());
     routes.extend(notifications::routes());
     routes
