@@ -73,7 +73,8 @@ impl Engine {
         let conf = &self.joined.as_ref()?.conf;
         let device = self.lease.device.as_ref()?;
         watchdog_method(conf, self.me)?;
-        let is_needed = self.is_quorate() || (self.lease.until.is_some() && !self.runner.is_idle());
+        let is_needed =
+            self.is_quorate() || (self.lease.until.is_some() && (!self.runner.is_idle() || self.databases.may_write()));
         let restarting = matches!(self.departure, Departure::Restarting { .. });
         is_needed.then(|| Promise { device: device.clone(), lease_ms: lease_ms(conf), restarting })
     }

@@ -160,7 +160,8 @@ impl Engine {
             node.methods.get(index as usize).map(|method| method.name.clone())
         });
         let member = if self.in_grace(id) && !lost.victim { Membership::Grace } else { Membership::Lost };
-        let advice = fencing_advice(&name, member, step, lost.last.as_ref()).text();
+        let of_watchdog = self.watchdog(id).and_then(|watchdog| watchdog.advice(&name, step));
+        let advice = of_watchdog.unwrap_or_else(|| fencing_advice(&name, member, step, lost.last.as_ref())).text();
         let since = lost.since.or(self.losses.get(&id).map(|loss| self.lost_since(loss.at))).unwrap_or_default();
         let waits = matches!(step, FencingStep::Waiting | FencingStep::Unwitnessed);
         FencingStatus {

@@ -299,3 +299,41 @@ fn only_a_service_with_copies_is_started_without_an_owner_and_it_gets_none() {
     assert_eq!((broken(&plain, settle()), broken(&copies, settle())), (1, 0));
     assert_eq!((broken(&plain, start(N1)), broken(&copies, start(N1))), (0, 1));
 }
+
+#[test]
+fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
+    let text = include_str!("../../../tests/scenarios/conf/watchdogs.conf");
+    let rule = |state: &Replicated, text: &str, waited_ms| {
+        let decision = Decision::Reset { victim: N3, waited_ms };
+        let decide =
+            Decide { view: ViewTag(0), branch: state.branch, at: Time(0), joins: 0, decision, reason: Reason::New };
+        let conf = shared::conf::load_view(text).unwrap();
+        check(state, &conf, Proposal::Decide(N1, &decide)).map_or_else(|unlawful| unlawful.rule, |()| 0)
+    };
+    let promise = |timeout_ms, lease_ms, restarting| engine::Promise {
+        device: engine::WatchdogDevice { path: "/dev/watchdog0".into(), driver: "test".into(), timeout_ms },
+        lease_ms,
+        restarting,
+    };
+    let mut state = cluster(ServiceState::Stopped, None);
+    state.members.remove(&N3);
+    state.lost.insert(N3, lost());
+    assert_eq!(rule(&state, text, u64::MAX), 2, "not armed");
+    // The longer of the promised and the configured times counts.
+    for (promise, wait_ms) in [
+        (promise(5000, 6600, false), 17_430),
+        (promise(3000, 1000, false), 17_430),
+        (promise(60_000, 6600, false), 132_930),
+        (promise(5000, 10_000, false), 21_000),
+        (promise(5000, 6600, true), 48_930),
+    ] {
+        state.watchdogs.insert(N3, promise);
+        assert_eq!((rule(&state, text, wait_ms - 1), rule(&state, text, wait_ms)), (2, 0), "{wait_ms}");
+    }
+    let two_node = text.replace("<fence_daemon/>", "<cman two_node=\"1\" expected_votes=\"1\"/>");
+    assert_eq!(rule(&state, &two_node, u64::MAX), 2, "two quorums");
+    let offer = Offer { conf: conf(2, "two"), origin: String::new(), stored_by: BTreeSet::new() };
+    assert_eq!(rule(&Replicated { offer: Some(offer), ..state.clone() }, text, u64::MAX), 2, "a new configuration");
+    state.lost.insert(N3, Lost { victim: false, ..lost() });
+    assert_eq!(rule(&state, text, u64::MAX), 2, "not a victim yet");
+}

@@ -89,6 +89,20 @@ pub struct WatchdogStatus {
     pub reset_at: Option<Time>,
 }
 
+impl WatchdogStatus {
+    /// What happens next to a lost node whose watchdog will fence it, whatever its fence devices do.
+    pub fn advice(&self, name: &NodeName, step: FencingStep) -> Option<Sentence> {
+        let seconds = self.wait_ms.div_ceil(1000);
+        (self.reset_at.is_some() && step == FencingStep::Running).then(|| {
+            sentence!(
+                "No action needed: the watchdog of {name} fences it within {seconds} s, then its services are recovered.",
+                name,
+                seconds
+            )
+        })
+    }
+}
+
 /// Lifetime of a proof in milliseconds. It expires because devices, firmware, cables and passwords change.
 pub const FENCE_PROOF_LIFE_MS: u64 = 90 * 24 * 3600 * 1000;
 

@@ -17,6 +17,7 @@ mod section;
 mod storage;
 mod storage_plan;
 mod target;
+mod watchdog;
 mod witness;
 
 use std::process::ExitCode;

@@ -78,6 +78,7 @@ Fencing:
   --lsfenceopts [AGENT]  --lsfencedev  --lsfenceinst [NODE]
   --addmethod METHOD NODE  --rmmethod METHOD NODE
   --addfencedev DEVICE agent=AGENT [OPTIONS]  --rmfencedev DEVICE
+  --addwatchdog [OPTIONS]  --rmwatchdog
   --addfenceinst DEVICE NODE METHOD [OPTIONS] [--nounfence]
   --rmfenceinst DEVICE NODE METHOD
   --addunfenceinst DEVICE NODE [OPTIONS]  --rmunfenceinst DEVICE NODE
@@ -186,6 +187,8 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("rmmethod", "METHOD", NOTHING, "remove a fence method from a node").then("NODE"),
     long_value("addfencedev", "DEVICE", NOTHING, "add a fence device").then("OPTIONS"),
     long_value("rmfencedev", "DEVICE", DEVICE, "remove a fence device"),
+    long("addwatchdog", "make the watchdog the last fence method of every node").then("[OPTIONS]"),
+    long("rmwatchdog", "remove the watchdog from the fence methods"),
     long_value("addfenceinst", "DEVICE", DEVICE, "add a fence device to a method")
         .then("NODE METHOD [OPTIONS] [--nounfence]"),
     long_value("rmfenceinst", "DEVICE", DEVICE, "remove a fence device from a method").then("NODE METHOD"),

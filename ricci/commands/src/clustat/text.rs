@@ -53,6 +53,7 @@ pub fn render_text(page: &Page<'_>) -> String {
             render_silent_device(&mut out, page);
         }
         render_fencing(&mut out, page);
+        render_watchdogs(&mut out, page);
         render_connectivity(&mut out, page);
         render_failed_checks(&mut out, page);
         render_readiness(&mut out, page);
@@ -298,6 +299,22 @@ fn render_victim(out: &mut String, page: &Page<'_>, node: &NodeStatus, fencing: 
         None => "none yet".to_owned(),
     };
     line(out, &format!("  Last attempt : {last}"));
+    if let Some(at) = node.watchdog.as_ref().and_then(|watchdog| watchdog.reset_at) {
+        line(out, &format!("  Watchdog     : the wait ends {}", page.zone.ctime(at)));
+    }
+}
+
+/// The armed watchdogs, in the long format.
+fn render_watchdogs(out: &mut String, page: &Page<'_>) {
+    let armed = page.status.nodes.iter().filter_map(|node| Some((&node.name, node.watchdog.as_ref()?)));
+    for (index, (name, watchdog)) in armed.filter(|_| page.long).enumerate() {
+        if index == 0 {
+            out.push('\n');
+        }
+        let (device, driver) = (one_line(&watchdog.device), one_line(&watchdog.driver));
+        let (timeout, wait) = (watchdog.timeout_ms / 1000, watchdog.wait_ms.div_ceil(1000));
+        line(out, &format!("Watchdog of {name}: {device} ({driver}), timeout {timeout} s; the others wait {wait} s"));
+    }
 }
 
 /// Connectivity targets that nodes do not reach.

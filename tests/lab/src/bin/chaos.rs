@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
 use clap::Parser;
+use lab::cluster::Fencing;
 
 #[derive(Parser)]
 #[command(name = "chaos", about = "Random faults on three hosts (root)")]
@@ -16,13 +17,17 @@ struct Arguments {
     /// The same seed injects the same faults.
     #[arg(long)]
     seed: Option<u64>,
+    /// Add watchdogs behind the fence devices, and faults that take the BMC with them.
+    #[arg(long)]
+    watchdogs: bool,
 }
 
 fn main() -> Result<()> {
-    let Arguments { minutes, seed } = Arguments::parse();
+    let Arguments { minutes, seed, watchdogs } = Arguments::parse();
     let seed = seed.unwrap_or_else(|| SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs());
     println!("seed {seed}");
-    let mut report = lab::chaos::run(seed, Duration::from_secs(minutes * 60), |line| println!("{line}"))?;
+    let fencing = if watchdogs { Fencing::Both } else { Fencing::Device };
+    let mut report = lab::chaos::run(seed, Duration::from_secs(minutes * 60), fencing, |line| println!("{line}"))?;
     report.recoveries.sort_by(f64::total_cmp);
     let at = |share: usize| report.recoveries.get(report.recoveries.len() * share / 100).copied().unwrap_or_default();
     let worst = report.recoveries.last().copied().unwrap_or_default();

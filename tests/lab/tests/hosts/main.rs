@@ -28,5 +28,6 @@ mod split;
 mod support;
 mod token;
 mod upkeep;
+mod watchdog;
 mod witness;
 mod xvm;
