@@ -5,6 +5,7 @@
 //! and `address`), `fence` (fence agents), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon.
+//! `databases` runs the copies of replicated databases.
 //! `hurry` detects certain failures before corosync does. `agents` and `fence` use
 //! `systemd`, `output`, `cause`, `ports`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where
 //! services run.
@@ -19,6 +20,7 @@ pub mod cgroup;
 mod client_checks;
 pub mod clock;
 pub mod control;
+mod databases;
 mod disk;
 mod driver;
 pub mod fence;
@@ -60,6 +62,7 @@ mod watchdog;
 pub fn read_output(text: &str) {
     systemd::read_output(text);
     ports::read_output(text);
+    databases::read_output(text);
     for operation in [engine::Operation::Start, engine::Operation::Monitor] {
         let cause = cause::cause(&masking::mask_log(text, &[]), operation);
         assert!(cause.len() <= cause::CAUSE_BYTES_MAX && !cause.contains(char::is_control), "{cause:?}");

@@ -5,6 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
+use shared::conf::database::Database;
+
 use super::{Contents, entries};
 
 /// The oldest version whose `pg_rewind` works with a configuration outside of the data folder.
@@ -31,11 +33,17 @@ impl Layout {
     /// The server for the data in `directory`, or for the distribution's default folder. Of several versions, the one
     /// with data is preferred, then the latest. `None`: PostgreSQL is not installed in the version of the data.
     pub fn find(directory: Option<&str>) -> Option<Self> {
-        Self::find_below(Path::new("/"), directory.map(Path::new))
+        Self::find_below(Path::new("/"), directory.map(Path::new), None)
     }
 
-    fn find_below(root: &Path, directory: Option<&Path>) -> Option<Self> {
+    /// Like `find`, with the attributes `directory` and `version` of a database.
+    pub fn of(database: &Database) -> Option<Self> {
+        Self::find_below(Path::new("/"), database.attribute("directory").map(Path::new), database.attribute("version"))
+    }
+
+    fn find_below(root: &Path, directory: Option<&Path>, version: Option<&str>) -> Option<Self> {
         let mut installed = installed(root);
+        installed.retain(|layout| version.is_none_or(|version| version == layout.version.to_string()));
         if let Some(directory) = directory {
             let version = data_version(directory);
             installed.retain(|layout| version.is_none_or(|version| version == layout.version));
@@ -156,18 +164,18 @@ mod tests {
     fn version_with_data_is_preferred_to_a_later_empty_one() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
-        assert_eq!(Layout::find_below(root, None), None);
+        assert_eq!(Layout::find_below(root, None, None), None);
         for version in [15, 17] {
             put(root, &format!("usr/lib/postgresql/{version}/bin/postgres"), "");
             put(root, &format!("etc/postgresql/{version}/main/postgresql.conf"), "");
             put(root, &format!("var/lib/postgresql/{version}/main/PG_VERSION"), &format!("{version}\n"));
             put(root, &format!("var/lib/postgresql/{version}/main/base/5/13410"), "");
         }
-        let found = || Layout::find_below(root, None).map(|layout| (layout.contents(), layout.unit.unwrap()));
+        let found = || Layout::find_below(root, None, None).map(|layout| (layout.contents(), layout.unit.unwrap()));
         assert_eq!(found(), Some((Contents::Fresh, "postgresql@17-main.service".into())));
         put(root, "var/lib/postgresql/15/main/base/5/16388_fsm", "");
         assert_eq!(found(), Some((Contents::Data, "postgresql@15-main.service".into())));
-        let elsewhere = Layout::find_below(root, Some(&root.join("srv/db"))).unwrap();
+        let elsewhere = Layout::find_below(root, Some(&root.join("srv/db")), None).unwrap();
         assert_eq!((elsewhere.contents(), elsewhere.version, elsewhere.unit), (Contents::Nothing, 17, None));
     }
 
@@ -177,7 +185,7 @@ mod tests {
         let root = folder.path();
         put(root, "usr/bin/postgres", "");
         put(root, "usr/share/pgsql/postgres.bki", "# PostgreSQL 16\ncreate pg_proc\n");
-        let layout = Layout::find_below(root, None).unwrap();
+        let layout = Layout::find_below(root, None, None).unwrap();
         assert_eq!((layout.version, layout.unit.as_deref()), (16, Some("postgresql.service")));
         assert_eq!((&layout.config, &layout.data), (&root.join("var/lib/pgsql/data"), &layout.config));
     }

@@ -40,6 +40,7 @@ use crate::alarms::{self, Alarms, Evacuation};
 use crate::client_checks::{self, ClientChecks};
 use crate::clock::Clock;
 use crate::control::Question;
+use crate::databases::Databases;
 use crate::disk::{Disk, Done};
 use crate::files::Files;
 use crate::hurry::Heartbeats;
@@ -146,6 +147,7 @@ enum Woken {
     Disk(Done),
     Question(Question),
     Notice(Noticed),
+    Databases,
     Targets(Seen),
     Alarms(alarms::Report),
     ClientChecks(client_checks::Update),
@@ -176,6 +178,7 @@ pub(super) struct Driver {
     clients: Clients,
     shutdown: Shutdown,
     disk: Disk,
+    databases: Databases,
     watchdog: Watchdog,
     reported: Reported,
     watched: Watched,
@@ -229,6 +232,7 @@ impl Driver {
             engine,
             clock,
             agents: Agents::new(runs, Started::new(options.places.started.clone())),
+            databases: Databases::new(&options),
             options,
             connection: Connection::new(NodeId(0)),
             conf: ActiveConf::default(),
@@ -283,6 +287,7 @@ impl Driver {
         {
             tracing::warn!("cannot save configuration {} in the list of versions: {why}", conf.version);
         }
+        self.events.extend(self.databases.load());
         self.happen(Event::Booted { node, incarnation, boot, conf, intents, started });
         self.inherit_lease();
         let reason = loop {
@@ -324,6 +329,7 @@ impl Driver {
             Some(finished) = reports.runs.recv() => Woken::Run(finished),
             Some(ended) = reports.fences.recv() => Woken::Fence(ended),
             Some(done) = reports.disk.recv() => Woken::Disk(done),
+            () = self.databases.changed() => Woken::Databases,
             Some(question) = reports.questions.recv() => Woken::Question(question),
             Some(notice) = reports.notices.recv() => Woken::Notice(notice),
             Some(seen) = reports.targets.recv() => Woken::Targets(seen),
@@ -353,6 +359,7 @@ impl Driver {
             Woken::Fence(FenceEnded { id, succeeded, devices }) => {
                 self.happen(Event::FenceFinished { id, succeeded, devices });
             }
+            Woken::Databases => self.events.extend(self.databases.events()),
             Woken::Disk(done) => self.take_disk(done),
             Woken::Question(question) | Woken::Beside(Beside::Asked(question)) => self.take_question(question),
             Woken::Notice((Notice { service, resource }, evidence)) => {
@@ -475,7 +482,9 @@ impl Driver {
                     );
                 }
             }
-            Action::SaveRoster { .. } | Action::RunDatabase { .. } | Action::ReleaseDatabase { .. } => {}
+            Action::SaveRoster { database, saved } => self.databases.save(database, saved),
+            Action::RunDatabase { id, job } => self.databases.run(id, job),
+            Action::ReleaseDatabase { database, was_primary } => self.databases.release(&database, was_primary),
             Action::SaveIntents(intents) => match serde_json::to_vec(&intents) {
                 Ok(content) => self.disk.save_intents(content),
                 Err(error) => tracing::error!("cannot save disabled and frozen services: {error}"),
