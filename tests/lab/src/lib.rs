@@ -14,6 +14,7 @@ pub mod canary;
 mod cgroup;
 pub mod chaos;
 pub mod cluster;
+pub mod database;
 mod disk;
 mod dns;
 mod fast_detection;

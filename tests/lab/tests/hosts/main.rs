@@ -16,6 +16,7 @@ mod leftovers;
 mod machines;
 mod overlap;
 mod policy;
+mod postgresql;
 mod probes;
 mod releases;
 mod renames;
