@@ -1204,7 +1204,15 @@ async fn set_up(seat: Seat) {
 }
 
 /// Forms that other tests submit: `logs` and `survival` here, and `support`, `survival` and `templates` on hosts.
+/// `replication` submits those of databases.
 const ELSEWHERE: &[&str] = &[
+    "/clusters/{cluster}/add-database",
+    "/clusters/{cluster}/services/{service}/database",
+    "/clusters/{cluster}/services/{service}/add-copy",
+    "/clusters/{cluster}/services/{service}/remove-copy",
+    "/clusters/{cluster}/services/{service}/rebuild-copy",
+    "/clusters/{cluster}/services/{service}/discard-data",
+    "/clusters/{cluster}/services/{service}/accept-loss",
     // `witness` here, and `quorum_device` on hosts.
     "/clusters/{cluster}/witness",
     "/clusters/{cluster}/witness/remove",

@@ -3,6 +3,8 @@
 
 #![allow(dead_code, unreachable_pub, reason = "shared by tests and an example, each of which uses only a part")]
 
+#[path = "fake_databases.rs"]
+pub mod databases;
 #[path = "fake_support.rs"]
 pub mod support;
 #[path = "fake_witness.rs"]
@@ -152,6 +154,7 @@ pub type Judged = (String, String, Vec<(String, String)>);
 /// The state that all nodes share.
 #[derive(Debug, Default)]
 pub struct World {
+    pub databases: databases::Databases,
     /// How the server of a node differs from a fresh installation.
     pub servers: BTreeMap<String, fn(&mut ServerFacts)>,
     /// Steps that prepared a server, by node.
@@ -252,6 +255,7 @@ impl Fake {
             .route(path::NODE, get(report))
             .route(path::HEALTH, get(health))
             .merge(support::routes())
+            .merge(databases::routes())
             .merge(witness::routes())
             .route(path::DIAGNOSIS, get(diagnosis))
             .route(path::HEARTBEAT, get(heartbeat_files))
@@ -430,7 +434,7 @@ impl World {
                 failure: None,
                 ready: Vec::new(),
                 next_attempt: None,
-                database: None,
+                database: databases::status(self, conf.as_ref(), service),
                 checks: service.checks.iter().map(|check| client_check(check, known, self.failed_checks)).collect(),
                 copies: false,
                 resources: resources

@@ -46,6 +46,7 @@ mod predictions;
 mod program;
 mod reference;
 mod released;
+mod replication;
 mod roles;
 mod scene;
 mod simulated_demo;

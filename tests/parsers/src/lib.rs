@@ -116,7 +116,7 @@ pub const PARSERS: [Parser; 15] = [
         check: servers::check,
         samples: servers::samples,
         large: servers::large,
-        sources: &["ricci/src/agent/servers/config.rs"],
+        sources: &["ricci/src/agent/servers/config.rs", "shared/management/src/databases/edits.rs"],
     },
     Parser {
         name: "server-answer",

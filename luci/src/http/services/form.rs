@@ -201,8 +201,8 @@ pub(crate) async fn delete_form(
     let (paragraphs, commands) = match databases::edits::find(&known.conf, &name) {
         Ok(_) => (
             vec![
-                "Removes the database from the cluster, with its addresses. Its servers stop.".into(),
-                "The data stays on every node, as a plain server that you can start. Use the one that was the primary."
+                "Removes the database from the cluster, with its addresses.".into(),
+                "The primary restarts as a plain server. The other nodes keep their data, with the server stopped."
                     .into(),
             ],
             vec![management::commands::line(["ccs", "--rmdatabase", name.bare()])],

@@ -28,8 +28,6 @@ pub struct Offer {
     pub modes: &'static [ReplicationMode],
     /// Clients get a user and a database, not only a password.
     pub has_user: bool,
-    /// An example for the form of the server's settings.
-    pub setting: &'static str,
 }
 
 /// The servers that have a driver.
@@ -39,7 +37,6 @@ pub const OFFERS: &[Offer] = &[Offer {
     check: CheckKind::Postgresql,
     modes: &ReplicationMode::ALL,
     has_user: true,
-    setting: "shared_buffers = 2GB",
 }];
 
 impl Offer {

@@ -88,7 +88,7 @@ pub fn percent_copied(copy: &CopyStatus) -> Option<u64> {
     Some(done.saturating_mul(100).checked_div(all)?.min(100))
 }
 
-/// The measurements of a copy and the cause of its failure, as clauses.
+/// The measurements of a copy, the cause of its failure and its warning, as clauses.
 pub fn details(copy: &CopyStatus) -> Vec<Text> {
     let mut all: Vec<Text> = copy.failure.iter().map(Text::from).collect();
     match (copy.role, copy.figures.copied_bytes, copy.figures.size_bytes) {
@@ -101,6 +101,7 @@ pub fn details(copy: &CopyStatus) -> Vec<Text> {
     all.extend(copy.lag_us.map(|us| Text::from(sentence!("lag {time}", time = delay_text(us)))));
     let behind = copy.lag_bytes.filter(|bytes| *bytes > 0);
     all.extend(behind.map(|bytes| Text::from(sentence!("{size} behind", size = bytes_text(bytes)))));
+    all.extend(copy.figures.warning.iter().map(Text::from));
     all
 }
 

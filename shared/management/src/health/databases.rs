@@ -14,6 +14,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
             offer_loss(service, database, problems);
         }
         problems.extend(unprotected(service, database));
+        problems.extend(warning(service, database));
         problems.extend(database.copies.iter().filter_map(|copy| unusable(service, copy)));
     }
 }
@@ -64,6 +65,17 @@ fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Pro
         false => sentence!("Bring a node with a copy back into service, or add a copy on another node."),
     };
     let problem = problem.cause(Text::clauses(states.map(Text::from))).advice(advice);
+    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}
+
+/// The copies have the same settings, so they usually have the same warning.
+fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let (node, text) = database.copies.iter().find_map(|copy| Some((&copy.node, copy.figures.warning.as_ref()?)))?;
+    let name = service.name.bare();
+    let summary = sentence!("The database {name} has a warning on {node}", name, node);
+    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/warning", service.name), summary)
+        .cause(text)
+        .advice(sentence!("Check the database settings of {name}, and the log of its server.", name));
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
 }
 
