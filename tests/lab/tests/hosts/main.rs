@@ -7,6 +7,7 @@ mod client_checks;
 mod commands;
 mod copies;
 mod corosync;
+mod database_commands;
 mod diagnose;
 mod fast_detection;
 mod faults;
