@@ -103,6 +103,7 @@ chroot "$new/root" systemctl disable --quiet luci corosync-qnetd
 # Installing sbd enables it, and dlm then requires it.
 chroot "$new/root" systemctl disable --quiet sbd_remote
 [ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
+[ ! -e "$new/root/usr/bin/patroni" ] || chroot "$new/root" systemctl disable --quiet patroni etcd
 "#;
 
 /// Makes the image of this release, as far as it has changed, and lets new labs use it.
@@ -113,10 +114,14 @@ pub(crate) fn build(suite: Suite, profile: deb::Profile) -> Result<()> {
 }
 
 /// For benchmarks. Tests run without Pacemaker, because resource agents use its tools if they are installed.
-pub(crate) fn build_with_pacemaker(suite: Suite, profile: deb::Profile) -> Result<()> {
+pub(crate) fn build_with_rivals(suite: Suite, profile: deb::Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    install(suite, &deb::build(profile)?, &["pacemaker", "pacemaker-cli-utils", "pcs"])
+    install(
+        suite,
+        &deb::build(profile)?,
+        &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"],
+    )
 }
 
 /// Builds the image from existing archives, with `extra` packages of Debian.

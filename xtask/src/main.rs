@@ -100,7 +100,7 @@ enum Task {
         #[arg(long)]
         rpm: bool,
     },
-    /// Run a benchmark: `failover`, `relocate`, `detect`, `commands`, `console`, `engine`.
+    /// Run a benchmark: `failover`, `relocate`, `detect`, `database`, `commands`, `console`, `engine`.
     Bench {
         /// Use debug builds on the hosts: ready sooner, but the times are longer.
         #[arg(long)]
@@ -198,7 +198,7 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
         "engine" => return bench_engine(arguments),
         _ => {}
     }
-    image::build_with_pacemaker(debian, if debug { Profile::Dev } else { Profile::Dist })?;
+    image::build_with_rivals(debian, if debug { Profile::Dev } else { Profile::Dist })?;
     let mut words = vec![what];
     words.extend(arguments.iter().map(String::as_str));
     if debug {

@@ -4,6 +4,7 @@
 //! hosts ever held the same resource, when a healthy host is fenced, or when a service does not recover in time without
 //! a command. Used by `cargo xtask chaos` and a short test.
 
+pub mod database;
 mod fault;
 mod surroundings;
 

@@ -26,6 +26,8 @@ pub struct Dialect {
     pub kill: &'static str,
 }
 
+pub const DIALECTS: &[Dialect] = &[POSTGRESQL];
+
 pub const POSTGRESQL: Dialect = Dialect {
     kind: "postgresql",
     port: 5432,

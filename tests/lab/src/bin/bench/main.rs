@@ -7,11 +7,13 @@
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod commands;
+mod database;
 mod detect;
 mod fault;
 mod large;
 mod ours;
 mod pacemaker;
+mod patroni;
 mod phases;
 mod relocate;
 mod stamps;
@@ -45,6 +47,8 @@ enum What {
     Time(commands::Series),
     /// Time to repair a killed server, a removed address and an unmounted directory.
     Detect(Runs),
+    /// Write gaps of a replicated PostgreSQL, beside those of Patroni.
+    Database(database::Wanted),
 }
 
 /// Options of `detect` and `relocate`.
@@ -104,6 +108,11 @@ fn main() -> Result<()> {
         What::Detect(wanted) => detect(&wanted),
         What::Commands(wanted) => {
             commands::measure(&wanted)?;
+            println!("{}", load());
+            Ok(())
+        }
+        What::Database(wanted) => {
+            database::measure(&wanted)?;
             println!("{}", load());
             Ok(())
         }
