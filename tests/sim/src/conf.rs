@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use engine::ConfText;
 use shared::ids::{ConfVersion, ServiceName};
 
+use crate::databases::DatabaseSpec;
 use crate::rng::Rng;
 
 /// The service that has copies.
@@ -34,6 +35,7 @@ pub struct Spec {
     pub targets: bool,
     pub domains: Vec<DomainSpec>,
     pub services: Vec<ServiceSpec>,
+    pub database: Option<DatabaseSpec>,
 }
 
 /// A failover domain: priority per node, 0 = not in it.
@@ -192,6 +194,7 @@ impl Spec {
             targets: false,
             domains,
             services,
+            database: None,
         }
     }
 
@@ -249,7 +252,9 @@ impl Spec {
     pub fn render(&self, wrong_password: bool) -> ConfText {
         let mut text = format!("<cluster name=\"sim\" config_version=\"{}\">\n", self.version);
         let mut devices = String::new();
-        if self.nodes == 2 {
+        if self.database.as_ref().is_some_and(|database| database.has_device) {
+            text.push_str("<qdevice host=\"arbiter.example.com\" algorithm=\"ffsplit\" tls=\"off\"/>\n");
+        } else if self.nodes == 2 {
             text.push_str("<cman two_node=\"1\" expected_votes=\"1\"/>\n");
         }
         // Writing to a String cannot fail.
@@ -329,6 +334,7 @@ impl Spec {
                 render_service(&mut text, index, service, &more);
             }
         }
+        self.database.iter().for_each(|database| database.render(&mut text));
         text.push_str("</rm>\n</cluster>\n");
         ConfText { version: ConfVersion(self.version), digest: shared::conf::digest(&text), text }
     }

@@ -142,7 +142,9 @@ impl Sim {
                 let delay = self.rng.between(self.params.reboot_ms);
                 self.later(delay, Task::Boot(id));
             }
-            Action::SaveRoster { .. } | Action::RunDatabase { .. } | Action::ReleaseDatabase { .. } => {}
+            Action::SaveRoster { database, saved } => self.save_roster(id, database, saved),
+            Action::RunDatabase { id: job_id, job } => self.run_database(id, job_id, *job),
+            Action::ReleaseDatabase { database, was_primary } => self.release_database(id, &database, was_primary),
             Action::StatusChanged | Action::ReloadCorosync => {}
             Action::Exit { reason } => self.exit(id, pid, reason),
         }

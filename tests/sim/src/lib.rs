@@ -12,6 +12,7 @@ pub mod any_conf;
 pub mod conf;
 mod copies;
 pub mod cpg;
+pub mod databases;
 mod driver;
 pub mod faults;
 pub mod goal;

@@ -12,6 +12,7 @@ use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ResourceNa
 use shared::status::Command;
 
 use crate::cpg::{Cpg, Position, RingId, Told};
+use crate::databases::Databases;
 use crate::meter::Meter;
 use crate::params::Params;
 use crate::quorum::is_quorate;
@@ -97,6 +98,11 @@ pub enum Task {
     Watchdog(NodeId, u64),
     /// The driver of a daemon reports which connectivity targets it reaches.
     LookAtTargets(NodeId, u32),
+    /// The database servers of a node and their drivers take a step.
+    DatabaseStep(NodeId),
+    RosterSaved(NodeId, u32),
+    /// Clients write to the databases.
+    Write,
 }
 
 /// The actual state of one machine.
@@ -283,6 +289,7 @@ pub struct Sim {
     pub trace: Option<Trace>,
     /// A fault that waits for a certain moment.
     pub ambush: Option<crate::faults::Ambush>,
+    pub databases: Databases,
 }
 
 /// The human-readable trace.
@@ -349,6 +356,7 @@ impl Sim {
             violation: None,
             trace: None,
             ambush: None,
+            databases: Databases::default(),
         };
         for id in 1..=nodes {
             sim.add_node(NodeId(id), conf);
@@ -459,6 +467,9 @@ impl Sim {
                 }
             }
             Task::Thaw(node) => self.thaw(node),
+            Task::DatabaseStep(node) => self.database_step(node),
+            Task::RosterSaved(node, pid) => self.roster_saved(node, pid),
+            Task::Write => self.write_to_databases(),
             Task::Watchdog(node, due) => self.look_at_watchdog(node, due),
             Task::LookAtTargets(node, pid) => self.look_at_targets(node, pid),
         }
@@ -697,13 +708,14 @@ impl Sim {
         self.network_changed();
     }
 
-    fn count_votes(&mut self, members: &[NodeId]) {
+    pub(crate) fn count_votes(&mut self, members: &[NodeId]) {
         let Some((RingId { seq, .. }, _)) = members.first().and_then(|node| self.cpg.ring(*node)) else { return };
         let expected = self.nodes.len();
         let all = members.len() == expected;
         // One member that has seen all nodes ends the wait for the whole ring.
         let seen = all || members.iter().any(|id| self.nodes.get(id).is_some_and(|node| !node.waits_for_all));
-        let quorate = is_quorate(members.len(), expected, self.params.two_node, seen);
+        let quorate =
+            self.ask_device(members).unwrap_or(is_quorate(members.len(), expected, self.params.two_node, seen));
         let votes = u32::try_from(members.len()).unwrap_or(0);
         for &id in members {
             if let Some(node) = self.nodes.get_mut(&id) {
@@ -808,6 +820,7 @@ impl Sim {
             }
         }
         self.tell(|| format!("world: rgmanager of n{id} starts"));
+        self.load_rosters(id);
         self.happen(id, event);
         self.follow_watchdog(id, true);
         if self.nodes.get(&id).is_some_and(|node| !node.plugged) {
@@ -823,6 +836,7 @@ impl Sim {
         for run in node.runs.values_mut() {
             run.asked_by = None;
         }
+        self.end_database_drivers(id);
     }
 
     /// Cuts the power, which stops everything on the node.
@@ -837,6 +851,7 @@ impl Sim {
         node.runs.clear();
         node.daemon = None;
         self.cpg.stop(id);
+        self.power_off_databases(id);
         self.tell(|| format!("world: n{id} loses power"));
         if self.params.two_node && self.params.power_status {
             self.later(self.params.token_loss_ms.0 / 2, Task::QueryPower(id));
@@ -927,11 +942,13 @@ impl Task {
             | Self::TellCorosyncLost(node, _)
             | Self::Notice { node, .. }
             | Self::Thaw(node)
+            | Self::DatabaseStep(node)
+            | Self::RosterSaved(node, _)
             | Self::LookAtTargets(node, _)
             | Self::StartCorosync(node)
             | Self::StopCorosync(node)
             | Self::StartDaemon(node) => Some(*node),
-            Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) | Self::Watchdog(..) => None,
+            Self::Write | Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) | Self::Watchdog(..) => None,
         }
     }
 }

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use clap::Parser;
+use sim::databases::Shortcut;
 use sim::random::{Options, Verdict, run_seed};
 use sim::rogue::Rogue;
 use sim::scenario::Story;
@@ -49,6 +50,12 @@ struct Arguments {
     /// One service runs on every node of its domain, and others need it.
     #[arg(long)]
     copies: bool,
+    /// One service has a replicated database, to which clients write.
+    #[arg(long)]
+    databases: bool,
+    /// Like `--databases`, with a simplified protocol that must lose commits.
+    #[arg(long)]
+    shortcut: Option<Shortcut>,
     /// Watchdogs are the last or only fence method, and clocks run at different speeds.
     #[arg(long)]
     watchdogs: bool,
@@ -76,6 +83,8 @@ fn main() -> anyhow::Result<ExitCode> {
         targets: arguments.targets,
         moves: arguments.moves,
         copies: arguments.copies,
+        databases: arguments.databases || arguments.shortcut.is_some(),
+        shortcut: arguments.shortcut,
         watchdogs: arguments.watchdogs,
         watchdogs_late_ms: arguments.watchdogs_late,
         ..Options::default()

@@ -176,3 +176,10 @@ fn too_short_wait_for_a_watchdog_is_detected() {
     let violation = found.and_then(|verdict| verdict.violation).unwrap_or_default();
     assert!(violation.contains("its watchdog has not reset it"), "{violation}");
 }
+
+#[test]
+fn databases_lose_no_acknowledged_commit() {
+    if let Some(verdict) = first_violation(0..100, Options { databases: true, ..Options::default() }) {
+        panic!("{}; with --databases", describe(&verdict));
+    }
+}
