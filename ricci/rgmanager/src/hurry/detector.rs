@@ -207,14 +207,18 @@ impl Detector {
         }
     }
 
+    /// Copies of a packet arrive on every link.
+    pub(super) fn is_old(&self, packet: &Packet) -> bool {
+        self.serials.get(&packet.from).is_some_and(|last| packet.serial <= *last)
+    }
+
     pub(super) fn receive(&mut self, now: Time, packet: Packet) {
         let Packet { from, ring_seq, serial, message } = packet;
         let Some(view) = self.view.as_ref().filter(|view| view.ring_seq == ring_seq && view.ring.contains(&from))
         else {
             return;
         };
-        // Copies arrive on every link.
-        if from == view.me || self.serials.get(&from).is_some_and(|last| serial <= *last) {
+        if from == view.me || self.is_old(&packet) {
             return;
         }
         self.serials.insert(from, serial);

@@ -178,7 +178,10 @@ impl Thread {
         for socket in self.sockets.values() {
             for _ in 0..BATCH {
                 let Ok(bytes) = socket.recv(&mut buffer) else { break };
-                if let Some(packet) = network.key.open(&buffer[..bytes]) {
+                // The signature takes most of the time, so a copy is dropped first.
+                if packet::read(&buffer[..bytes]).is_some_and(|packet| !self.detector.is_old(&packet))
+                    && let Some(packet) = network.key.open(&buffer[..bytes])
+                {
                     self.detector.receive(now, packet);
                 }
             }

@@ -74,7 +74,7 @@ impl Key {
     }
 }
 
-/// Reads a body whose signature is valid.
+/// Reads a packet without verifying it.
 pub(super) fn read(body: &[u8]) -> Option<Packet> {
     let (&[version, kind], rest) = body.split_first_chunk::<2>()?;
     let (from, rest) = rest.split_first_chunk::<4>()?;
