@@ -123,7 +123,8 @@ pub(in crate::agent) async fn set_copy_aside(
     if is_in_use(&found.data) {
         return Err(ApiError::refused(sentence!("a server still uses {directory}; stop it first", directory)));
     }
-    let kept = databases::set_aside(&found.data, "replaced").map_err(failed("rename", &found.data))?;
+    // Not "replaced" or "new": rgmanager deletes folders with these names.
+    let kept = databases::set_aside(&found.data, "other").map_err(failed("rename", &found.data))?;
     let text = sentence!("{directory} renamed to {kept}", directory, kept = kept.display().to_string());
     Ok(Json(StepDone { text: text.into() }))
 }

@@ -159,7 +159,7 @@ async fn look_after(stage: &Stage) -> Result<()> {
     .await?;
     window.go_well(&test("accept-review")).await?;
     see(stage, "copy-node3", UP_TO_DATE).await?;
-    lab.sh_ok(Place::Host(3), "test -f /var/lib/postgresql/*/main.replaced/PG_VERSION")?;
+    lab.sh_ok(Place::Host(3), "test -f /var/lib/postgresql/*/main.other/PG_VERSION")?;
 
     let folders =
         || Ok::<_, anyhow::Error>(lab.sh_ok(Place::Host(2), "ls -d /var/lib/postgresql/*/main.*")?.lines().count());

@@ -40,7 +40,7 @@ fn story(cluster: &Cluster) -> Result<()> {
         said.ends_with("A client got an answer from 10.77.0.83:5432 on node2; every commit is on two nodes.\n"),
         "{said}"
     );
-    lab.sh_ok(Place::Host(3), "test -f /var/lib/postgresql/*/main.replaced/PG_VERSION")?;
+    lab.sh_ok(Place::Host(3), "test -f /var/lib/postgresql/*/main.other/PG_VERSION")?;
 
     let password = lab.sh_ok(first, "cat /etc/cluster/secrets/db.password.*")?;
     let client = |last: u8, statement: &str, text: &str| {
