@@ -5,7 +5,7 @@
 //! `invariants` and `goal` (checks at every step and at the end), `told` (checks of status output), `rogue` and `laws`
 //! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
 //! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
-//! `watchdogs` (watchdogs and drifting clocks).
+//! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod any_conf;
