@@ -42,7 +42,7 @@ async fn page(
         shell,
         head,
         root: at(cluster, ""),
-        cluster: cluster.name.clone(),
+        certificate_command: line(["cluster-witness", "certificate", cluster.name.as_str()]),
         current,
         obstacle,
         is_available_here,

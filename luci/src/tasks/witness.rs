@@ -14,7 +14,7 @@ use crate::repo::tasks::Task;
 fn host(task: &Task) -> Result<Option<String>, AppError> {
     match input(task)? {
         Input::Witness { host, .. } => Ok(host),
-        _ => Err(AppError::Internal("this task does not change the witness".into())),
+        _ => Err(AppError::Internal("this task does not change the configuration".into())),
     }
 }
 

@@ -15,7 +15,8 @@ pub struct WitnessPage {
     pub head: HeadPanel,
     /// Path of the cluster.
     pub root: String,
-    pub cluster: String,
+    /// What issues a certificate on another machine.
+    pub certificate_command: String,
     /// The host of the quorum device.
     pub current: Option<String>,
     /// Why no witness can be set up.

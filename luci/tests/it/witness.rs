@@ -62,7 +62,7 @@ async fn unsuitable_witness_is_refused_before_a_node_is_changed() {
     on(&fake, "node2", |node| node.is_old = true);
     assert!(refusal(&mut browser, "third", &good).await.contains("too old and cannot use a witness"));
     on(&fake, "node2", |node| node.running = false);
-    browser.wait_for("/clusters/alpha", "not running on node2").await;
+    browser.wait_for("/clusters/alpha", "Offline: node2").await;
     assert!(refusal(&mut browser, "third", &good).await.contains("start node2 first"));
     assert!(conf(&fake) == before && !has_certificate(&fake, "node1"));
 }
