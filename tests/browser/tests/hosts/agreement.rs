@@ -251,6 +251,8 @@ async fn go_through_all(troubles: &[Trouble]) -> Result<()> {
         let all = Observers::new(stage).await?;
         // What the checks find in the lab itself, such as a small disk, is not a trouble of this test.
         check_now(&all).await?;
+        let found = all.api("").await?["problems"].to_string();
+        ensure!(!found.contains("check/fencing/"), "the fence devices must work: {found}");
         all.accept(&["check"]).await?;
         let mut wrong = Vec::new();
         for &trouble in troubles {
