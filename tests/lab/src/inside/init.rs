@@ -69,7 +69,13 @@ fn bind(from: &Path, at: &Path, read_only: bool) -> Result<()> {
 pub(super) fn mount_disk(options: &LabOptions, base: &Path, root: &Path) -> Result<()> {
     let layers: Vec<String> = options.image.iter().map(|layer| layer.display().to_string()).collect();
     let (upper, work) = (base.join("disk"), base.join("work"));
-    let data = format!("lowerdir={},upperdir={},workdir={}", layers.join(":"), upper.display(), work.display());
+    // Without `redirect_dir`, a folder of the image cannot be renamed, as a database does with its empty server.
+    let data = format!(
+        "lowerdir={},upperdir={},workdir={},redirect_dir=on",
+        layers.join(":"),
+        upper.display(),
+        work.display()
+    );
     mount("overlay", root, "overlay", MountFlags::empty(), &data)
 }
 
