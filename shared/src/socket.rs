@@ -67,8 +67,6 @@ pub enum FenceOperation {
     Fence,
     Unfence,
     Status,
-    /// Like `Fence`, with the watchdog only.
-    Watchdog,
 }
 
 /// A response.

@@ -5,7 +5,6 @@
 pub(crate) mod agenda;
 mod connectivity;
 mod copies;
-mod databases;
 pub(crate) mod eviction;
 pub(crate) mod fencing;
 pub(crate) mod obstacles;

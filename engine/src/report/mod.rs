@@ -1,6 +1,5 @@
 //! Reports for users and programs: status, explanations, predictions. Read only.
 
-mod databases;
 mod drill;
 mod predict;
 mod status;

@@ -484,30 +484,17 @@ pub(crate) async fn delete_node(
     change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| Some(changed.version))
 }
 
-/// Adds, replaces or removes the witness.
-pub(crate) async fn change_witness(
-    app: &App,
-    cluster: &Cluster,
-    user: &str,
-    edit: Edit,
-) -> Result<ConfVersion, AppError> {
-    let message =
-        if matches!(edit, Edit::RemoveQdevice) { sentence!("witness removed") } else { sentence!("witness set up") };
-    let (change, edits) = (Change { cluster, user, who: None, message: message.into(), base: None }, [edit]);
-    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
-}
-
-/// Makes the edits that add the service of a template or a database.
+/// Adds the service of a template.
 pub(crate) async fn add_service(
     app: &App,
     cluster: &Cluster,
     user: &str,
-    service: &shared::ids::ServiceName,
-    edits: &[Edit],
+    service: &edit::ServiceSpec,
 ) -> Result<ConfVersion, AppError> {
-    let message = sentence!("{subject} added", subject = service).into();
+    let message = sentence!("{subject} added", subject = service.name).into();
+    let edits = [Edit::AddService { service: service.clone() }];
     let change = Change { cluster, user, who: None, message, base: None };
-    change.carry_out(app, |current| edited(current, edits)).await.map(|changed| changed.version)
+    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
 }
 
 /// Adds a newly created volume to its service; `None` if it is already there.
@@ -516,17 +503,13 @@ pub(crate) async fn add_volume(
     cluster: &Cluster,
     user: &str,
     plan: &management::storage::Plan,
-    facts: &[management::storage::NodeFacts],
 ) -> Result<Option<ConfVersion>, AppError> {
-    let edits = |current: &Current| management::storage::edits(plan, &current.loaded.document, facts).map_err(refused);
+    let edits = |current: &Current| management::storage::edits(plan, &current.loaded.document).map_err(refused);
     if edits(&app.current_conf(cluster).await?)?.is_empty() {
         return Ok(None);
     }
-    let message = match plan {
-        management::storage::Plan::SetUpSbd(_) => sentence!("SBD added as a fence method"),
-        _ => sentence!("volume added to its service"),
-    };
-    let change = Change { cluster, user, who: None, message: message.into(), base: None };
+    let change =
+        Change { cluster, user, who: None, message: sentence!("volume added to its service").into(), base: None };
     change.carry_out(app, |current| edited(current, &edits(current)?)).await.map(|changed| Some(changed.version))
 }
 

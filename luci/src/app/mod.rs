@@ -12,7 +12,6 @@ pub mod client_checks;
 pub mod clusters;
 pub mod conf;
 mod conf_cache;
-pub mod databases;
 mod destroy;
 pub mod detach;
 pub mod diagnosis;
@@ -44,7 +43,6 @@ pub mod tags;
 pub mod tasks;
 pub mod templates;
 pub mod users;
-pub mod witness;
 
 use std::sync::Arc;
 

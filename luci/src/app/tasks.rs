@@ -121,11 +121,6 @@ pub enum Input {
         service: ServiceName,
         nodes: Vec<NodeRow>,
     },
-    /// `host`: `None` removes the witness.
-    Witness {
-        nodes: Vec<NodeRow>,
-        host: Option<String>,
-    },
     /// `stages`: which node does what, as planned when the storage was checked.
     Storage {
         plan: storage::Plan,
@@ -177,14 +172,6 @@ impl Plan {
             Input::DeleteNode { out_of_reach: true, .. } => vec![(ClusterConf, vec![WHOLE_CLUSTER])],
             Input::DeleteNode { node, .. } => {
                 vec![(Leave, vec![*node]), (ClusterConf, vec![WHOLE_CLUSTER]), (Forget, vec![*node])]
-            }
-            Input::Witness { nodes, host: Some(_) } => vec![
-                (StepKind::WitnessCertificate, nodes.clone()),
-                (StepKind::WitnessConf, vec![WHOLE_CLUSTER]),
-                (StepKind::WitnessVote, nodes.clone()),
-            ],
-            Input::Witness { nodes, host: None } => {
-                vec![(StepKind::WitnessConf, vec![WHOLE_CLUSTER]), (StepKind::WitnessCertificate, nodes.clone())]
             }
             Input::CreateService(creation) => creation.stages.clone(),
             Input::Rehearse { nodes, .. } => nodes.iter().map(|node| (StepKind::ServiceStart, vec![*node])).collect(),

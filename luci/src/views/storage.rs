@@ -11,7 +11,6 @@ use shared::tree::start_order;
 use super::Shell;
 use super::drbd::{DrbdForm, DrbdLine, drbd_lines};
 use super::head::HeadPanel;
-use super::sbd::{SbdForm, SbdState};
 use crate::app::Who;
 use crate::app::known_storage::SeenNode;
 use crate::language::filters;
@@ -106,7 +105,6 @@ pub struct StoragePanel {
     pub drbd: BTreeMap<String, DrbdLine>,
     /// Fewer than two nodes have a distribution with DRBD.
     pub lacks_drbd: bool,
-    pub sbd: SbdState,
     /// By node; empty if no node has a lockspace.
     pub locks: Vec<(String, LockManagers)>,
 }
@@ -129,7 +127,6 @@ impl StoragePanel {
             clustered_groups: known().flat_map(|(_, storage)| storage.clustered_groups.clone()).collect(),
             drbd: drbd_lines(&facts),
             lacks_drbd: facts.len() - known().filter(|(_, storage)| storage.cannot_get("drbdadm")).count() < 2,
-            sbd: conf.map(|conf| SbdState::new(&facts, conf)).unwrap_or_default(),
             locks: locks.collect(),
         }
     }
@@ -152,7 +149,6 @@ pub struct StoragePage {
     pub targets: Option<Vec<String>>,
     pub form: Option<VolumeForm>,
     pub drbd_form: Option<DrbdForm>,
-    pub sbd_form: Option<SbdForm>,
 }
 
 /// Problem and remedy of each finding.
@@ -188,8 +184,7 @@ fn disk_lines(nodes: &[NodeFacts]) -> Vec<DiskLine> {
                 used_on: Vec::new(),
             });
             line.seen.push(format!("{}: {}", node.name, disk.name));
-            let has_sbd = |storage: &NodeStorage| storage.sbd_disk(&disk.id).is_some_and(|it| it.watched.is_some());
-            if !disk.users.is_empty() || node.storage.as_ref().is_ok_and(has_sbd) {
+            if !disk.users.is_empty() {
                 line.used_on.push(node.name.to_string());
             }
         }

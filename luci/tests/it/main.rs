@@ -46,7 +46,6 @@ mod predictions;
 mod program;
 mod reference;
 mod released;
-mod replication;
 mod roles;
 mod scene;
 mod simulated_demo;
@@ -60,7 +59,6 @@ mod survival;
 mod templates;
 mod timeline;
 mod tree;
-mod watchdog;
 mod window;
 
 #[path = "../../../ricci/tests/cli/pages.rs"]
@@ -68,4 +66,3 @@ mod cli_pages;
 mod cluster_life;
 mod service_changes;
 mod tagged_operators;
-mod witness;

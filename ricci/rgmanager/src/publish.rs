@@ -295,7 +295,6 @@ mod tests {
                     failure: None,
                     ready: Vec::new(),
                     next_attempt: None,
-                    database: None,
                     checks: Vec::new(),
                     copies: false,
                     resources: Vec::new(),

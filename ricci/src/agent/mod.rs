@@ -49,7 +49,6 @@ mod takeover;
 mod tls;
 mod tokens;
 mod usage;
-mod witness;
 
 pub use log::OwnLines;
 pub use packages::run_package_update;

@@ -102,7 +102,6 @@ fn options(arguments: Arguments) -> Options {
     Options {
         paths,
         socket: arguments.socket,
-        root: arguments.root,
         cgroups,
         places: Places { secrets, ping, sets_addresses, ..Places::default() },
         fence_agents,

@@ -8,4 +8,3 @@ pub mod mapping;
 pub mod metadata;
 pub mod packages;
 pub mod programs;
-pub mod sbd;

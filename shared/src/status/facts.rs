@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DatabaseReason, FencedHow, MoreTargets};
+use super::{FencedHow, MoreTargets};
 use crate::agents::footprint::Rival;
 use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
 use crate::sentence;
@@ -87,8 +87,6 @@ pub enum FactKind {
     StoppedForeign,
     /// A node joined with an operator request (disabled, frozen, locked) that the cluster does not have.
     IntentUnheard,
-    /// The primary of a database, its synchronous standbys or the state of a copy has changed.
-    DatabaseChanged,
 }
 
 /// Reason for a state or an event, as data. `text` returns it in English.
@@ -201,10 +199,6 @@ pub enum Reason {
     },
     NodeLost {
         node: NodeName,
-    },
-    /// The database of the service waits, or is changed.
-    Database {
-        why: DatabaseReason,
     },
     /// The selected node and the deciding criterion.
     Placed {
@@ -330,7 +324,6 @@ impl Reason {
                 sentence!("it was already running on {node} when rgmanager started there", node)
             }
             Self::NodeLost { node } => sentence!("{node} stopped responding", node),
-            Self::Database { why } => why.sentence(),
             // The reason already names the node.
             Self::Placed { because, .. } if matches!(**because, Self::BetterNode { .. } | Self::HomeAgain { .. }) => {
                 because.sentence()

@@ -13,7 +13,6 @@ mod logs;
 mod secrets;
 mod servers;
 mod values;
-mod witness;
 
 use std::path::Path;
 
@@ -36,7 +35,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 15] = [
+pub const PARSERS: [Parser; 14] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -105,18 +104,14 @@ pub const PARSERS: [Parser; 15] = [
         check: kernel::check,
         samples: kernel::samples,
         large: kernel::large,
-        sources: &[
-            "shared/management/src/storage/drbd",
-            "shared/management/src/storage/sbd.rs",
-            "shared/management/src/balancer/table.rs",
-        ],
+        sources: &["shared/management/src/storage/drbd", "shared/management/src/balancer/table.rs"],
     },
     Parser {
         name: "server-config",
         check: servers::check,
         samples: servers::samples,
         large: servers::large,
-        sources: &["ricci/src/agent/servers/config.rs", "shared/management/src/databases/edits.rs"],
+        sources: &["ricci/src/agent/servers/config.rs"],
     },
     Parser {
         name: "server-answer",
@@ -135,13 +130,6 @@ pub const PARSERS: [Parser; 15] = [
             "shared/management/src/masking.rs",
             "shared/management/src/period.rs",
         ],
-    },
-    Parser {
-        name: "witness-certificate",
-        check: witness::check,
-        samples: witness::samples,
-        large: witness::large,
-        sources: &["shared/management/src/witness.rs"],
     },
     Parser {
         name: "values",

@@ -36,7 +36,6 @@ pub(super) enum Source {
     Checks,
     Disks,
     Duplicates,
-    Watchdog,
 }
 
 /// From a background task.

@@ -10,7 +10,6 @@ use crate::agents::footprint::{Thing, collisions, is_known_file_system, is_on_de
 use crate::agents::kinds::{Becomes, Kind, Runs};
 use crate::agents::mapping::{self, MappingError};
 use crate::conf::client_check;
-use crate::conf::database;
 use crate::conf::document::ElementId;
 use crate::conf::elements::OF_RESOURCES;
 use crate::conf::ldirectord::{self, Fault};
@@ -53,16 +52,14 @@ fn is_service(kind: &str) -> bool {
 fn definitions(ctx: &Context<'_>) -> Vec<ElementId> {
     let parents = ctx.document.select("/cluster/rm/resources");
     let children = parents.into_iter().flat_map(|parent| ctx.document.children(parent));
-    let is_resource = |name: &str| !is_service(name) && !matches!(name, client_check::ELEMENT | database::ELEMENT);
+    let is_resource = |name: &str| !is_service(name) && name != client_check::ELEMENT;
     children.filter(|child| is_resource(ctx.document.name(*child))).collect()
 }
 
 /// Resource elements of all services' trees.
 fn tree_elements(ctx: &Context<'_>) -> Vec<ElementId> {
     let elements = services(ctx).into_iter().flat_map(|service| ctx.document.descendants(service));
-    let is_other =
-        |name: &str| matches!(name, "action" | client_check::ELEMENT | database::ELEMENT | database::SETTING);
-    elements.filter(|element| !is_other(ctx.document.name(*element))).collect()
+    elements.filter(|element| !matches!(ctx.document.name(*element), "action" | client_check::ELEMENT)).collect()
 }
 
 /// Elements that define a resource: those in `<resources>` and those defined inline in a service.

@@ -12,7 +12,6 @@ mod machine;
 mod power;
 mod stage;
 mod switch;
-mod watchdog;
 
 use std::io::Write;
 use std::path::Path;

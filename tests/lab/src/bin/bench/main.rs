@@ -7,13 +7,10 @@
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod commands;
-mod database;
 mod detect;
-mod fault;
 mod large;
 mod ours;
 mod pacemaker;
-mod patroni;
 mod phases;
 mod relocate;
 mod stamps;
@@ -21,7 +18,6 @@ mod stamps;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 
-use fault::Fault;
 use phases::Table;
 
 /// corosync's token while the time of a failover is measured.
@@ -36,7 +32,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum What {
-    /// The owner fails: the phases until another host answers.
+    /// Power of the owner is cut: the phases until another host answers.
     Failover(Cuts),
     /// Planned moves of a web server under load: failed requests and the longest gap.
     Relocate(Runs),
@@ -47,8 +43,6 @@ enum What {
     Time(commands::Series),
     /// Time to repair a killed server, a removed address and an unmounted directory.
     Detect(Runs),
-    /// Write gaps of a replicated PostgreSQL, beside those of Patroni.
-    Database(database::Wanted),
 }
 
 /// Options of `detect` and `relocate`.
@@ -65,13 +59,7 @@ struct Runs {
 /// What is measured, and how often.
 #[derive(Args)]
 struct Cuts {
-    /// How the owner fails.
-    #[arg(long, value_enum, default_value_t = Fault::Power)]
-    fault: Fault,
-    /// `fast_detection="0"` in cluster.conf.
-    #[arg(long)]
-    without_fast_detection: bool,
-    /// How often the owner fails, per number of hosts.
+    /// How often the power is cut, per number of hosts.
     #[arg(long, default_value_t = 10)]
     runs: usize,
     /// Numbers of hosts.
@@ -83,7 +71,7 @@ struct Cuts {
     /// Token timeout in milliseconds.
     #[arg(long, default_value_t = TOKEN_MS)]
     token: u64,
-    /// Both suites use their default timeouts, and the fence agent reboots the node with its default pauses.
+    /// Both suites use their default timeouts.
     #[arg(long, conflicts_with = "token")]
     defaults: bool,
     /// The web server runs on all hosts: `__overlap="always"`, and a clone in Pacemaker.
@@ -108,11 +96,6 @@ fn main() -> Result<()> {
         What::Detect(wanted) => detect(&wanted),
         What::Commands(wanted) => {
             commands::measure(&wanted)?;
-            println!("{}", load());
-            Ok(())
-        }
-        What::Database(wanted) => {
-            database::measure(&wanted)?;
             println!("{}", load());
             Ok(())
         }
@@ -143,18 +126,16 @@ fn detect(wanted: &Runs) -> Result<()> {
 
 fn failover(wanted: &Cuts) -> Result<()> {
     let timeouts = wanted.token_ms().map_or("default timeouts".to_owned(), |ms| format!("token {ms} ms"));
-    let (fault, action) = (wanted.fault.text(), if wanted.defaults { "reboot" } else { "off" });
-    println!("{fault}; {timeouts}, fence_ipmilan ({action}), address + apache, one request per 10 ms.");
+    println!("Power of the owner is cut; {timeouts}, fence_ipmilan (off), address + apache, one request per 10 ms.");
     if wanted.always_ready {
         println!("apache already runs on all hosts. Its row is negative if it responds before the address agent ends.");
     }
     println!("Seconds, min / median / max. {}", load());
-    let compares = !wanted.without_pacemaker && wanted.fault != Fault::Plug;
-    let with_pacemaker = compares && pacemaker::installed();
-    if compares && !with_pacemaker {
+    let with_pacemaker = !wanted.without_pacemaker && pacemaker::installed();
+    if !with_pacemaker && !wanted.without_pacemaker {
         println!("The hosts have no Pacemaker to compare with; use: cargo xtask bench failover");
     }
-    for &hosts in wanted.hosts.iter().filter(|hosts| wanted.fault != Fault::Plug || **hosts > 2) {
+    for &hosts in &wanted.hosts {
         let mut tables = vec![("ours", ours::measure(hosts, wanted)?)];
         if with_pacemaker {
             tables.push(("Pacemaker", pacemaker::measure(hosts, wanted)?));
