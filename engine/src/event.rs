@@ -6,17 +6,18 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use shared::conf::finding::Finding;
 use shared::conf::model::{FenceMethod, Resource, Service};
-use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName};
+use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
 use shared::socket::PutConf;
 use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 
+use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
-use crate::types::{ConfText, Incarnation, Intents, MethodTried};
+use crate::types::{ConfText, Incarnation, Intents, MethodTried, WatchdogDevice};
 
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// The daemon has started. The first event, sent once. `conf` is the cluster.conf on disk, `intents` the file
+    /// The daemon has started. Sent once, before all events but `RosterLoaded`. `conf` is the cluster.conf on disk, `intents` the file
     /// beside it, `started` what `Action::KeepStarted` has saved since this node booted.
     Booted {
         node: NodeId,
@@ -49,6 +50,12 @@ pub enum Event {
     FenceFinished { id: FenceId, succeeded: bool, devices: Vec<FenceDeviceRun> },
     /// The fence devices of a silent member report that it is off. It is fenced all the same, but cannot fence back.
     FoundOff { node: NodeId },
+    /// A member is about to make corosync drop this node without the usual timeouts. Another node that is dropped
+    /// with it may only have paused.
+    Hurried { node: NodeId },
+    /// The driver has armed a watchdog that is fit for fencing, or has none. `inherited`: an earlier daemon has promised
+    /// to stop feeding it at this time. Sent directly after `Booted` if there is either, and after each change.
+    WatchdogChanged { device: Option<WatchdogDevice>, inherited: Option<Time> },
     /// An operator runs `fence_node` on this node. Followed by `FencedByHand`.
     FencingByHand { victim: NodeId },
     /// The fence methods that were tried, in order. The last one determines the result.
@@ -70,6 +77,12 @@ pub enum Event {
     /// This node reached or lost a connectivity target, or has new response times. `silent`: no target responded to
     /// the last check, although none may count as lost yet.
     TargetsSeen { targets: Vec<TargetStatus>, silent: bool },
+    /// What `Action::SaveRoster` has saved on this node. One event per database, before `Booted`.
+    RosterLoaded { database: String, saved: SavedRoster },
+    /// The driver has carried out the oldest unanswered `Action::SaveRoster` of the database, or failed to.
+    RosterSaved { database: String, result: Result<(), String> },
+    /// The state of the copy on this node under a job: at least once for every job, then after every change.
+    DatabaseObserved { database: String, job: JobId, observation: Observation },
     /// Stop requested: the services move away, then the node sends its goodbye. Ends with `Action::Exit`.
     LeaveRequested,
     /// Restart requested: the daemon waits for its running agents, leaves the services running and ends with
@@ -179,6 +192,9 @@ pub enum Action {
     AbortRun { id: RunId },
     /// Run all devices of a fence method in order; answered by `FenceFinished`.
     RunFence { id: FenceId, victim: NodeName, method: FenceMethod },
+    /// Feed the watchdog no longer than this, also in later daemons, and never disarm it: the other members rely on the
+    /// reset. `None`: they no longer do.
+    FeedWatchdog { until: Option<Time> },
     /// Reboot this node immediately, without stopping services: the other nodes rely on them not running here.
     Reboot { services: Vec<ServiceName>, reason: RebootReason },
     /// Save a new configuration beside the current one (fsync); answered by `ConfStored`.
@@ -194,6 +210,13 @@ pub enum Action {
     KeepStarted { service: ServiceName, trees: Vec<Arc<Service>> },
     /// Save the administrators' intents atomically. Nothing waits for it.
     SaveIntents(Intents),
+    /// Save the roster of a database atomically (fsync); answered by `RosterSaved`.
+    SaveRoster { database: String, saved: SavedRoster },
+    /// Bring the copy on this node into a state; answered by `DatabaseObserved`. It replaces the previous job.
+    RunDatabase { id: JobId, job: Box<Job> },
+    /// The database is no longer in cluster.conf. End its job, delete its roster, and leave a plain server with its data:
+    /// running and writable if this node had the last primary, otherwise stopped. Not answered.
+    ReleaseDatabase { database: String, was_primary: bool },
     /// The immediate response to `RequestReceived`.
     Answer { id: RequestId, answer: Answer },
     /// An accepted request has finished. Returned on every member; members without a waiting client ignore it.

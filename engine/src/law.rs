@@ -1,9 +1,10 @@
-//! Rules that no decision may break (architecture.md#the-law): eight short rules over the shared state. Every member
+//! Rules that no decision may break (architecture.md#the-law): nine short rules over the shared state. Every member
 //! checks them at delivery, and all ignore an unlawful decision. The policy may be wrong or from another release;
 //! these rules prevent damage.
 //!
 //! Rules 1 to 5 protect `Start` (and anything that frees a service), rule 3 also the goodbye. Rule 6 decides to which
-//! history a decision may belong. Rule 7 protects the configuration, rule 8 disks and addresses.
+//! history a decision may belong. Rule 7 protects the configuration, rule 8 disks and addresses, rule 9 the
+//! commits of replicated databases.
 
 use shared::conf::model::Conf;
 use shared::feature::Feature;
@@ -11,9 +12,11 @@ use shared::ids::NodeId;
 use shared::status::Command;
 use shared::text::ServiceState;
 
-use crate::message::{Decide, Decision};
+use crate::database::Condition;
+use crate::message::{Decide, Decision, RosterChange};
 use crate::state::record::Record;
 use crate::state::replicated::Replicated;
+use crate::state::replication::Replication;
 use crate::state::rivals;
 use crate::types::AfterStop;
 
@@ -44,7 +47,7 @@ pub fn check(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<
 }
 
 /// The rules: rule N has index N-1.
-pub const RULES: [LawCheck; 8] = [
+pub const RULES: [LawCheck; 9] = [
     one_owner,
     lost_members_first,
     goodbye_holds_nothing,
@@ -53,6 +56,7 @@ pub const RULES: [LawCheck; 8] = [
     one_history,
     one_configuration,
     one_user,
+    no_commit_lost,
 ];
 
 pub(crate) fn unlawful(rule: u8, why: impl Into<String>) -> Result<(), Unlawful> {
@@ -115,8 +119,19 @@ fn one_owner(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<
     }
 }
 
-/// Law 2: nothing starts while a lost node is not fenced; and only lost nodes are fenced.
-fn lost_members_first(state: &Replicated, _: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+/// Law 2: nothing starts while a lost node is not fenced; and only lost nodes are fenced. A watchdog has fenced a node
+/// only if the node reported it armed, and the whole wait is over.
+fn lost_members_first(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+    if let Proposal::Decide(_, Decide { decision: Decision::Reset { victim, waited_ms }, .. }) = proposal {
+        let is_victim = state.lost.get(victim).is_some_and(|lost| lost.victim);
+        return match state.watchdog_wait_ms(conf, *victim).filter(|_| is_victim) {
+            None => unlawful(2, format!("node ID {victim} is not being fenced by an armed watchdog")),
+            // The node may already use the new version, with a longer lease or without its watchdog.
+            Some(_) if state.offer.is_some() => unlawful(2, "a new configuration is being activated"),
+            Some(wait_ms) if *waited_ms < wait_ms => unlawful(2, format!("node ID {victim} may not have reset yet")),
+            Some(_) => Ok(()),
+        };
+    }
     // A migrating service always has a live owner.
     let migrates = matches!(proposal, Proposal::Decide(_, Decide { decision: Decision::Migrate { .. }, .. }));
     if !migrates
@@ -211,6 +226,49 @@ fn one_user(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(
     // Members of the first release would start the service.
     match rivals::precedes(state, conf, service).filter(|_| state.supports(Feature::SharedResources)) {
         Some(rival) => unlawful(8, format!("{} uses the same address or disk", rival.service)),
+        None => Ok(()),
+    }
+}
+
+/// Law 9: a copy that may lack an acknowledged commit is not promoted, unless an operator has accepted the loss. For
+/// that, every acknowledged commit stays on a witness.
+fn no_commit_lost(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
+    let Proposal::Decide(_, Decide { decision, .. }) = proposal else { return Ok(()) };
+    match decision {
+        Decision::Start { service, on, .. } if conf.services_with_database().contains(service) => {
+            let database = state.database(conf, service);
+            match database.and_then(|database| database.obstacle()) {
+                Some(why) => unlawful(9, why.sentence().text()),
+                None if database.is_some_and(|database| database.candidates().contains(on)) => Ok(()),
+                None => unlawful(9, format!("the copy on node ID {on} may lack acknowledged commits")),
+            }
+        }
+        Decision::Roster { .. } if !state.lost.is_empty() => unlawful(9, "a lost node may promote another copy"),
+        Decision::Roster { service, change, .. } => match state.database(conf, service) {
+            Some(database) => keeps_witness(database.replication, change),
+            None => unlawful(9, "the service has no database"),
+        },
+        _ => Ok(()),
+    }
+}
+
+fn keeps_witness(replication: &Replication, change: &RosterChange) -> Result<(), Unlawful> {
+    let roster = replication.in_force().filter(|it| it.version == change.after && replication.vacancy.is_none());
+    let Some(roster) = roster else { return unlawful(9, "the roles of the copies have changed since") };
+    if !change.acknowledgers.is_subset(&change.witnesses) || change.acknowledgers.contains(&roster.primary) {
+        return unlawful(9, "only standbys that are witnesses may confirm commits");
+    }
+    let is_covered = change.witnesses.contains(&roster.primary) || {
+        let needed = if replication.is_settled() { &roster.acknowledgers } else { &roster.witnesses };
+        let stays_guarded = !change.acknowledgers.is_empty() && change.is_synchronous == roster.is_synchronous;
+        stays_guarded && !needed.is_empty() && needed.is_subset(&change.witnesses)
+    };
+    if !is_covered {
+        return unlawful(9, "the remaining witnesses may lack acknowledged commits");
+    }
+    let mut cleared = roster.doubtful.difference(&change.doubtful);
+    match cleared.find(|node| replication.condition(**node) != Some(&Condition::Empty)) {
+        Some(node) => unlawful(9, format!("node ID {node} may have commits that the primary lacks")),
         None => Ok(()),
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! | layer | what it holds |
 //! |---|---|
-//! | `types`, `hash` | small shared types |
+//! | `types`, `hash`, `database` | small shared types; jobs and rosters of databases |
 //! | `state` | the state that all members share, and its queries |
 //! | `event`, `message` | what goes in and out: events and actions, messages between members |
 //! | `fold`, `law` | how a delivered message changes the state; what no decision may break |
@@ -17,6 +17,7 @@
 //! | `report` | status, explanations, predictions |
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
+pub mod database;
 mod engine;
 mod event;
 mod fold;
@@ -34,8 +35,8 @@ pub use event::{
     Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, Operation, RebootReason, Run, RunId,
 };
 pub use message::{
-    Decide, Decision, DecodeError, FenceReport, Hello, MESSAGE_MAX_BYTES, Message, PartRemedy, Report, ReportOutcome,
-    SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
+    DatabaseNews, Decide, Decision, DecodeError, FenceReport, Hello, MESSAGE_MAX_BYTES, Message, PartRemedy, Report,
+    ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use report::why;
@@ -46,7 +47,10 @@ pub use state::losses::{Fenced, Lost};
 pub use state::placement;
 pub use state::record::{Order, Record};
 pub use state::replicated::{Member, Offer, Replicated, RequestRecord};
+pub use state::replication::{CopyReport, Promotion, Purpose, Replication, Vacancy};
 pub use state::services::Services;
+pub use state::watchdogs::Promise;
 pub use types::{
     AfterStop, Branch, Claim, ConfText, Incarnation, Intent, Intents, MethodTried, Proof, Proofs, ViewTag,
+    WatchdogDevice,
 };

@@ -11,9 +11,12 @@ use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, Res
 use shared::status::{Failure, FenceDeviceRun, FencedHow, Reason, Request, ResourceStatus, TargetStatus};
 use shared::text::ServiceState;
 
+use crate::database::{Roster, RosterVersion, SavedRoster};
 use crate::state::copies::CopyState;
 use crate::state::leftovers::Leftover;
 use crate::state::replicated::Replicated;
+use crate::state::replication::CopyReport;
+use crate::state::watchdogs::Promise;
 use crate::types::{AfterStop, Branch, Claim, ConfText, Incarnation, Intents, MethodTried, ViewTag};
 
 /// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores unknown
@@ -69,6 +72,13 @@ pub enum Message {
         #[serde(rename = "readiness")]
         copy: CopyState,
     },
+    /// Confirms the sender's membership for its watchdog, or for its countdown. `promise`: the others may rely on its
+    /// watchdog.
+    Beat { incarnation: Incarnation, number: u64, promise: Option<Promise> },
+    /// The sender has the promise with which this daemon announced its restart.
+    RestartSeen { node: NodeId, incarnation: Incarnation },
+    /// About the replicated database with this name.
+    Database { at: Time, incarnation: Incarnation, database: String, news: Box<DatabaseNews> },
     /// The service network of the sender works again.
     LinkRestored { at: Time },
     /// The node cannot join, because its release lacks a feature that the cluster uses. Released daemons cannot decode
@@ -87,6 +97,39 @@ pub enum Message {
     Restarting { at: Time, incarnation: Incarnation },
     /// The sender runs no services and leaves. Lawful only if the state agrees.
     Goodbye { incarnation: Incarnation },
+}
+
+/// What a member reports about a replicated database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DatabaseNews {
+    /// What it has on its disk. Sent first, whenever it has joined.
+    Disk(Option<SavedRoster>),
+    /// It has saved the roster, or reports why it could not.
+    Saved {
+        roster: Roster,
+        failed: Option<String>,
+    },
+    Copy(CopyReport),
+}
+
+/// The next roster of a running primary.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RosterChange {
+    /// The roster that it replaces.
+    pub after: RosterVersion,
+    pub witnesses: BTreeSet<NodeId>,
+    pub acknowledgers: BTreeSet<NodeId>,
+    pub is_synchronous: bool,
+    pub doubtful: BTreeSet<NodeId>,
+}
+
+impl RosterChange {
+    /// Changes nothing.
+    pub fn none(roster: &Roster) -> Self {
+        let Roster { version, witnesses, acknowledgers, is_synchronous, doubtful, .. } = roster.clone();
+        Self { after: version, witnesses, acknowledgers, is_synchronous, doubtful }
+    }
 }
 
 /// The identity of the sender.
@@ -155,6 +198,8 @@ pub enum Decision {
     Migrate { service: ServiceName, epoch: Epoch, to: NodeId },
     /// `on` starts the overlapping resources, because the service will move there. `None`: the service stays.
     Prepare { service: ServiceName, epoch: Epoch, on: Option<NodeId> },
+    /// The witnesses or the acknowledgers of the service's database change.
+    Roster { service: ServiceName, epoch: Epoch, change: Box<RosterChange> },
     /// An operator's request for the service can no longer be carried out.
     Decline { service: ServiceName, epoch: Epoch },
     /// The service has no owner and gets none: its state becomes `stopped` or `disabled`, or `started` if it consists
@@ -164,6 +209,8 @@ pub enum Decision {
     Fence { victim: NodeId, by: NodeId, method: u32, attempt: u32 },
     /// The node must be fenced, but cluster.conf contains no fence method for it.
     Unfenceable { victim: NodeId },
+    /// The node has been unable to renew its lease for this long, so its watchdog has reset it.
+    Reset { victim: NodeId, waited_ms: u64 },
     /// The node is assumed to be off (`clean_start`, `skip_undefined`).
     Assume { node: NodeId, how: FencedHow },
     /// The new configuration is active from now on.
@@ -271,7 +318,9 @@ impl Decision {
     /// The feature that every member needs for this decision.
     pub(crate) fn feature(&self) -> Option<Feature> {
         match self {
+            Self::Roster { .. } => Some(Feature::Databases),
             Self::Prepare { .. } => Some(Feature::PreparedMove),
+            Self::Reset { .. } => Some(Feature::Watchdog),
             Self::Migrate { .. } | Self::Decline { .. } => Some(Feature::Migration),
             _ => None,
         }
@@ -297,6 +346,8 @@ impl Message {
             Self::FencingByHand { .. } | Self::FencedByHand { .. } => Feature::FenceByHand,
             Self::Copy { copy: CopyState::Stopping | CopyState::Stopped, .. } => Feature::Copies,
             Self::Copy { .. } => Feature::ReadyCopies,
+            Self::Beat { .. } | Self::RestartSeen { .. } => Feature::Watchdog,
+            Self::Database { .. } => Feature::Databases,
             Self::Sees { .. } => Feature::Connectivity,
             Self::Cleared { .. } => Feature::SharedResources,
             Self::SnapshotPiece { .. } => Feature::SnapshotPieces,

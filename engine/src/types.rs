@@ -105,6 +105,16 @@ pub enum AfterStop {
     Removed,
 }
 
+/// A watchdog that the driver has armed.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct WatchdogDevice {
+    pub path: String,
+    /// The name that its driver reports.
+    pub driver: String,
+    /// As the device reports it, which may be longer than configured.
+    pub timeout_ms: u64,
+}
+
 /// A fence method that `fence_node` used.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MethodTried {

@@ -5,10 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use management::checks::Check;
+use management::databases::words;
 use management::health::{Health, Kind, Severity, is_down};
 use management::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
 use shared::conf::model::Conf;
-use shared::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, NodeStatus, ServiceStatus};
+use shared::status::{
+    ClientCheckState, ClientCheckStatus, ClusterStatus, CopyStatus, DatabaseStatus, NodeStatus, Protection,
+    ServiceStatus,
+};
 
 use crate::app::checks::Checks;
 use crate::app::fence_tests::{MethodStanding, Standing};
@@ -65,6 +69,17 @@ impl Observed<'_> {
         let configured = self.conf.iter().flat_map(|conf| &conf.services).map(|service| (service.name.as_str(), None));
         let reported = self.live().into_iter().flat_map(|status| &status.services);
         configured.chain(reported.map(|service| (service.name.as_str(), Some(service)))).collect()
+    }
+
+    /// The configured databases: the name of the service, the nodes with a copy, and the status if it is known.
+    fn databases(&self) -> Vec<(&str, Vec<&str>, Option<&DatabaseStatus>)> {
+        let Some(conf) = self.conf else { return Vec::new() };
+        let services = conf.services.iter().filter(|service| service.database.is_some());
+        let described = services.map(|service| {
+            let status = self.live().and_then(|status| status.service(&service.name)?.database.as_deref());
+            (service.name.as_str(), conf.copy_nodes(service).map(|node| node.name.as_str()).collect(), status)
+        });
+        described.collect()
     }
 
     /// The latest outage of a service among the recent incidents.
@@ -125,6 +140,7 @@ pub fn render(clusters: &[Observed<'_>], now: i64) -> String {
     node_families(&mut text, now);
     service_families(&mut text, now);
     client_check_families(&mut text, now);
+    database_families(&mut text);
     text.out.finish()
 }
 
@@ -207,6 +223,49 @@ fn client_check_families(text: &mut Text<'_>, now: i64) {
     family("ha_client_check_age_seconds", "Time since the last reported request of a client check.", &|check| {
         Some(seconds((now - crate::clock::ms(check.probe()?.at)).max(0)))
     });
+}
+
+fn database_families(text: &mut Text<'_>) {
+    type Copies<'a> = Vec<(&'a str, &'a str, &'a str, Option<&'a CopyStatus>)>;
+    const PROTECTIONS: [(&str, Option<Protection>); 6] = [
+        ("two-nodes", Some(Protection::TwoNodes)),
+        ("alone", Some(Protection::Alone)),
+        ("commits-wait", Some(Protection::CommitsWait)),
+        ("asynchronous", Some(Protection::Asynchronous)),
+        ("no-primary", Some(Protection::NoPrimary)),
+        (UNKNOWN, None),
+    ];
+    let mut copies: Copies<'_> = Vec::new();
+    text.out.family("ha_database_protection", "1 for where the acknowledged commits of a database are.");
+    for cluster in text.clusters {
+        for (service, nodes, status) in cluster.databases() {
+            for (state, of) in PROTECTIONS {
+                let labels = [("cluster", cluster.name), ("service", service), ("state", state)];
+                text.out.sample(&labels, flag(Some(status.map(|status| status.protection) == of)));
+            }
+            for node in nodes {
+                let copy = status.and_then(|status| status.copies.iter().find(|copy| copy.node.as_str() == node));
+                copies.push((cluster.name, service, node, copy));
+            }
+        }
+    }
+    text.out.family("ha_database_copy_role", "1 for the current role of the copy of a database on a node.");
+    for &(cluster, service, node, copy) in &copies {
+        for (of, role) in words::ROLES.map(|(role, key)| (Some(role), key)).into_iter().chain([(None, UNKNOWN)]) {
+            let labels = [("cluster", cluster), ("service", service), ("node", node), ("role", role)];
+            text.out.sample(&labels, flag(Some(copy.map(|copy| copy.role) == of)));
+        }
+    }
+    let mut family = |name: &'static str, help: &str, value: fn(&CopyStatus) -> Option<f64>| {
+        text.out.family(name, help);
+        for &(cluster, service, node, copy) in &copies {
+            let labels = [("cluster", cluster), ("service", service), ("node", node)];
+            text.out.sample(&labels, copy.and_then(value).unwrap_or(f64::NAN));
+        }
+    };
+    family("ha_database_lag_bytes", "Log that a standby has not replayed yet.", |copy| Some(copy.lag_bytes? as f64));
+    family("ha_database_lag_seconds", "Delay of a standby.", |copy| Some(copy.lag_us? as f64 / 1e6));
+    family("ha_database_size_bytes", "Size of a copy.", |copy| Some(copy.figures.size_bytes? as f64));
 }
 
 fn node_families(text: &mut Text<'_>, now: i64) {

@@ -27,7 +27,15 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
         form: Some(vec![("verb", verb), ("from", "overview"), ("preview", "on")]),
         ..page(Role::Operator, format!("/services/{}/request", part(service.as_str())))
     };
+    let of_copy = |role, service: &shared::ids::ServiceName, node: &shared::ids::NodeName, verb: &str| {
+        page(role, format!("/services/{}/{verb}?node={}", part(service.as_str()), crate::url::encode(node.as_str())))
+    };
     match remedy {
+        Remedy::AcceptLoss { service } => {
+            page(Role::Administrator, format!("/services/{}/accept-loss", part(service.as_str())))
+        }
+        Remedy::RebuildCopy { service, node } => of_copy(Role::Operator, service, node, "rebuild-copy"),
+        Remedy::DiscardData { service, node } => of_copy(Role::Administrator, service, node, "discard-data"),
         Remedy::EditFenceDevice { device } => page(Role::Administrator, format!("/fence-devices/{}", part(device))),
         Remedy::AddFenceMethod { node } => of_node(Role::Administrator, node, ""),
         Remedy::TestFencing { node } => of_node(Role::Operator, node, "/fence-test"),

@@ -75,3 +75,27 @@ tests:
             exp_annotations:
               summary: Prometheus cannot read the metrics of ricci on node1
               description: 'Start it with: systemctl start ricci'
+  # The only standby of db falls behind, and the primary continues alone. Later its commits wait.
+  - interval: 1m
+    input_series:
+      - {series: 'ha_database_protection{cluster="alpha",service="service:db",state="commits-wait"}', values: '0x7 1x3'}
+      - {series: 'ha_database_protection{cluster="alpha",service="service:db",state="alone"}', values: '0 1x6 0x3'}
+      - {series: 'ha_database_lag_seconds{cluster="alpha",service="service:db",node="node2"}', values: '0 90x6 NaN'}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: ClusterDatabaseAlone, exp_alerts: []}
+      - eval_time: 7m
+        alertname: ClusterDatabaseAlone
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: alpha, service: 'service:db', state: alone}
+            exp_annotations: {summary: 'New commits of service:db in cluster alpha are on one node only'}
+      - eval_time: 7m
+        alertname: ClusterDatabaseCopyLags
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: alpha, service: 'service:db', node: node2}
+            exp_annotations: {summary: 'The copy of service:db on node2 is 1m 30s behind'}
+      - {eval_time: 8m, alertname: ClusterDatabaseCommitsWait, exp_alerts: []}
+      - eval_time: 9m
+        alertname: ClusterDatabaseCommitsWait
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: alpha, service: 'service:db', state: commits-wait}
+            exp_annotations: {summary: 'service:db in cluster alpha cannot commit: no standby confirms'}

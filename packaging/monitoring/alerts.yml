@@ -38,6 +38,24 @@ groups:
         annotations:
           summary: "{{ $labels.service }} in cluster {{ $labels.cluster }} fails the client check {{ $labels.check }}"
           description: "The overview of the cluster in luci shows the reason and what to do."
+      - alert: ClusterDatabaseCommitsWait
+        expr: ha_database_protection{state="commits-wait"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} in cluster {{ $labels.cluster }} cannot commit: no standby confirms"
+      - alert: ClusterDatabaseAlone
+        expr: ha_database_protection{state="alone"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "New commits of {{ $labels.service }} in cluster {{ $labels.cluster }} are on one node only"
+      - alert: ClusterDatabaseCopyLags
+        expr: ha_database_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of {{ $labels.service }} on {{ $labels.node }} is {{ $value | humanizeDuration }} behind"
       # Most failovers are shorter than the interval between two scrapes.
       - alert: ClusterServiceWasDown
         expr: (ha_service_last_outage_seconds > 0) and (time() - ha_service_last_outage_timestamp_seconds < 900)

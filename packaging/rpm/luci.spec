@@ -42,6 +42,7 @@ Requires:       fence-agents-common
 Requires:       iproute
 Requires:       procps-ng
 Requires:       psmisc
+Recommends:     corosync-qdevice
 Recommends:     kmod
 Recommends:     nftables
 Recommends:     fence-virt
@@ -61,6 +62,16 @@ Conflicts:      heartbeat
 Replaces the package heartbeat on nodes whose cluster was imported from
 Heartbeat. It contains hb_standby, hb_takeover and cl_status, the service name
 heartbeat, and the log /var/log/ha-log.
+
+%package -n cluster-witness
+Summary:        Witness (quorum device) for high-availability clusters
+Requires:       corosync-qnetd
+Requires:       systemd
+
+%description -n cluster-witness
+Sets up corosync-qnetd, and issues the certificates with which luci and ccs
+make this machine the quorum device of a cluster. Install it on the machine of
+the console, or on any other machine outside the cluster.
 
 %prep
 %setup -q
@@ -128,6 +139,11 @@ ln -s rgmanager.service %{buildroot}/usr/lib/systemd/system/heartbeat.service
 mkdir -p %{buildroot}%{_bindir} %{buildroot}%{_datadir}/heartbeat
 ln -s ../sbin/cl_status %{buildroot}%{_bindir}/cl_status
 ln -s ../../sbin/hb_standby ../../sbin/hb_takeover %{buildroot}%{_datadir}/heartbeat/
+put 755 packaging/witness/cluster-witness %{_sbindir}/cluster-witness
+put 644 packaging/witness/cluster-witness.conf /usr/lib/systemd/system/corosync-qnetd.service.d/cluster-witness.conf
+put 644 packaging/witness/cluster-witness.8 %{_mandir}/man8/cluster-witness.8
+gzip -9n %{buildroot}%{_mandir}/man8/cluster-witness.8
+put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/cluster-witness.xml
 
 %files -f %{_topdir}/luci.files
 %license LICENSE
@@ -155,6 +171,15 @@ ln -s ../../sbin/hb_standby ../../sbin/hb_takeover %{buildroot}%{_datadir}/heart
 /usr/lib/systemd/system/ha-log.service
 /usr/lib/systemd/system/heartbeat.service
 %config(noreplace) %{_sysconfdir}/logrotate.d/heartbeat
+
+%files -n cluster-witness
+%license LICENSE
+%{_sbindir}/cluster-witness
+%{_mandir}/man8/cluster-witness.8.gz
+/usr/lib/systemd/system/cluster-witness.socket
+/usr/lib/systemd/system/cluster-witness@.service
+/usr/lib/systemd/system/corosync-qnetd.service.d
+/usr/lib/firewalld/services/cluster-witness.xml
 
 %pre
 getent passwd luci >/dev/null ||
@@ -190,6 +215,15 @@ if [ $1 -eq 1 ]; then
     systemctl --quiet enable ha-log.service || :
 fi
 
+%post -n cluster-witness
+# Not by a preset: the quorum device is what the package is installed for. An upgrade restarts nothing.
+if [ $1 -eq 1 ]; then
+    %{_sbindir}/cluster-witness setup || :
+fi
+if [ -x /usr/bin/firewall-cmd ]; then
+    firewall-cmd --reload --quiet || :
+fi
+
 %preun
 if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper remove-system-units luci.service || :
@@ -205,6 +239,12 @@ fi
 %preun -n heartbeat-compat
 if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper remove-system-units ha-log.service || :
+fi
+
+%preun -n cluster-witness
+# corosync-qnetd keeps running: clusters may still use it.
+if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
+    /usr/lib/systemd/systemd-update-helper remove-system-units cluster-witness.socket || :
 fi
 
 %postun

@@ -45,6 +45,10 @@ pub enum Feature {
     UpgradeRequired,
     /// `<clientcheck>`.
     ClientChecks,
+    /// `<database>`.
+    Databases,
+    /// The watchdog as a fence method.
+    Watchdog,
 }
 
 impl Feature {
@@ -61,10 +65,12 @@ impl Feature {
             | Self::FenceByHand => 7,
             Self::Copies
             | Self::ClientChecks
+            | Self::Databases
             | Self::AllRulesAtDelivery
             | Self::StartRetry
             | Self::RemovedOutcome
             | Self::Renaming
+            | Self::Watchdog
             | Self::UpgradeRequired => 8,
         }
     }
@@ -86,12 +92,20 @@ pub struct Requirement {
 pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     let copies = Requirement { attribute: "copies", feature: Feature::Copies };
     let checks = Requirement { attribute: client_check::ELEMENT, feature: Feature::ClientChecks };
+    let database = Requirement { attribute: crate::conf::database::ELEMENT, feature: Feature::Databases };
     let renamed = Requirement { attribute: "instance", feature: Feature::Renaming };
     if conf.services.iter().any(|service| service.instance.is_some()) && !renamed.feature.is_in(protocol) {
         return Some(renamed);
     }
+    if !Feature::Watchdog.is_in(protocol) && crate::conf::watchdog::is_used(conf) {
+        return Some(Requirement { attribute: crate::conf::watchdog::AGENT, feature: Feature::Watchdog });
+    }
     let mut used = conf.services.iter().flat_map(|service| {
-        let own = [service.copies.then_some(copies), (!service.checks.is_empty()).then_some(checks)];
+        let own = [
+            service.copies.then_some(copies),
+            (!service.checks.is_empty()).then_some(checks),
+            service.database.is_some().then_some(database),
+        ];
         own.into_iter().flatten().chain(rules::requirements(service))
     });
     used.find(|used| !used.feature.is_in(protocol))

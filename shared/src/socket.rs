@@ -67,6 +67,8 @@ pub enum FenceOperation {
     Fence,
     Unfence,
     Status,
+    /// Like `Fence`, with the watchdog only.
+    Watchdog,
 }
 
 /// A response.

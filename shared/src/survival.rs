@@ -4,6 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::forecast::Forecast;
 use crate::ids::{DomainName, NodeName, ServiceName};
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -31,6 +32,9 @@ pub struct Survival {
     pub survived: Vec<Fault>,
     /// In the order in which the failures were tried: nodes first, pairs last.
     pub weak_points: Vec<WeakPoint>,
+    /// For each member, the time until its services can start elsewhere after each kind of failure.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forecasts: Vec<Forecast>,
 }
 
 /// A failure that the engine tries.
@@ -39,6 +43,14 @@ pub struct Survival {
 pub enum Fault {
     Node {
         node: NodeName,
+    },
+    /// The node loses power together with its management boards.
+    PlugPulled {
+        node: NodeName,
+    },
+    /// One disk of a fence device with `fence_sbd` fails.
+    SbdDisk {
+        device: String,
     },
     /// A fence device stops responding. If the power of a node depends on it alone, that node fails with it.
     FenceDevice {
@@ -82,6 +94,8 @@ pub enum Weakness {
     FencingFails {
         node: NodeName,
     },
+    /// sbd resets every node that has lost its only disk.
+    OnlySbdDisk,
     /// `require_witness`: the node must reboot, or an operator must confirm that it is off.
     RebootRequired {
         node: NodeName,
@@ -130,6 +144,8 @@ impl Fault {
     pub fn sentence(&self) -> Sentence {
         match self {
             Self::Node { node } => sentence!("{node} fails", node),
+            Self::PlugPulled { node } => sentence!("the plug of {node} is pulled", node),
+            Self::SbdDisk { device } => sentence!("a disk of fence device {device} fails", device),
             Self::FenceDevice { device, with: None } => sentence!("fence device {device} fails", device),
             Self::FenceDevice { device, with: Some(node) } => {
                 sentence!("{node} fails together with its fence device {device}", node, device)
@@ -157,6 +173,7 @@ impl WeakPoint {
             Weakness::NoQuorum { .. } => sentence!("The remaining nodes have no quorum."),
             Weakness::NoFenceMethod { node } => sentence!("{node} has no fence method.", node),
             Weakness::FencingFails { node } => sentence!("No remaining fence method can fence {node}.", node),
+            Weakness::OnlySbdDisk => sentence!("Nodes reset when they lose their only SBD disk."),
             Weakness::RebootRequired { node } => {
                 sentence!("Recovery waits until {node} has rebooted or is confirmed off.", node)
             }
@@ -180,6 +197,10 @@ impl WeakPoint {
             }
             (Weakness::NoQuorum { .. }, _) => sentence!("Add a node or a working quorum device."),
             (Weakness::NoFenceMethod { node }, _) => sentence!("Add a fence method for {node}.", node),
+            (Weakness::OnlySbdDisk, _) => sentence!("Set up SBD with three disks on separate storage systems."),
+            (Weakness::FencingFails { node }, Fault::PlugPulled { .. }) => {
+                sentence!("Add the watchdog, SBD or a power switch as a further fence method of {node}.", node)
+            }
             (Weakness::FencingFails { node }, _) => {
                 sentence!("Add a second fence method for {node} that uses another device.", node)
             }

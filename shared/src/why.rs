@@ -11,7 +11,7 @@ use crate::ids::{NodeName, ServiceName};
 use crate::placement::{Judgement, Level};
 use crate::sentence;
 use crate::sentence::Sentence;
-use crate::status::{Fact, Failure, Reason, Refusal, RequestStatus};
+use crate::status::{DatabaseReason, Fact, Failure, Reason, Refusal, RequestStatus};
 use crate::text::ServiceState;
 
 /// The explanation of one service.
@@ -176,6 +176,14 @@ pub enum Test {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         rival: Option<Rival>,
     },
+    /// No copy of the service's database can be promoted yet.
+    Database {
+        why: DatabaseReason,
+    },
+    /// Node check: whether its copy of the database has every acknowledged commit.
+    DatabaseCopy {
+        is_current: bool,
+    },
     /// Node check: the service just failed to start there.
     Tried,
     /// Node check: skipped because the service just moved away from the node or failed on it.
@@ -219,6 +227,8 @@ impl Test {
             Self::Parked | Self::NextAttempt { .. } | Self::Claimed { .. } | Self::StopFailed { .. } | Self::Tried => {
                 Outcome::Blocks
             }
+            Self::Database { .. } => Outcome::Blocks,
+            Self::DatabaseCopy { is_current } => passes(*is_current),
             Self::Dependency { started, .. } => passes(*started),
             Self::Member { member, leaving, standby, .. } => passes(*member && !leaving && !standby),
             Self::Domain { judgement } => passes(judgement.level > Level::Illegal),
@@ -255,6 +265,7 @@ impl Test {
             Self::Tried => "no failed start",
             Self::Avoided => "just moved away",
             Self::Wanted => "requested node",
+            Self::Database { .. } | Self::DatabaseCopy { .. } => "database",
             Self::Load { .. } => "load",
             Self::Targets { .. } => "connectivity",
             Self::TargetMoves { .. } => "moves for targets",
@@ -360,6 +371,9 @@ impl Test {
             Self::Tried => sentence!("the service just failed to start there"),
             Self::Avoided => sentence!("the service just moved away from this node, which is now the last choice"),
             Self::Wanted => sentence!("this node was requested"),
+            Self::Database { why } => why.sentence(),
+            Self::DatabaseCopy { is_current: true } => sentence!("has an up-to-date copy of the database"),
+            Self::DatabaseCopy { is_current: false } => sentence!("has no up-to-date copy of the database"),
             Self::Load { services: 1 } => sentence!("runs 1 other service"),
             Self::Load { services } => sentence!("runs {services} other services", services),
             Self::Targets { known: false, .. } => sentence!("has not checked all connectivity targets yet"),

@@ -1,6 +1,6 @@
-//! Debian packages: `ricci` for cluster nodes, `luci` for the console, `heartbeat-compat` for the habits of Heartbeat.
-//! All are made from one build. The control files and maintainer scripts are in `packaging/debian`; the list of
-//! installed files is here.
+//! Debian packages: `ricci` for cluster nodes, `luci` for the console, `heartbeat-compat` for the habits of Heartbeat,
+//! `cluster-witness` for a quorum device. All are made from one build. The control files and maintainer scripts are in
+//! `packaging/debian`; the list of installed files is here.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -46,7 +46,7 @@ impl Package {
     }
 }
 
-pub(crate) const PACKAGES: [Package; 3] = [
+pub(crate) const PACKAGES: [Package; 4] = [
     Package {
         name: "ricci",
         programs: &[
@@ -111,6 +111,18 @@ pub(crate) const PACKAGES: [Package; 3] = [
             ("usr/share/heartbeat/hb_takeover", "../../sbin/hb_takeover"),
             ("usr/lib/systemd/system/heartbeat.service", "rgmanager.service"),
         ],
+    },
+    Package {
+        name: "cluster-witness",
+        programs: &[],
+        programs_go_to: "usr/sbin",
+        units: &["cluster-witness.socket", "cluster-witness@.service"],
+        others: &[
+            ("packaging/witness/cluster-witness", "usr/sbin"),
+            ("packaging/witness/cluster-witness.8", "usr/share/man/man8"),
+            ("packaging/witness/cluster-witness.conf", "usr/lib/systemd/system/corosync-qnetd.service.d"),
+        ],
+        links: &[],
     },
 ];
 
@@ -262,6 +274,9 @@ fn install_files(package: &Package, tree: &Path, programs: &Path) -> Result<()> 
             let name = file.file_name().unwrap_or_default().to_string_lossy();
             let is_program = fs::metadata(&file)?.permissions().mode() & 0o100 != 0;
             put(&file, tree, &format!("{folder}/{name}"), if is_program { 0o755 } else { 0o644 })?;
+            if folder.ends_with("man8") {
+                run::program("gzip", &["-9n", &tree.join(format!("{folder}/{name}")).to_string_lossy()])?;
+            }
         }
     }
     for (path, target) in package.links {

@@ -55,11 +55,13 @@ const TOOLS: &[&str] = &[
     "python3",
     "fence-virt",
     "apache2",
+    "mariadb-backup",
     "mariadb-server",
     "nginx-light",
     "postgresql",
     "redis-server",
     "samba",
+    "sbd",
     "smbclient",
     "xfsprogs",
 ];
@@ -68,7 +70,7 @@ const TOOLS: &[&str] = &[
 const DISABLED: &str = "apache2 apache-htcacheclean keepalived mariadb nginx postgresql redis-server fence_virtd \
     ldirectord iscsid.socket open-iscsi lvm2-monitor lvm2-lvmpolld.socket dm-event.socket blk-availability \
     nfs-server nfs-blkmap nfs-client.target rpcbind rpcbind.socket smbd nmbd samba-ad-dc \
-    corosync-qdevice corosync-qnetd \
+    corosync-qdevice corosync-qnetd sbd \
     apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap fstrim.timer man-db.timer";
 
 /// Ends the installation of Debian; the argument is its folder. What our packages need is installed as they word it,
@@ -96,9 +98,12 @@ printf '#!/bin/sh\nexit 101\n' >"$new/root/usr/sbin/policy-rc.d"
 chmod 755 "$new/root/usr/sbin/policy-rc.d"
 chroot "$new/root" sh -c 'apt-get install -q -y -o Dpkg::Options::=--force-unsafe-io /mnt/*.deb'
 rm "$new/root/usr/sbin/policy-rc.d"
-# The lab enables it on the machine that is to run it.
-chroot "$new/root" systemctl disable --quiet luci
+# The lab and the tests enable them on the machine that is to run them.
+chroot "$new/root" systemctl disable --quiet luci corosync-qnetd
+# Installing sbd enables it, and dlm then requires it.
+chroot "$new/root" systemctl disable --quiet sbd_remote
 [ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
+[ ! -e "$new/root/usr/bin/patroni" ] || chroot "$new/root" systemctl disable --quiet patroni etcd
 "#;
 
 /// Makes the image of this release, as far as it has changed, and lets new labs use it.
@@ -109,10 +114,14 @@ pub(crate) fn build(suite: Suite, profile: deb::Profile) -> Result<()> {
 }
 
 /// For benchmarks. Tests run without Pacemaker, because resource agents use its tools if they are installed.
-pub(crate) fn build_with_pacemaker(suite: Suite) -> Result<()> {
+pub(crate) fn build_with_rivals(suite: Suite, profile: deb::Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    install(suite, &deb::build(deb::Profile::Dist)?, &["pacemaker", "pacemaker-cli-utils", "pcs"])
+    install(
+        suite,
+        &deb::build(profile)?,
+        &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"],
+    )
 }
 
 /// Builds the image from existing archives, with `extra` packages of Debian.
@@ -202,7 +211,10 @@ fn needed_by(archives: &[PathBuf], fields: &[&str]) -> Result<Vec<String>> {
         let list = run::output("dpkg-deb", &["-f", &archive.to_string_lossy(), field])?;
         needed.extend(list.trim().split(',').map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()));
     }
-    needed.retain(|one| !["ricci", "luci"].contains(&one.split(' ').next().unwrap_or_default()));
+    // The last two are among the tools.
+    needed.retain(|one| {
+        !["ricci", "luci", "corosync-qdevice", "corosync-qnetd"].contains(&one.split(' ').next().unwrap_or_default())
+    });
     Ok(needed.into_iter().collect())
 }
 

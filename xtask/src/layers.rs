@@ -22,7 +22,7 @@ struct Layered {
 const ENGINE: Layered = Layered {
     name: "engine",
     layers: &[
-        &["types", "hash"],
+        &["types", "hash", "database"],
         &["state"],
         &["event", "message"],
         &["fold", "law"],

@@ -100,8 +100,11 @@ enum Task {
         #[arg(long)]
         rpm: bool,
     },
-    /// Run a benchmark: `failover`, `relocate`, `detect`, `commands`, `console`, `engine`.
+    /// Run a benchmark: `failover`, `relocate`, `detect`, `database`, `commands`, `console`, `engine`.
     Bench {
+        /// Use debug builds on the hosts: ready sooner, but the times are longer.
+        #[arg(long)]
+        debug: bool,
         what: String,
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
@@ -130,7 +133,7 @@ fn main() -> Result<()> {
         Task::Browser { arguments } => browser(debian, &arguments),
         Task::Package { rpm: true, .. } => rpm::everything(),
         Task::Package { debug, .. } => deb::everything(if debug { Profile::Dev } else { Profile::Dist }),
-        Task::Bench { what, arguments } => bench(debian, &what, &arguments),
+        Task::Bench { debug, what, arguments } => bench(debian, debug, &what, &arguments),
     }
 }
 
@@ -189,20 +192,24 @@ fn kernel_tests(debian: Suite, arguments: &[String]) -> Result<()> {
 }
 
 /// Uses optimised builds, so that the results reflect what is shipped.
-fn bench(debian: Suite, what: &str, arguments: &[String]) -> Result<()> {
+fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result<()> {
     match what {
         "console" => return bench_console(arguments),
         "engine" => return bench_engine(arguments),
         _ => {}
     }
-    image::build_with_pacemaker(debian)?;
+    image::build_with_rivals(debian, if debug { Profile::Dev } else { Profile::Dist })?;
+    let mut words = vec![what];
+    words.extend(arguments.iter().map(String::as_str));
+    if debug {
+        run::cargo(&["build", "--package", "lab", "--bins"])?;
+        return run::become_built("bench", &words);
+    }
     run::cargo(&["build", "--release", "--package", "lab", "--bins"])?;
     if what == "commands" {
         // This benchmark also runs clustat outside of the hosts.
         run::cargo(&["build", "--release", "--package", "ricci", "--bins"])?;
     }
-    let mut words = vec![what];
-    words.extend(arguments.iter().map(String::as_str));
     run::released("bench", &words)
 }
 

@@ -180,6 +180,11 @@ mod tests {
         for file in ["/usr/sbin/hb_standby", "/usr/bin/cl_status", "/usr/lib/systemd/system/heartbeat.service"] {
             assert!(files.contains(file), "{file}");
         }
+        let witness = 3;
+        for file in ["/usr/sbin/cluster-witness", "/usr/lib/systemd/system/cluster-witness.socket"] {
+            assert!(ask(witness, "--list").contains(file), "{file}");
+        }
+        assert!(ask(witness, "--requires").contains("corosync-qnetd"));
         let requires = ask(node, "--requires");
         for package in
             ["corosync >= 3.1", "resource-agents", "fence-agents-common", "iproute", "procps-ng", "shadow-utils"]

@@ -39,7 +39,9 @@ impl Engine {
             service_link_works: self.serves_clients(),
             reachability: &self.connectivity.members,
         };
-        Some(make_plan(&joined.state, &joined.conf, &local, &mut self.agenda))
+        let mut plan = make_plan(&joined.state, &joined.conf, &local, &mut self.agenda);
+        plan.decisions.extend(self.resets());
+        Some(plan)
     }
 
     pub(crate) fn decide(&mut self, now: Time, out: &mut Out) {
@@ -112,6 +114,7 @@ fn outdated(state: &Replicated, conf: &Conf, decide: &Decide) -> Option<String> 
         | Decision::Migrate { service, epoch, .. }
         | Decision::Prepare { service, epoch, .. }
         | Decision::Decline { service, epoch, .. }
+        | Decision::Roster { service, epoch, .. }
         | Decision::Settle { service, epoch, .. } => match state.services.get(service) {
             None => Some(format!("{service} does not exist")),
             Some(record) if record.epoch != *epoch => Some(format!("{service} has changed since")),
@@ -129,7 +132,9 @@ fn outdated(state: &Replicated, conf: &Conf, decide: &Decide) -> Option<String> 
             }
             _ => Some(format!("node ID {victim} no longer needs to be fenced")),
         },
-        Decision::Unfenceable { victim: node } | Decision::Assume { node, .. } => {
+        Decision::Unfenceable { victim: node }
+        | Decision::Reset { victim: node, .. }
+        | Decision::Assume { node, .. } => {
             (!state.lost.contains_key(node)).then(|| format!("node ID {node} is no longer lost"))
         }
         Decision::Switch { .. } => None,

@@ -40,18 +40,24 @@ impl Engine {
             let mine = lost.running.filter(|(by, _)| *by == me);
             let due = mine.filter(|_| quorum == QuorumHere::Yes && !self.fences.contains_key(&id));
             let Some((_, method)) = due else { continue };
-            if let Some((victim, method)) = method_of(&joined.conf, victim, method) {
+            let configured = method_of(&joined.conf, victim, method);
+            let watchdog = configured.filter(|(_, method)| method.is_watchdog());
+            if watchdog.is_some() && joined.state.watchdog_wait_ms(&joined.conf, victim).is_some() {
+                // The attempt lasts until the countdown is over.
+                continue;
+            }
+            if let Some((victim, method)) = configured.filter(|_| watchdog.is_none()) {
                 self.fences.insert(id, true);
                 out.actions.push(Action::RunFence { id, victim: victim.clone(), method: method.clone() });
             } else {
-                // A configuration without the method became active while the votes were being counted.
+                // The watchdog is not armed, or a configuration without the method became active meanwhile.
                 self.fences.insert(id, false);
                 out.multicast(Message::FenceReport(Box::new(FenceReport {
                     at: now,
                     victim,
                     attempt: id.attempt,
                     succeeded: false,
-                    devices: Vec::new(),
+                    devices: watchdog.map(|(name, method)| unarmed(name, method)).unwrap_or_default(),
                     witnessed_gone: false,
                 })));
             }
@@ -80,6 +86,18 @@ impl Engine {
             })));
         }
     }
+}
+
+/// The result of an attempt with a watchdog that the members cannot rely on.
+fn unarmed(victim: &NodeName, method: &FenceMethod) -> Vec<FenceDeviceRun> {
+    let runs = method.devices.iter().map(|one| FenceDeviceRun {
+        device: one.device.clone(),
+        agent: one.agent.clone(),
+        code: Some(1),
+        output: format!("{victim} has not reported an armed watchdog"),
+        duration_ms: 0,
+    });
+    runs.collect()
 }
 
 /// The fence method of a node by its position in cluster.conf, with the node's name.

@@ -316,6 +316,7 @@ impl Engine {
             *announced = false;
         }
         self.runner.stop_all(&mut out.actions);
+        self.databases.stop_all();
         if let Some(joined) = &joined {
             self.runner.stop_guests(&joined.conf, &mut out.actions);
         }

@@ -19,6 +19,9 @@ impl Engine {
             if let Some(member) = state.members.get_mut(&from).filter(|member| member.incarnation == incarnation) {
                 member.goodbye = lawful;
                 announced = member.leaving;
+                if lawful {
+                    state.fold_promise(from, None);
+                }
             }
         });
         if from == self.me {
@@ -31,6 +34,7 @@ impl Engine {
     }
 
     pub(crate) fn go(&mut self, out: &mut Out) {
+        self.end_lease(out);
         out.actions.push(Action::LeaveGroup);
         out.actions.push(Action::Exit { reason: ExitReason::Left });
         self.stage = Stage::Ended;
@@ -60,7 +64,7 @@ impl Engine {
                 false
             }
         };
-        if !holds && self.runner.is_idle() {
+        if !holds && self.runner.is_idle() && self.databases.is_idle() {
             self.departure = Departure::Goodbye;
             out.multicast(Message::Goodbye { incarnation });
         }
@@ -84,7 +88,7 @@ impl Engine {
             return;
         }
         let fencing = self.fences.values().any(|running| *running);
-        if !self.runner.is_steady() || fencing || !self.unanswered.is_empty() {
+        if !self.runner.is_steady() || fencing || !self.unanswered.is_empty() || !self.lease_allows_restart() {
             return;
         }
         if self.stage == Stage::InGroup {

@@ -7,9 +7,13 @@ mod by_hand;
 mod changes;
 mod conditions;
 mod connectivity;
+mod countdown;
+mod databases;
 mod decisions;
 mod fencing;
+mod hurry;
 mod joining;
+mod lease;
 mod leaving;
 pub(crate) mod progress;
 mod quorum;
@@ -30,6 +34,8 @@ use shared::sentence::Sentence;
 use shared::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 
 use crate::engine::conditions::Conditions;
+use crate::engine::countdown::Countdown;
+use crate::engine::lease::Lease;
 use crate::engine::progress::{Departure, Joining, Stage};
 use crate::engine::ring::{QuorumRecord, QuorumReport, Ring};
 use crate::event::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, RebootReason};
@@ -41,6 +47,7 @@ use crate::policy::agenda::Agenda;
 use crate::policy::plan::{LossSeen, PendingDecisions};
 use crate::runner::Runner;
 use crate::runner::assignment::{Grants, LocalReport, QuorumHere};
+use crate::runner::databases::Databases;
 use crate::runner::local::not_running;
 use crate::state::by_hand::ByHand;
 use crate::state::connectivity::Connectivity;
@@ -90,9 +97,11 @@ pub struct Engine {
     joining: Joining,
     view_at: Time,
     pub(crate) runner: Runner,
+    databases: Databases,
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
     /// When a node was last found off, unless it has joined since.
     pub(crate) found_off: BTreeMap<NodeId, Time>,
+    hurry: Option<hurry::Hurry>,
     /// As of the last event; `None`: not joined, or every service must be examined.
     conditions: Option<Conditions>,
     agenda: Agenda,
@@ -102,6 +111,8 @@ pub struct Engine {
     /// Fencing attempts of this node, and whether they are still running. Kept until the state contains their result.
     fences: BTreeMap<FenceId, bool>,
     by_hand: BTreeMap<NodeId, ByHand>,
+    lease: Lease,
+    countdown: Countdown,
     offers: BTreeMap<OfferId, ConfText>,
     storing: Option<ConfText>,
     /// The protocol of this member. Lower than `PROTOCOL` only in tests.
@@ -152,14 +163,18 @@ impl Engine {
             joining: Joining::default(),
             view_at: Time(0),
             runner: Runner::default(),
+            databases: Databases::default(),
             losses: BTreeMap::new(),
             found_off: BTreeMap::new(),
+            hurry: None,
             conditions: None,
             agenda: Agenda::everything(),
             pending_decisions: PendingDecisions::default(),
             plan_at: None,
             fences: BTreeMap::new(),
             by_hand: BTreeMap::new(),
+            lease: Lease::default(),
+            countdown: Countdown::default(),
             offers: BTreeMap::new(),
             storing: None,
             protocol: PROTOCOL,
@@ -211,6 +226,8 @@ impl Engine {
             silent,
             reboot,
             self.by_hand_latest(),
+            self.databases.next_timeout(),
+            self.lease.next_round,
         ]
         .into_iter()
         .flatten()
@@ -274,6 +291,8 @@ impl Engine {
             Event::FoundOff { node } => {
                 self.found_off.insert(node, now);
             }
+            Event::Hurried { node } => self.handle_hurried(now, node),
+            Event::WatchdogChanged { device, inherited } => self.handle_watchdog_changed(device, inherited),
             Event::FencingByHand { victim } => self.handle_fencing_by_hand(victim, out),
             Event::FencedByHand { victim, tried } => self.handle_fenced_by_hand(now, victim, tried),
             Event::RequestReceived { request } => self.handle_request(now, request, out),
@@ -300,6 +319,11 @@ impl Engine {
             Event::TargetsSeen { targets, silent } => self.connectivity.take_in(targets, silent),
             Event::LeaveRequested => self.departure.leave(),
             Event::RestartRequested => self.departure.restart(),
+            Event::RosterLoaded { database, saved } => self.databases.handle_loaded(database, saved),
+            Event::RosterSaved { database, result } => self.databases.handle_saved(now, &database, result),
+            Event::DatabaseObserved { database, job, observation } => {
+                self.databases.handle_observed(now, &database, job, observation)
+            }
             Event::TimePassed => {}
             Event::CorosyncLost => self.handle_corosync_lost(now, out),
         }
@@ -341,13 +365,15 @@ impl Engine {
         self.view = members;
         self.view_at = now;
         self.dirty = true;
+        self.note_departures(now, left);
         self.joining.hellos.clear();
         self.forget_pending_decisions();
         self.joining.found_sent = false;
         self.joining.buffer.clear();
         self.joining.own_hello_seen = false;
         for (member, reason) in left {
-            let seen = LossSeen { at: now, reason: *reason, quorum_back: None };
+            let seen =
+                LossSeen { at: self.loss_counts_from(now, member.node, *reason), reason: *reason, quorum_back: None };
             self.losses.entry(member.node).or_insert(seen);
             self.joining.members_with_state.remove(&member.node);
             self.connectivity.members.forget(member.node);
@@ -474,6 +500,11 @@ impl Engine {
                     state.fold_copy(at, conf, from, (&service, copy), folded);
                 }
             }),
+            Message::Database { at, incarnation, database, news } => self.fold(out, |state, conf, folded| {
+                if state.members.get(&from).is_some_and(|member| member.incarnation == incarnation) {
+                    state.fold_database_news(at, conf, from, (&database, *news), folded);
+                }
+            }),
             Message::Cleared { service, leftovers } => {
                 self.fold(out, |state, _, _| state.fold_cleared(from, &service, &leftovers));
             }
@@ -507,6 +538,10 @@ impl Engine {
             Message::Restarting { at, incarnation } => self.fold(out, |state, conf, folded| {
                 state.fold_restarting(at, conf, from, incarnation, folded);
             }),
+            Message::Beat { incarnation, number, promise } => {
+                self.handle_beat(now, from, (incarnation, number), promise, out)
+            }
+            Message::RestartSeen { node, incarnation } => self.handle_restart_seen(from, node, incarnation),
             Message::LinkRestored { at } => self.fold(out, |state, _, _| {
                 if state.members.contains_key(&from) {
                     state.retry_now(at);
@@ -547,8 +582,11 @@ impl Engine {
             self.dirty = true;
             out.actions.push(Action::JoinGroup);
         }
+        self.follow_databases(now, out);
         self.follow_state(now, out);
         self.remember_losses(now);
+        self.follow_countdown(now);
+        self.follow_lease(now, out);
         self.tell_fenced_by_hand(now, out);
         self.send_ready(now, out);
         self.offer_newer(now, out);
@@ -561,7 +599,7 @@ impl Engine {
         }
         self.decide(now, out);
         self.protect(now, out);
-        if self.stage == Stage::Cut && self.runner.is_settled() {
+        if self.stage == Stage::Cut && self.runner.is_settled() && self.databases.is_settled() {
             let failed_to_stop = self.runner.failed_to_stop();
             self.stage = Stage::Ended;
             out.actions.push(Action::Exit { reason: ExitReason::CorosyncLost { failed_to_stop } });

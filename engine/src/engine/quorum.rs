@@ -69,7 +69,10 @@ impl Engine {
 
     /// When this node reboots itself; `None`: it has quorum, runs no services, or cluster.conf does not require it.
     pub(crate) fn reboot_at(&self) -> Option<Time> {
-        let since = self.quorate.lost_at.filter(|_| !self.quorate.reboot_requested && !self.runner.is_idle())?;
+        let since = self
+            .quorate
+            .lost_at
+            .filter(|_| !self.quorate.reboot_requested && (!self.runner.is_idle() || self.databases.may_write()))?;
         Some(since.plus_ms(self.conf()?.rm.quorum_loss_reboot_ms?))
     }
 

@@ -14,6 +14,7 @@ use shared::text::ResultCode;
 use crate::engine::progress::Departure;
 use crate::engine::{Engine, Out};
 use crate::event::{Action, OfferId};
+use crate::fold::requests::is_about_database;
 use crate::message::Message;
 use crate::runner::assignment::QuorumHere;
 use crate::types::ConfText;
@@ -33,6 +34,12 @@ impl Engine {
             ));
         } else if here == QuorumHere::No && !matches!(request.command, Command::AcknowledgeFence { .. }) {
             out.actions.push(no(ResultCode::NeedsQuorum, sentence!("this partition has no quorum; see clustat")));
+        } else if let Some(service) = request.command.service().filter(|_| is_about_database(&request.command))
+            && self.conf().is_some_and(|conf| conf.services_with_database().is_empty())
+        {
+            // Members of older releases could not decode the request.
+            out.actions
+                .push(no(ResultCode::InvalidOperation, sentence!("{service} has no replicated database", service)));
         } else if matches!(self.departure, Departure::Restarting { .. }) {
             out.actions
                 .push(no(ResultCode::TryAgain, sentence!("rgmanager of this node is being restarted; try again")));

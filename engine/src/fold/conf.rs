@@ -14,6 +14,7 @@ use crate::fold::step::Folded;
 use crate::state::leftovers::{Leftover, left};
 use crate::state::record::Record;
 use crate::state::replicated::{Offer, Replicated};
+use crate::state::watchdogs::watchdog_method;
 use crate::types::ConfText;
 
 impl Replicated {
@@ -72,6 +73,7 @@ impl Replicated {
         for service in &conf.services {
             self.services.add(&service.name, Record::default());
         }
+        self.match_databases(conf);
         for name in self.services.select(|name, _| conf.service(name).is_none()) {
             let Some(mut record) = self.services.get_mut(&name) else { continue };
             let text = "it was removed from the configuration".to_owned();
@@ -85,6 +87,7 @@ impl Replicated {
         for member in self.members.values_mut() {
             member.conf_version = self.conf.version;
         }
+        self.watchdogs.retain(|id, _| watchdog_method(conf, *id).is_some());
         self.standby.retain(|id| conf.node_by_id(*id).is_some());
         self.unpark();
     }

@@ -25,6 +25,7 @@ impl Replicated {
         match &decide.decision {
             Decision::Start { service, on, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.start(step, *on, reason));
+                self.fold_promotion(at, conf, service, *on, folded);
                 // The decision did not consider members that joined after it was made.
                 let unseen = self.members.iter().filter(|(_, member)| member.joined > decide.joins);
                 for node in unseen.map(|(&id, _)| id).collect::<Vec<_>>() {
@@ -46,6 +47,7 @@ impl Replicated {
             Decision::Settle { service, state, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.settle(step, *state, reason));
             }
+            Decision::Roster { service, change, .. } => self.fold_roster((at, conf, service), change, folded),
             Decision::Decline { service, .. } => self.fold_decline(at, conf, service, folded),
             Decision::Fence { victim, by, method, attempt } => {
                 self.fold_fence(at, conf, *victim, *by, *method, *attempt, reason, folded);
@@ -62,6 +64,7 @@ impl Replicated {
                 );
                 folded.fact(at, Subject::Node(name), FactSeverity::Error, FactKind::FenceFailed, text, Some(reason));
             }
+            Decision::Reset { victim, .. } => self.fold_reset(at, conf, *victim, folded),
             Decision::Assume { node, how } => self.account(at, conf, *node, how.clone(), false, folded),
             Decision::Switch { .. } => {
                 if let Some(offer) = self.offer.take() {
@@ -168,6 +171,7 @@ impl Replicated {
 
     /// Propagates a change to the rest of the state. Called after every change.
     pub(crate) fn note_steps(&mut self, conf: &Conf, folded: &mut Folded) {
+        self.note_databases(conf, folded);
         self.intents_changed += std::mem::take(&mut folded.intents_changed);
         for (id, outcome) in std::mem::take(&mut folded.ended) {
             self.finish(&id, outcome, folded);

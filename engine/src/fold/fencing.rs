@@ -10,6 +10,7 @@ use crate::fold::step::{Folded, Step, done, is_told};
 use crate::message::FenceReport;
 use crate::state::losses::{Fenced, Lost};
 use crate::state::replicated::{Replicated, node_name};
+use crate::state::watchdogs::watchdog_method;
 
 impl Replicated {
     #[expect(clippy::too_many_arguments, reason = "the fields of one decision")]
@@ -48,10 +49,13 @@ impl Replicated {
         if by != from || lost.attempt != report.attempt {
             return;
         }
-        let method = conf
-            .node_by_id(report.victim)
-            .and_then(|node| node.methods.get(method as usize))
-            .map_or_else(|| format!("number {}", u64::from(method) + 1), |method| method.name.clone());
+        let configured = conf.node_by_id(report.victim).and_then(|node| node.methods.get(method as usize));
+        // Only `Decision::Reset` ends the wait for a watchdog. An attempt fails if it is not armed, which is no test.
+        let is_watchdog = configured.is_some_and(|method| method.is_watchdog());
+        if is_watchdog && report.succeeded {
+            return;
+        }
+        let method = configured.map_or_else(|| format!("number {}", u64::from(method) + 1), |it| it.name.clone());
         let victim = node_name(conf, report.victim);
         lost.running = None;
         lost.last = Some(FenceAttempt {
@@ -64,7 +68,9 @@ impl Replicated {
         });
         lost.unwitnessed = report.succeeded && conf.fence_daemon.require_witness;
         let unwitnessed = lost.unwitnessed;
-        self.record_proof(report.at, conf, from, (report.victim, &method), report.succeeded);
+        if !is_watchdog {
+            self.record_proof(report.at, conf, from, (report.victim, &method), report.succeeded);
+        }
         if unwitnessed {
             tell_unwitnessed(conf, from, &method, report, folded);
         } else if report.succeeded {
@@ -94,8 +100,12 @@ impl Replicated {
         folded: &mut Folded,
     ) {
         let Some(lost) = self.lost.remove(&node) else { return };
+        let how = self.end_promise(at, conf, (node, &lost), how);
         let name = node_name(conf, node);
         let text = match &how {
+            FencedHow::Agent { method, .. } if watchdog_method(conf, node) == Some(method.as_str()) => {
+                sentence!("{name} was fenced by its watchdog", name)
+            }
             FencedHow::Agent { by, method } => {
                 sentence!("{name} was fenced from {by} with method {method}", name, by, method)
             }
@@ -129,8 +139,9 @@ impl Replicated {
     pub(crate) fn mark_victim(&mut self, node: NodeId, at: Time) {
         self.forget_preparations(node);
         let boot = self.members.remove(&node).map(|member| member.boot);
-        let version = self.conf.version;
+        let (version, tested) = (self.conf.version, boot.is_some() && self.watchdogs.contains_key(&node));
         let lost = self.lost.entry(node).or_insert_with(|| Lost::new(boot, false, Some(at), version));
+        lost.tested |= tested;
         lost.victim = true;
         lost.since = lost.since.or(Some(at));
     }

@@ -57,6 +57,7 @@ impl Replicated {
             joins: 0,
             last_fenced: BTreeMap::new(),
             by_hand: BTreeMap::new(),
+            watchdogs: BTreeMap::new(),
             proofs: intents.proofs.clone(),
             requests: Vec::new(),
         };
@@ -71,6 +72,7 @@ impl Replicated {
             state.lost.insert(node.id, Lost::new(None, true, Some(at), state.conf.version));
         }
         state.adopt_running(at, conf, folded);
+        state.match_databases(conf);
         state.branch = next_branch(Branch(state.history), view, &state.members);
         folded.fact(
             at,
@@ -154,6 +156,7 @@ impl Replicated {
             }
         }
         if !left.is_empty() {
+            self.note_database_losses(conf);
             self.unpark();
         }
         self.branch = next_branch(self.branch, view, &self.members);
@@ -242,6 +245,7 @@ impl Replicated {
             }
         }
         self.forget_preparations(from);
+        self.forget_database_reports(conf, from);
         self.by_hand.retain(|_, by| *by != from);
         if !self.members.contains_key(&from) {
             self.tell_unheard(at, conf, from, hello, folded);

@@ -10,6 +10,7 @@ use crate::fold::step::{Folded, is_told};
 use crate::message::FenceReport;
 use crate::state::losses::device_names;
 use crate::state::replicated::{Replicated, node_name};
+use crate::state::watchdogs::watchdog_method;
 use crate::types::Proof;
 
 impl Replicated {
@@ -49,7 +50,10 @@ impl Replicated {
         folded: &mut Folded,
     ) {
         let verdict = if rebooted { FenceVerdict::Proven } else { FenceVerdict::Disproved };
-        if let Some(proof) = self.proofs.get_mut(&node).and_then(|proofs| proofs.get_mut(method)) {
+        // A node that lost its power also returns with a new boot ID, so only a test proves a watchdog.
+        let needs_test = rebooted && watchdog_method(conf, node) == Some(method);
+        let proof = self.proofs.get_mut(&node).and_then(|proofs| proofs.get_mut(method));
+        if let Some(proof) = proof.filter(|proof| !needs_test || proof.verdict == FenceVerdict::Claimed) {
             proof.verdict = verdict;
             proof.at = at;
             self.intents_changed += 1;

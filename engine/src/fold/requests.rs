@@ -9,7 +9,9 @@ use shared::placement::is_allowed;
 use shared::placement::rules::Veto;
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::{Answer, Command, FactKind, FactSeverity, Outcome, Reason, Refusal, Request, Subject};
+use shared::status::{
+    Answer, Command, DatabaseReason, FactKind, FactSeverity, Outcome, Reason, Refusal, Request, Subject,
+};
 use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::{Folded, Step, done};
@@ -99,6 +101,10 @@ impl Replicated {
         let Some(record) = self.services.get(service).filter(|_| !gone) else {
             return refuse(ResultCode::NoService, sentence!("{service} is not in cluster.conf", service));
         };
+        if is_about_database(command) {
+            let refusal = self.refuse_database_request(conf, command);
+            return refusal.map_or(Handling::Mark, |text| refuse(ResultCode::InvalidOperation, text));
+        }
         let holds = |to: &NodeName| conf.node(to).is_some_and(|node| record.owner == Some(node.id));
         let is_there =
             record.state == ServiceState::Started && matches!(command, Command::Migrate { to, .. } if holds(to));
@@ -139,6 +145,9 @@ impl Replicated {
                 let handling = self.admit_target(conf, service, name);
                 self.admit_beside_others(conf, service, name, ResultCode::Dependency, handling)
             }
+            Command::Relocate { to: None, .. } if self.lacks_standby(conf, service) => {
+                refuse(ResultCode::Failure, DatabaseReason::NoCurrentCopy.sentence())
+            }
             Command::Migrate { .. } if is_there => Handling::Already(ResultCode::Success),
             Command::Migrate { to, .. } => self.admit_migrate(conf, service, to),
             Command::Freeze { .. } | Command::Unfreeze { .. } => Handling::Mark,
@@ -156,6 +165,14 @@ impl Replicated {
         }
     }
 
+    /// Whether the service has a running primary, and no standby that could take over.
+    fn lacks_standby(&self, conf: &Conf, service: &ServiceName) -> bool {
+        self.database(conf, service).is_some_and(|it| {
+            let takes_over = |node: NodeId| it.record.owner != Some(node) && it.has_data(node);
+            it.replication.vacancy.is_none() && !eligible_nodes(self).into_iter().any(takes_over)
+        })
+    }
+
     /// Checks the other services of the node before the service is stopped (rhel6.md#requests).
     fn admit_beside_others(
         &self,
@@ -171,6 +188,7 @@ impl Replicated {
         }
         match Load::of(self, conf).veto(node.id, service) {
             Some(veto @ Veto::NoCopy(_)) => refuse(ResultCode::Dependency, veto.sentence(name)),
+            Some(veto @ Veto::NoData) => refuse(ResultCode::Failure, veto.sentence(name)),
             Some(veto) => refuse(code, veto.sentence(name)),
             None => handling,
         }
@@ -254,6 +272,7 @@ impl Replicated {
             Command::Unfreeze { service } => {
                 self.step(at, conf, service, folded, |record, step| record.freeze(step, false, reason));
             }
+            command if is_about_database(command) => self.fold_database_request(at, conf, command, folded),
             Command::Lock => self.lock(true),
             Command::Unlock => self.lock(false),
             _ => {}
@@ -277,6 +296,10 @@ impl Replicated {
         }
         folded.ended.push((request.id.clone(), done(None)));
     }
+}
+
+pub(crate) fn is_about_database(command: &Command) -> bool {
+    matches!(command, Command::AcceptLoss { .. } | Command::RebuildCopy { .. } | Command::DiscardData { .. })
 }
 
 pub(crate) fn requested(request: &Request) -> Reason {

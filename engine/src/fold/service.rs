@@ -162,7 +162,9 @@ impl Record {
         self.enter(state, step.at, reason.clone());
         let dependency_missing = matches!(reason, Reason::DependencyMissing { .. });
         let crowded_out = matches!(reason, Reason::ExclusiveConflict { .. });
-        self.pause.parked = !dependency_missing && !crowded_out;
+        let lacks_data = matches!(reason, Reason::Database { .. });
+        step.folded.intents_changed += u64::from(lacks_data);
+        self.pause.parked = !dependency_missing && !crowded_out && !lacks_data;
         if !crowded_out {
             self.round.tried.clear();
         }
@@ -174,8 +176,9 @@ impl Record {
             self.enabled_by_hand = false;
             step.folded.intents_changed += 1;
         }
-        let failed =
-            matches!(reason, Reason::NoNodeLeft { .. } | Reason::NoNodeAllowed) || dependency_missing || crowded_out;
+        let failed = matches!(reason, Reason::NoNodeLeft { .. } | Reason::NoNodeAllowed | Reason::Database { .. })
+            || dependency_missing
+            || crowded_out;
         let kind = if disabled { FactKind::ServiceDisabled } else { FactKind::ServiceStopped };
         let severity = if failed { FactSeverity::Error } else { FactSeverity::Info };
         let service = step.service;
@@ -198,7 +201,7 @@ impl Record {
             (false, false, false) => ResultCode::Failure,
         };
         let why = match &reason {
-            Reason::ExclusiveConflict { rival: Some(_) } => reason.text(),
+            Reason::ExclusiveConflict { rival: Some(_) } | Reason::Database { .. } => reason.text(),
             _ => String::new(),
         };
         self.end_order(step.folded, code, None, why);

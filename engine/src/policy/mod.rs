@@ -5,6 +5,7 @@
 pub(crate) mod agenda;
 mod connectivity;
 mod copies;
+mod databases;
 pub(crate) mod eviction;
 pub(crate) mod fencing;
 pub(crate) mod obstacles;

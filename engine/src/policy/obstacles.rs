@@ -3,7 +3,7 @@
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeId, ServiceName};
 use shared::placement::rules::Veto;
-use shared::status::Reason;
+use shared::status::{DatabaseReason, Reason};
 
 use crate::state::dependency;
 use crate::state::placement::{Load, blocking_vetoes, eligible_nodes};
@@ -43,11 +43,14 @@ pub(crate) fn no_place(state: &Replicated, conf: &Conf, service: &Service, recor
 
 /// Why other services, or their absence, exclude every node that is left; `None`: they are not the reason.
 pub(crate) fn blocked_by(service: &Service, record: &Record, nodes: &[NodeId], load: &Load<'_>) -> Option<Reason> {
-    let vetoes = blocking_vetoes(service, record, nodes, load);
+    let mut vetoes = blocking_vetoes(service, record, nodes, load);
+    let lacks_data = vetoes.contains(&Veto::NoData) && record.round.tried.is_empty();
+    vetoes.retain(|veto| *veto != Veto::NoData);
     let specific = vetoes.iter().find_map(|veto| match *veto {
         Veto::SameFiles(rival) => Some(Reason::ExclusiveConflict { rival: Some(rival.clone()) }),
         Veto::NoCopy(needed) => Some(Reason::DependencyMissing { service: needed.clone() }),
         _ => None,
     });
-    specific.or((!vetoes.is_empty()).then_some(Reason::ExclusiveConflict { rival: None }))
+    let crowded = (!vetoes.is_empty()).then_some(Reason::ExclusiveConflict { rival: None });
+    specific.or(lacks_data.then_some(Reason::Database { why: DatabaseReason::NoCurrentCopy })).or(crowded)
 }

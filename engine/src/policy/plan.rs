@@ -26,9 +26,12 @@ impl PendingDecision {
             | Decision::Migrate { service, epoch, .. }
             | Decision::Prepare { service, epoch, .. }
             | Decision::Decline { service, epoch, .. }
+            | Decision::Roster { service, epoch, .. }
             | Decision::Settle { service, epoch, .. } => Self::Service(service.clone(), *epoch),
             Decision::Fence { victim, attempt, .. } => Self::Fence(*victim, *attempt),
-            Decision::Unfenceable { victim: node } | Decision::Assume { node, .. } => Self::Node(*node),
+            Decision::Unfenceable { victim: node }
+            | Decision::Reset { victim: node, .. }
+            | Decision::Assume { node, .. } => Self::Node(*node),
             Decision::Switch { version, .. } => Self::Switch(*version),
         }
     }

@@ -98,7 +98,7 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
 
 /// Why a node was chosen.
 #[derive(Debug, Clone, Copy)]
-enum Choice {
+pub(super) enum Choice {
     /// It was selected before: by an operator, by the recovery policy or by an earlier decision.
     Given(Placement),
     /// No other node can run the service.
@@ -142,11 +142,13 @@ impl ServiceView<'_> {
             return self.decide_copies(service);
         }
         match self.record.state {
-            ServiceState::Started => self.prepare_move(load, self.decide_started(load, now)),
+            ServiceState::Started => {
+                self.decide_database(load, now, self.prepare_move(load, self.decide_started(load, now)))
+            }
             ServiceState::Disabled if self.record.is_stuck() => self.decide_stuck(load, now),
             ServiceState::Stopped | ServiceState::Recovering | ServiceState::Disabled => self.decide_unowned(load, now),
             ServiceState::Failed => self.decide_failed(),
-            ServiceState::Starting => self.decide_starting(),
+            ServiceState::Starting => self.decide_database(load, now, self.decide_starting()),
             // The owner is busy; its report follows.
             ServiceState::Stopping
             | ServiceState::Recoverable
@@ -217,7 +219,9 @@ impl ServiceView<'_> {
             let reason = Reason::DependencyMissing { service: needed.clone() };
             return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason));
         }
-        if let Some(moved) = self.follow_targets(service, owner, load, now) {
+        if let Some(moved) =
+            self.follow_targets(service, owner, load, now).or_else(|| self.leave_primary(service, owner, load))
+        {
             return Some(moved);
         }
         let may_return = |home: &NodeId| self.may_return_to(service, *home, owner, load, now);
@@ -389,7 +393,10 @@ impl ServiceView<'_> {
 
     /// Selects the node, or waits until something changes.
     pub(crate) fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        let ranked = self.ranked(service, load);
+        let ranked = match self.promotable(service, load, now) {
+            Ok(ranked) => ranked,
+            Err(instead) => return *instead,
+        };
         let because = self.requested().unwrap_or_else(|| self.cause());
         let waits_quietly = self.record.state == ServiceState::Stopped && self.record.order.is_none();
         // A first start waits for all copies, so that the fastest node does not get every service.
@@ -451,7 +458,7 @@ impl ServiceView<'_> {
         }
     }
 
-    fn choose(&self, service: &Service, ranked: &[Rank], now: Time) -> Option<(NodeId, Choice)> {
+    pub(super) fn choose(&self, service: &Service, ranked: &[Rank], now: Time) -> Option<(NodeId, Choice)> {
         let candidate = |node: NodeId| ranked.iter().any(|rank| rank.node == node);
         if let Some(node) = self.wanted_node().filter(|&node| candidate(node)) {
             let placement = match &self.record.reason {
@@ -465,7 +472,10 @@ impl ServiceView<'_> {
         let mut avoid = self.record.round.avoid;
         if self.record.round.check_failed {
             let here = self.record.last_owner.filter(|&node| candidate(node));
-            let in_place = service.recovery.restarts_in_place() && self.restarts_left(service, now);
+            // A standby takes over sooner than a crashed server recovers.
+            let in_place = service.recovery.restarts_in_place()
+                && self.restarts_left(service, now)
+                && !self.has_database_crashed();
             match here {
                 Some(node) if in_place => return Some((node, Choice::Given(Placement::SameNode))),
                 _ => avoid = avoid.or(self.record.last_owner),

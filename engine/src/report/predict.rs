@@ -27,6 +27,7 @@ use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
 use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
+use crate::state::watchdogs::watchdog_method;
 use crate::types::{ConfText, ViewTag};
 
 /// After this many rounds, assume that the policy is looping: stop and show the steps so far.
@@ -217,6 +218,12 @@ impl<'a> Simulation<'a> {
         Prediction { refused: None, steps: self.steps, changes }
     }
 
+    /// How long after `since` the members first decided to fence a node.
+    pub(super) fn first_fencing_ms(&self, since: &Self) -> u64 {
+        let first = self.steps.iter().skip(since.steps.len()).find(|step| step.kind == FactKind::FenceDecided);
+        first.map_or(0, |step| step.at.0.saturating_sub(since.now.0))
+    }
+
     /// Runs the policy until nothing changes.
     pub(super) fn settle(&mut self, failing: &FailingMethods) {
         for _ in 0..ROUNDS_MAX {
@@ -269,7 +276,8 @@ impl<'a> Simulation<'a> {
             .services
             .iter()
             .filter_map(|(name, record)| {
-                let outcome = outcome(record.state, record.migration.arriving.is_some())?;
+                let is_held = self.state.database(&self.conf, name).is_some_and(|it| it.holds_resources());
+                let outcome = outcome(record.state, record.migration.arriving.is_some()).filter(|_| !is_held)?;
                 let owner = record.owner?;
                 let incarnation = self.state.members.get(&owner)?.incarnation;
                 Some((owner, Report { at, incarnation, service: name.clone(), epoch: record.epoch, outcome }))
@@ -290,6 +298,7 @@ impl<'a> Simulation<'a> {
         }
         reported |= self.report_fences(failing);
         reported |= self.report_copies();
+        reported |= self.report_databases();
         let Replicated { leftovers, services, .. } = &mut self.state;
         let known = leftovers.len();
         let stays = |record: &Record| record.frozen || record.state != ServiceState::Started;
@@ -298,14 +307,44 @@ impl<'a> Simulation<'a> {
         reported
     }
 
+    /// A watchdog that only the assumed configuration has is assumed to be armed.
+    fn watchdog_wait_ms(&self, victim: NodeId) -> Option<u64> {
+        match watchdog_method(&self.before.conf, victim) {
+            Some(_) => self.state.watchdog_wait_ms(&self.conf, victim),
+            None => shared::conf::watchdog::wait_ms(&self.conf, self.conf.node_by_id(victim)?),
+        }
+    }
+
+    /// Ends the wait for one watchdog.
+    fn report_reset(&mut self, failing: &FailingMethods) -> bool {
+        let due = self.state.lost.iter().find_map(|(&victim, lost)| {
+            let (_, index) = lost.running.filter(|(_, index)| !failing.contains(&(victim, *index)))?;
+            self.conf.node_by_id(victim)?.methods.get(index as usize).filter(|method| method.is_watchdog())?;
+            let since = self.losses.get(&victim).map_or(self.now, |loss| loss.at);
+            Some((victim, since.plus_ms(self.watchdog_wait_ms(victim)?)))
+        });
+        let Some((victim, at)) = due else { return false };
+        let at = at.max(self.now);
+        (self.now, self.until) = (at, self.until.plus_ms(at.since_ms(self.now)));
+        self.change(|state, conf, folded| state.fold_reset(at, conf, victim, folded));
+        true
+    }
+
     /// Ends the fencing attempts. If all methods of a node fail, its attempt never ends, because retries change nothing.
     fn report_fences(&mut self, failing: &FailingMethods) -> bool {
+        if self.report_reset(failing) {
+            return true;
+        }
         let (at, conf) = (self.now, &self.conf);
         let attempts = self.state.lost.iter().filter_map(|(&victim, lost)| {
             let (by, method) = lost.running?;
-            let methods = conf.node_by_id(victim).map_or(0, |node| node.methods.len());
-            let succeeded = !failing.contains(&(victim, method));
-            let is_hopeless = !succeeded && failing.iter().filter(|(node, _)| *node == victim).count() == methods;
+            let methods = conf.node_by_id(victim).map_or(&[][..], |node| &node.methods);
+            let works = |index: u32| {
+                let is_watchdog = methods.get(index as usize).is_some_and(|method| method.is_watchdog());
+                !failing.contains(&(victim, index)) && (!is_watchdog || self.watchdog_wait_ms(victim).is_some())
+            };
+            let succeeded = works(method);
+            let is_hopeless = !succeeded && !(0..).take(methods.len()).any(works);
             let (attempt, devices) = (lost.attempt, Vec::new());
             (!is_hopeless)
                 .then_some((by, FenceReport { at, victim, attempt, succeeded, devices, witnessed_gone: true }))
@@ -331,6 +370,21 @@ impl<'a> Simulation<'a> {
                     _ => continue,
                 };
                 self.change(|state, conf, folded| state.fold_copy(at, conf, node, (name, copy), folded));
+                reported = true;
+            }
+        }
+        reported
+    }
+
+    /// Saves the rosters of databases, and gives their copies their roles.
+    fn report_databases(&mut self) -> bool {
+        let (at, conf, mut reported) = (self.now, Arc::clone(&self.conf), false);
+        for name in conf.services_with_database() {
+            for node in self.state.members.keys().copied().collect::<Vec<_>>() {
+                let Some(view) = self.state.database(&conf, name) else { continue };
+                let Some(news) = view.predicted_news(node) else { continue };
+                let database = view.database.name.clone();
+                self.change(|state, conf, folded| state.fold_database_news(at, conf, node, (&database, news), folded));
                 reported = true;
             }
         }

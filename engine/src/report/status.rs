@@ -6,8 +6,9 @@ use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::status::{
-    ClusterStatus, Command, ConfInForce, FenceProof, FenceVerdict, FencingStatus, FencingStep, Membership,
-    NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus, ServiceStatus, fencing_advice,
+    ClusterStatus, Command, ConfInForce, DatabaseReason, FenceProof, FenceVerdict, FencingStatus, FencingStep,
+    Membership, NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus, ServiceStatus,
+    WatchdogStatus, fencing_advice,
 };
 use shared::text::ServiceState;
 
@@ -102,6 +103,7 @@ impl Engine {
                 .map(|(member, state)| if member.has_state { state.conf.version } else { member.conf_version })
                 .filter(|version| *version > ConfVersion(0)),
             fencing: lost.map(|lost| self.fencing(id, lost)),
+            watchdog: self.watchdog(id),
             fence_proofs: state.map(|state| self.fence_proofs(state, id)).unwrap_or_default(),
             standby: state.is_some_and(|state| state.standby.contains(&id)),
             alarms: self.release_alarm(id).into_iter().collect(),
@@ -110,6 +112,18 @@ impl Engine {
             targets: self.connectivity.members.of(id).to_vec(),
             last_fenced: state.and_then(|state| state.last_fenced.get(&id)).map(|fenced| fenced.outcome()),
         }
+    }
+
+    fn watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {
+        let (state, conf) = (self.replicated()?, self.conf()?);
+        let device = &state.watchdogs.get(&id)?.device;
+        Some(WatchdogStatus {
+            device: device.path.clone(),
+            driver: device.driver.clone(),
+            timeout_ms: device.timeout_ms,
+            wait_ms: state.watchdog_wait_ms(conf, id)?,
+            reset_at: self.count_of(id).map(|(since, wait_ms)| since.plus_ms(wait_ms)),
+        })
     }
 
     fn in_grace(&self, id: NodeId) -> bool {
@@ -146,8 +160,9 @@ impl Engine {
             node.methods.get(index as usize).map(|method| method.name.clone())
         });
         let member = if self.in_grace(id) && !lost.victim { Membership::Grace } else { Membership::Lost };
-        let advice = fencing_advice(&name, member, step, lost.last.as_ref()).text();
-        let since = lost.since.or(self.losses.get(&id).map(|loss| loss.at)).unwrap_or_default();
+        let of_watchdog = self.watchdog(id).and_then(|watchdog| watchdog.advice(&name, step));
+        let advice = of_watchdog.unwrap_or_else(|| fencing_advice(&name, member, step, lost.last.as_ref())).text();
+        let since = lost.since.or(self.losses.get(&id).map(|loss| self.lost_since(loss.at))).unwrap_or_default();
         let waits = matches!(step, FencingStep::Waiting | FencingStep::Unwitnessed);
         FencingStatus {
             since,
@@ -227,6 +242,7 @@ impl Engine {
             copies: has_copies,
             next_attempt: record.next_attempt(),
             checks: Vec::new(),
+            database: state.database(conf, name).map(|database| Box::new(database.status())),
             resources: record.resources.clone(),
             ready: self.readiness(state, conf, name, record),
         }
@@ -287,6 +303,11 @@ impl Engine {
             _ => false,
         };
         let wants_to_move = self.wants_to_move(state, record) && !state.lost.is_empty();
+        let database = state.database(conf, name);
+        let is_driven_out = record.owner.is_some_and(|owner| state.standby.contains(&owner));
+        if database.is_some() && is_driven_out && self.wants_to_move(state, record) && state.lost.is_empty() {
+            return Some(Reason::Database { why: DatabaseReason::NoCurrentCopy });
+        }
         if owner_lost.is_none() && !wants_start && !wants_to_move {
             return None;
         }
@@ -301,6 +322,9 @@ impl Engine {
         }
         if let Some(reason) = obstacle(state, conf, name, record) {
             return Some(reason);
+        }
+        if let Some(why) = database.and_then(|database| database.waits_for()) {
+            return Some(Reason::Database { why });
         }
         no_place(state, conf, conf.service(name)?, record)
     }

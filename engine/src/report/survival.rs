@@ -1,9 +1,13 @@
 //! Tries every single failure, and pairs of nodes on request, each on a copy of the state (`predict`), and reports the
 //! services that stay down.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use shared::conf::model::{Conf, FenceMethod, Node};
+use shared::agents::fence_targets::{FenceTarget, fence_target};
+use shared::agents::sbd::{self, SbdUse};
+use shared::conf::model::{Conf, FenceDevice, FenceMethod, Node};
+use shared::conf::watchdog;
+use shared::forecast::{Circumstances, FencedAfter, Forecast, NodeFailure};
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::sentence;
 use shared::status::{Reason, Refusal};
@@ -18,9 +22,9 @@ use crate::state::replicated::node_name;
 /// Limit for the number of pairs multiplied by the number of services; it stands for a few seconds of work.
 const PAIRS_WORK_MAX: usize = 250_000;
 
-/// Agents whose device does not supply the node's power: storage fencing, watchdogs, and the interfaces of clouds and
+/// Agents whose device does not supply the node's power: storage fencing, and the interfaces of clouds and
 /// virtualization managers. Any other device can fail together with a node.
-const SEPARATE_AGENTS: [&str; 18] = [
+const SEPARATE_AGENTS: [&str; 17] = [
     "fence_aliyun",
     "fence_aws",
     "fence_azure_arm",
@@ -35,7 +39,6 @@ const SEPARATE_AGENTS: [&str; 18] = [
     "fence_openstack",
     "fence_rhevm",
     "fence_sanbox2",
-    "fence_sbd",
     "fence_scsi",
     "fence_vmware_rest",
     "fence_vmware_soap",
@@ -46,6 +49,9 @@ struct Trial {
     fault: Fault,
     lost: Vec<NodeId>,
 }
+
+/// The wait for each watchdog that the members can rely on.
+type Armed = BTreeMap<NodeId, u64>;
 
 impl Engine {
     /// Finds the failures after which a service that runs now would stay down. This can take seconds in a large
@@ -69,8 +75,14 @@ impl Engine {
             trials.extend(pairs(&members, running.len())?);
         }
         let mut survival = Survival { services: running.len(), ..Survival::default() };
+        let armed = self.armed_watchdogs(now, &before.conf);
         for trial in trials {
-            let mut found = self.try_failure(&before, &trial, &running);
+            let after = self.after_failure(&before, &trial, &armed);
+            if let Fault::Node { node } = &trial.fault {
+                let node = before.conf.node(node).into_iter();
+                survival.forecasts.extend(node.flat_map(|node| forecasts(&before, after.as_ref(), node, &armed)));
+            }
+            let mut found = weak_points(&before, after.as_ref(), &trial, &running);
             if let ([lost], false) = (trial.lost.as_slice(), found.is_empty()) {
                 // What the failure of the node alone does is listed once.
                 let alone = Fault::Node { node: node_name(&before.conf, *lost) };
@@ -88,7 +100,16 @@ impl Engine {
         let conf = &before.conf;
         let of_node = |node: &&Node| Trial { fault: Fault::Node { node: node.name.clone() }, lost: vec![node.id] };
         let mut trials: Vec<Trial> = members.iter().map(of_node).collect();
-        for device in &conf.fence_devices {
+        let unplugged =
+            |node: &&Node| Trial { fault: Fault::PlugPulled { node: node.name.clone() }, lost: vec![node.id] };
+        trials.extend(members.iter().map(unplugged));
+        // A management board fails with the plug of its node, and a watchdog with the node itself.
+        let is_own = |agent: &str| agent == watchdog::AGENT || fence_target(agent) == Some(FenceTarget::Board);
+        for device in conf.fence_devices.iter().filter(|device| !is_own(&device.agent)) {
+            if device.agent == sbd::AGENT {
+                trials.push(loss_of_sbd_disk(device, members));
+                continue;
+            }
             let fault = |with| Fault::FenceDevice { device: device.name.clone(), with };
             // With two power supplies, a method has two devices, and the node survives the failure of one.
             let is_only = |method: &FenceMethod| method.devices.iter().all(|one| one.device == device.name);
@@ -124,26 +145,80 @@ impl Engine {
         ids.filter(|id| Some(*id) != winner).collect()
     }
 
-    fn try_failure(&self, before: &Simulation<'_>, trial: &Trial, running: &[&ServiceName]) -> Vec<WeakPoint> {
+    /// A watchdog that only a new configuration has is expected to work.
+    fn armed_watchdogs(&self, now: Time, conf: &Conf) -> Armed {
+        if !watchdog::is_used(conf) {
+            return Armed::new();
+        }
+        let status = self.status(now);
+        let wait = |node: &Node| {
+            let configured_ms = watchdog::wait_ms(conf, node)?;
+            let active = self.joined.as_ref().and_then(|joined| joined.conf.node(&node.name)?.watchdog());
+            if active != node.watchdog() {
+                return Some((node.id, configured_ms));
+            }
+            Some((node.id, status.node(&node.name)?.watchdog.as_ref()?.wait_ms))
+        };
+        conf.nodes.iter().filter_map(wait).collect()
+    }
+
+    /// The cluster after a failure; `None` if it has lost quorum.
+    fn after_failure<'a>(&self, before: &Simulation<'a>, trial: &Trial, armed: &Armed) -> Option<Simulation<'a>> {
         let mut after = before.clone();
         after.lose_all(&trial.lost);
         let has_witness = !matches!(trial.fault, Fault::Witness { .. });
-        let is_quorate = !after.state.members.is_empty() && self.keeps_quorum(&after.conf, &after.ring, has_witness);
-        if is_quorate {
-            after.settle(&failing_methods(&before.conf, trial));
+        if after.state.members.is_empty() || !self.keeps_quorum(&after.conf, &after.ring, has_witness) {
+            return None;
         }
-        let mut found: Vec<WeakPoint> = Vec::new();
-        let down: BTreeSet<&ServiceName> =
-            running.iter().copied().filter(|name| !is_quorate || !runs(&after, name)).collect();
-        for &service in &down {
-            let cause = if is_quorate { weakness(&after, service, &down) } else { no_quorum(before) };
-            match found.iter_mut().find(|point| point.cause == cause) {
-                Some(point) => point.services.push(service.clone()),
-                None => found.push(WeakPoint { failure: trial.fault.clone(), services: vec![service.clone()], cause }),
-            }
-        }
-        found
+        after.settle(&failing_methods(&before.conf, trial, armed));
+        Some(after)
     }
+}
+
+fn weak_points(
+    before: &Simulation<'_>,
+    after: Option<&Simulation<'_>>,
+    trial: &Trial,
+    running: &[&ServiceName],
+) -> Vec<WeakPoint> {
+    let mut found: Vec<WeakPoint> = Vec::new();
+    let down: BTreeSet<&ServiceName> =
+        running.iter().copied().filter(|name| after.is_none_or(|after| !runs(after, name))).collect();
+    for &service in &down {
+        let cause = match (&trial.fault, after) {
+            (Fault::SbdDisk { .. }, _) => Weakness::OnlySbdDisk,
+            (_, Some(after)) => weakness(after, service, &down),
+            (_, None) => no_quorum(before),
+        };
+        match found.iter_mut().find(|point| point.cause == cause) {
+            Some(point) => point.services.push(service.clone()),
+            None => found.push(WeakPoint { failure: trial.fault.clone(), services: vec![service.clone()], cause }),
+        }
+    }
+    found
+}
+
+/// `after`: the cluster without the node.
+fn forecasts(before: &Simulation<'_>, after: Option<&Simulation<'_>>, node: &Node, armed: &Armed) -> [Forecast; 3] {
+    let given = after.filter(|after| !after.state.lost.contains_key(&node.id)).map(|after| Circumstances {
+        remaining: after.state.members.len(),
+        delay_ms: after.first_fencing_ms(before),
+        watchdog_wait_ms: armed.get(&node.id).copied(),
+    });
+    NodeFailure::ALL.map(|failure| Forecast {
+        node: node.name.clone(),
+        failure,
+        runs_services: before.state.owned_by(node.id).next().is_some(),
+        recovery: given.and_then(|given| FencedAfter::estimate(&before.conf, node, failure, given)),
+    })
+}
+
+/// sbd resets a node that can read none of its disks.
+fn loss_of_sbd_disk(device: &FenceDevice, members: &[&Node]) -> Trial {
+    let has_one =
+        |node: &&&Node| SbdUse::of_node(node).is_some_and(|it| it.device == device.name && it.disks.len() == 1);
+    let lost = members.iter().filter(has_one).map(|node| node.id).collect();
+    Trial { fault: Fault::SbdDisk { device: device.name.clone() }, lost }
 }
 
 fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
@@ -165,13 +240,17 @@ fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
     Ok(trials)
 }
 
-/// The methods that use the failed device. fence_kdump succeeds only after a kernel crash.
-fn failing_methods(conf: &Conf, trial: &Trial) -> FailingMethods {
+/// The methods that use the failed device or a watchdog that is not armed, and those that the failure itself defeats.
+fn failing_methods(conf: &Conf, trial: &Trial, armed: &Armed) -> FailingMethods {
     let is_broken = |name: &str| matches!(&trial.fault, Fault::FenceDevice { device, .. } if device == name);
-    let fails =
-        |method: &FenceMethod| method.devices.iter().any(|one| is_broken(&one.device) || one.agent == "fence_kdump");
+    let failure =
+        if matches!(trial.fault, Fault::PlugPulled { .. }) { NodeFailure::PlugPulled } else { NodeFailure::PowerOff };
     let mut failing = FailingMethods::new();
     for node in trial.lost.iter().filter_map(|id| conf.node_by_id(*id)) {
+        let fails = |method: &FenceMethod| {
+            let is_disarmed = method.is_watchdog() && !armed.contains_key(&node.id);
+            is_disarmed || failure.defeats(method) || method.devices.iter().any(|one| is_broken(&one.device))
+        };
         failing.extend((0..).zip(&node.methods).filter(|(_, method)| fails(method)).map(|(at, _)| (node.id, at)));
     }
     failing

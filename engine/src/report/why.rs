@@ -133,6 +133,8 @@ fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &R
     {
         tests.push(Test::Exclusive { with: vec![rival.service.clone()], rival: Some(rival) });
     }
+    let database = state.database(conf, name).filter(|_| record.owner.is_none() && state.lost.is_empty());
+    tests.extend(database.and_then(|database| database.waits_for()).map(|why| Test::Database { why }));
     if let Some(on) = service.and_then(|service| service.depend.clone()) {
         let started = dependency::missing(state, conf, name).is_none();
         tests.push(Test::Dependency { on, started });
@@ -179,6 +181,9 @@ impl Surroundings<'_> {
             tests.push(Test::Exclusive { with, rival: self.load.rival(id, self.service).cloned() });
         }
         tests.extend(self.load.vetoes(id, self.service).filter_map(Veto::test));
+        if self.state.database(self.conf, &self.service.name).is_some_and(|database| database.has_data(id)) {
+            tests.push(Test::DatabaseCopy { is_current: true });
+        }
         if let Some(node) = self.record.owner.filter(|owner| self.record.is_stuck() && *owner != id) {
             tests.push(Test::StopFailed { node: node_name(self.conf, node) });
         }

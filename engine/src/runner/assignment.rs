@@ -115,6 +115,13 @@ impl<'a> Grants<'a> {
         self.record(service).filter(|record| record.owner == Some(self.me))
     }
 
+    /// Whether the resources of a service that this node owns wait for its database.
+    pub(crate) fn waits_for_database(&self, service: &ServiceName) -> bool {
+        let database = self.state.and_then(|(state, conf)| state.database(conf, service));
+        self.quorum != QuorumHere::No
+            && database.is_some_and(|it| it.record.owner == Some(self.me) && it.holds_resources())
+    }
+
     /// Whether this node owns the service, prepares for it, or starts always-ready resources.
     pub(crate) fn concerns_me(&self, service: &ServiceName) -> bool {
         self.record(service).is_some_and(|record| self.is_mine(service, record))

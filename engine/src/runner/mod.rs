@@ -8,6 +8,7 @@ mod attempts;
 mod change;
 pub(crate) mod checks;
 mod copies;
+pub(crate) mod databases;
 mod in_place;
 mod isolation;
 pub(crate) mod local;
@@ -175,6 +176,9 @@ impl Runner {
         let names = self.concerned(now, grants);
         for name in &names {
             let Some((_, conf)) = grants.state.filter(|_| !self.services.contains_key(name)) else { continue };
+            if grants.waits_for_database(name) {
+                continue;
+            }
             if let Some(record) = grants.granted(name) {
                 self.take_up(now, conf, name, record.state, record.epoch, grants.quorum);
             } else if let Some(service) = conf.service(name).filter(|_| grants.concerns_me(name)) {
@@ -261,6 +265,7 @@ impl Runner {
             // (architecture.md#quorum).
             None if quorum == QuorumHere::No => Assignment::Foreign,
             None => Assignment::Wait,
+            Some(_) if grants.waits_for_database(name) => Assignment::Wait,
             Some((state, conf)) => assignment(state, conf, name, me),
         };
         let ask = Ask { assignment, record: grants.record(name), conf: state.map(|(_, conf)| conf), quorum, me };

@@ -84,6 +84,9 @@ impl Replicated {
     /// Whether a service that needs the copy must leave the node. After a restart of the daemon, the copy is unknown
     /// for a moment; that is no reason.
     pub(crate) fn is_copy_going(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+        if let Some(database) = self.database(conf, name) {
+            return database.is_copy_going(node);
+        }
         let Some(record) = self.services.get(name) else { return true };
         let has_ended = matches!(record.copies.nodes.get(&node), Some(CopyState::Failed(_) | CopyState::Stopping));
         has_ended || !record.wants_copies() || !is_in_domain(conf, name, node)

@@ -27,6 +27,9 @@ pub struct Lost {
     /// An agent has reported success, and cluster.conf requires a reboot as proof.
     #[serde(default)]
     pub unwitnessed: bool,
+    /// An operator had it fenced while it was a member with an armed watchdog, which tests the watchdog.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tested: bool,
     /// The active configuration version at the last attempt.
     pub conf_version: ConfVersion,
 }
@@ -54,6 +57,7 @@ impl Lost {
             unfenceable: false,
             last: None,
             unwitnessed: false,
+            tested: false,
             conf_version,
         }
     }

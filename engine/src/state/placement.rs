@@ -29,12 +29,21 @@ pub(crate) struct Load<'a> {
     /// Decided, but not in the state yet.
     added: BTreeMap<NodeId, BTreeSet<ServiceName>>,
     asked: Cell<bool>,
+    ignores_data: Cell<bool>,
 }
 
 impl<'a> Load<'a> {
     pub(crate) fn of(state: &'a Replicated, conf: &'a Conf) -> Self {
         let compares_files = state.supports(Feature::SharedResources);
-        Self { state, conf, compares_files, reachability: None, added: BTreeMap::new(), asked: Cell::new(false) }
+        Self {
+            state,
+            conf,
+            compares_files,
+            reachability: None,
+            added: BTreeMap::new(),
+            asked: Cell::new(false),
+            ignores_data: Cell::new(false),
+        }
     }
 
     /// Adds the connectivity targets that members reach. Members of older releases do not report them.
@@ -63,6 +72,22 @@ impl<'a> Load<'a> {
 
     pub(crate) fn add(&mut self, node: NodeId, service: &ServiceName) {
         self.added.entry(node).or_default().insert(service.clone());
+    }
+
+    /// Answers a query as if every copy of a database were up to date.
+    pub(crate) fn ignoring_data<T>(&self, query: impl FnOnce() -> T) -> T {
+        self.ignores_data.set(true);
+        let answer = query();
+        self.ignores_data.set(false);
+        answer
+    }
+
+    /// Whether the node has the primary of a database that the service needs.
+    pub(crate) fn has_needed_primary(&self, service: &Service, node: NodeId) -> bool {
+        service
+            .needs
+            .iter()
+            .any(|needed| self.state.database(self.conf, needed).is_some_and(|it| it.record.owner == Some(node)))
     }
 
     /// Whether anything was queried since the last call. The results are valid until a service moves.
@@ -109,6 +134,13 @@ impl<'a> Load<'a> {
 /// Every answer that changes when a service moves sets `asked`. The policy then examines the service again after each
 /// change, whichever rule asked.
 impl Usage for Load<'_> {
+    /// The copies of a database that is not meant to run have not reported.
+    fn has_data(&self, node: NodeId, service: &ServiceName) -> bool {
+        let database = self.state.database(self.conf, service);
+        self.ignores_data.get()
+            || database.is_some_and(|it| it.has_data(node) || (!it.is_wanted() && it.involves(node)))
+    }
+
     fn is_in_standby(&self, node: NodeId) -> bool {
         self.state.standby.contains(&node)
     }
@@ -127,6 +159,9 @@ impl Usage for Load<'_> {
 
     fn has_copy(&self, node: NodeId, service: &ServiceName) -> bool {
         self.asked.set(true);
+        if let Some(database) = self.state.database(self.conf, service) {
+            return database.answers_queries(node);
+        }
         self.state.services.get(service).is_some_and(|record| record.copies.runs_on(node))
             && self.state.wants_copy(self.conf, service, node)
     }
@@ -172,7 +207,7 @@ pub(crate) struct Rank {
     targets: Reverse<Option<u32>>,
     /// The rating by the failover domain (rhel6.md#scores).
     level: Reverse<Level>,
-    /// The always-ready resources run there.
+    /// The always-ready resources run there, and the copies of needed databases are standbys.
     is_ready: Reverse<bool>,
     services: usize,
     pub(crate) node: NodeId,
@@ -213,7 +248,7 @@ pub(crate) fn rank(conf: &Conf, service: &Service, record: &Record, online: &[No
     let rate = |&node: &NodeId| Rank {
         targets: Reverse(None),
         level: Reverse(level(conf, service, node, situation)),
-        is_ready: Reverse(keeps_ready && record.is_ready_on(node)),
+        is_ready: Reverse((!keeps_ready || record.is_ready_on(node)) && !load.has_needed_primary(service, node)),
         services: load.count_others(node, &service.name),
         node,
     };

@@ -11,6 +11,7 @@ use shared::status::{Command, Failure, Reason, Request, ResourceStatus};
 use shared::text::ServiceState;
 
 use crate::state::copies::{Copies, CopyState};
+use crate::state::replication::Replication;
 use crate::types::{AfterStop, Intent};
 
 /// One service. The groups are flattened, because released members expect one JSON object.
@@ -33,6 +34,9 @@ pub struct Record {
     /// Non-critical parts that the owner has stopped, identified by their root resource. If there are any, the service
     /// is partial.
     pub stopped_parts: BTreeSet<ResourceName>,
+    /// The copies of its `<database>`. The owner has the primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<Box<Replication>>,
     #[serde(flatten)]
     pub copies: Copies,
     #[serde(flatten)]
@@ -208,6 +212,7 @@ impl Default for Record {
             failure: None,
             resources: Vec::new(),
             stopped_parts: BTreeSet::new(),
+            database: None,
             copies: Copies::default(),
             stop: Stop { after: AfterStop::Stopped, attempt: StopAttempt::First },
             pause: Pause::default(),

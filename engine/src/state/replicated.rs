@@ -18,6 +18,7 @@ use shared::status::{Command, Outcome};
 use crate::state::leftovers::Leftovers;
 use crate::state::losses::{Fenced, Lost};
 use crate::state::services::Services;
+use crate::state::watchdogs::Promise;
 use crate::types::{Branch, Claim, ConfText, Incarnation, Intent, Intents, Proofs};
 
 /// The shared state.
@@ -56,6 +57,9 @@ pub struct Replicated {
     /// Nodes that an operator is fencing with `fence_node`, and on which member.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_hand: BTreeMap<NodeId, NodeId>,
+    /// Members and lost nodes that have reported an armed watchdog.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub watchdogs: BTreeMap<NodeId, Promise>,
     #[serde(default)]
     pub proofs: Proofs,
     /// Requests, oldest first.

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engine::database::{Condition, Position, Roster, RosterVersion};
 use engine::law::{Proposal, check};
 use engine::{
-    AfterStop, Branch, Claim, ConfText, Decide, Decision, Incarnation, Lost, Member, Offer, Order, Record, Replicated,
-    ViewTag,
+    AfterStop, Branch, Claim, ConfText, CopyReport, Decide, Decision, Incarnation, Lost, Member, Offer, Order, Purpose,
+    Record, Replicated, Replication, RosterChange, Vacancy, ViewTag,
 };
 use shared::conf::model::Conf;
 use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ServiceName, Time};
@@ -66,6 +67,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
         joins: 0,
         last_fenced: BTreeMap::new(),
         by_hand: BTreeMap::new(),
+        watchdogs: BTreeMap::new(),
         proofs: BTreeMap::new(),
         requests: Vec::new(),
     }
@@ -94,6 +96,7 @@ fn lost() -> Lost {
         unfenceable: false,
         last: None,
         unwitnessed: false,
+        tested: false,
         conf_version: ConfVersion(1),
     }
 }
@@ -296,4 +299,117 @@ fn only_a_service_with_copies_is_started_without_an_owner_and_it_gets_none() {
     let settle = || Decision::Settle { service: web(), epoch: Epoch(0), state: ServiceState::Started };
     assert_eq!((broken(&plain, settle()), broken(&copies, settle())), (1, 0));
     assert_eq!((broken(&plain, start(N1)), broken(&copies, start(N1))), (0, 1));
+}
+
+#[test]
+fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
+    let text = include_str!("../../../tests/scenarios/conf/watchdogs.conf");
+    let rule = |state: &Replicated, text: &str, waited_ms| {
+        let decision = Decision::Reset { victim: N3, waited_ms };
+        let decide =
+            Decide { view: ViewTag(0), branch: state.branch, at: Time(0), joins: 0, decision, reason: Reason::New };
+        let conf = shared::conf::load_view(text).unwrap();
+        check(state, &conf, Proposal::Decide(N1, &decide)).map_or_else(|unlawful| unlawful.rule, |()| 0)
+    };
+    let promise = |timeout_ms, lease_ms, restarting| engine::Promise {
+        device: engine::WatchdogDevice { path: "/dev/watchdog0".into(), driver: "test".into(), timeout_ms },
+        lease_ms,
+        restarting,
+    };
+    let mut state = cluster(ServiceState::Stopped, None);
+    state.members.remove(&N3);
+    state.lost.insert(N3, lost());
+    assert_eq!(rule(&state, text, u64::MAX), 2, "not armed");
+    // The longer of the promised and the configured times counts.
+    for (promise, wait_ms) in [
+        (promise(5000, 6600, false), 17_430),
+        (promise(3000, 1000, false), 17_430),
+        (promise(60_000, 6600, false), 132_930),
+        (promise(5000, 10_000, false), 21_000),
+        (promise(5000, 6600, true), 48_930),
+    ] {
+        state.watchdogs.insert(N3, promise);
+        assert_eq!((rule(&state, text, wait_ms - 1), rule(&state, text, wait_ms)), (2, 0), "{wait_ms}");
+    }
+    let two_node = text.replace("<fence_daemon/>", "<cman two_node=\"1\" expected_votes=\"1\"/>");
+    assert_eq!(rule(&state, &two_node, u64::MAX), 2, "two quorums");
+    let offer = Offer { conf: conf(2, "two"), origin: String::new(), stored_by: BTreeSet::new() };
+    assert_eq!(rule(&Replicated { offer: Some(offer), ..state.clone() }, text, u64::MAX), 2, "a new configuration");
+    state.lost.insert(N3, Lost { victim: false, ..lost() });
+    assert_eq!(rule(&state, text, u64::MAX), 2, "not a victim yet");
+}
+
+/// n1 was promoted, and n2 and n3 are its witnesses.
+fn roster() -> Roster {
+    Roster {
+        lineage: 1,
+        round: 1,
+        version: RosterVersion::default(),
+        term: 1,
+        primary: N1,
+        witnesses: BTreeSet::from([N2, N3]),
+        acknowledgers: BTreeSet::from([N2, N3]),
+        is_synchronous: true,
+        doubtful: BTreeSet::new(),
+    }
+}
+
+fn with_database(state: ServiceState, owner: Option<NodeId>, replication: Replication) -> Replicated {
+    let mut cluster = cluster(state, owner);
+    let nodes = [1, 2, 3].map(|id| format!("<clusternode name='n{id}' nodeid='{id}'/>")).concat();
+    cluster.conf.text = format!(
+        "<cluster name='c' config_version='1'><clusternodes>{nodes}</clusternodes><rm>\
+         <service name='web'><database name='db' type='postgresql'/></service></rm></cluster>"
+    );
+    let replication = Replication { name: "db".into(), roster: Some(roster()), is_in_force: true, ..replication };
+    cluster.services.get_mut(&web()).expect("the service exists").database = Some(Box::new(replication));
+    cluster
+}
+
+fn report(purpose: Purpose, condition: Condition) -> CopyReport {
+    CopyReport { term: 1, purpose, observation: condition.into() }
+}
+
+#[test]
+fn copy_is_promoted_only_with_every_acknowledged_commit() {
+    let vacant = |old_primary: CopyReport, offsets: &[(NodeId, u64)]| {
+        let positions: BTreeMap<NodeId, Position> =
+            offsets.iter().map(|&(node, offset)| (node, Position { timeline: 1, offset })).collect();
+        let frozen = |position| report(Purpose::Freeze, Condition::Standby { position, is_complete: true });
+        let mut reports = BTreeMap::from([(N1, old_primary)]);
+        reports.extend(positions.iter().map(|(&node, &position)| (node, frozen(position))));
+        let vacancy = Some(Vacancy { positions, ..Vacancy::default() });
+        with_database(ServiceState::Recovering, None, Replication { vacancy, reports, ..Replication::default() })
+    };
+    let demoted = || report(Purpose::Demote, Condition::Stopped { position: None });
+    let both = vacant(demoted(), &[(N2, 5), (N3, 7)]);
+    assert_eq!([N1, N2, N3].map(|node| broken(&both, start(node))), [9, 9, 0]);
+    assert_eq!(broken(&vacant(demoted(), &[(N3, 7)]), start(N3)), 9, "a witness has not reported");
+    assert_eq!(broken(&vacant(demoted(), &[(N1, 7), (N3, 7)]), start(N3)), 0, "the old primary has reported");
+    let still_runs = report(Purpose::Demote, Condition::Failed("it does not stop".into()));
+    assert_eq!(broken(&vacant(still_runs, &[(N2, 5), (N3, 7)]), start(N3)), 9);
+}
+
+#[test]
+fn witness_is_dropped_only_when_another_has_everything() {
+    let running = |is_settled| {
+        let leads =
+            report(Purpose::Lead(roster().version), Condition::Primary { is_settled, standbys: BTreeMap::new() });
+        let replication = Replication { reports: BTreeMap::from([(N1, leads)]), ..Replication::default() };
+        with_database(ServiceState::Started, Some(N1), replication)
+    };
+    let change = |witnesses: &[NodeId], acknowledgers: &[NodeId]| {
+        let [witnesses, acknowledgers] = [witnesses, acknowledgers].map(|nodes| nodes.iter().copied().collect());
+        let change = Box::new(RosterChange { witnesses, acknowledgers, ..RosterChange::none(&roster()) });
+        Decision::Roster { service: web(), epoch: Epoch(0), change }
+    };
+    assert_eq!(broken(&running(false), change(&[N2, N3], &[N2])), 0);
+    assert_eq!(broken(&running(false), change(&[N1], &[])), 0);
+    assert_eq!(broken(&running(true), change(&[N2], &[N2])), 9, "n3 may have confirmed commits alone");
+    assert_eq!(broken(&running(true), change(&[N1], &[N2])), 9, "n2 would confirm without being a witness");
+    assert_eq!(broken(&running(true), change(&[N2, N3], &[])), 9, "the primary would acknowledge alone");
+    let mut unfenced = running(true);
+    unfenced.members.remove(&N3);
+    unfenced.lost.insert(N3, lost());
+    assert_eq!(broken(&unfenced, change(&[N1], &[])), 9);
 }

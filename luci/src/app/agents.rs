@@ -109,6 +109,9 @@ impl App {
         class: AgentClass,
         name: &str,
     ) -> Result<Option<AgentSchema>, AppError> {
+        if class == AgentClass::Fence && name == conf::watchdog::AGENT {
+            return Ok(conf::watchdog::schema());
+        }
         if let Some(schema) = self.repo.schema(cluster.id, class, name).await? {
             return Ok(Some(schema));
         }

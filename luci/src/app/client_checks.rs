@@ -26,11 +26,14 @@ pub enum ClientCheckChange {
     },
 }
 
-/// The resources of a service, and its client checks.
+/// The resources of a service, and its other children: the client checks, followed by the database if it has one.
 pub fn split(document: &Document, service: &ServiceName) -> Result<(Vec<ResourceSpec>, Vec<ResourceSpec>), AppError> {
     let spec = ServiceSpec::read(document, service);
     let spec = spec.ok_or_else(|| AppError::NoSuch { what: "service", name: service.to_string() })?;
-    Ok(spec.resources.into_iter().partition(|child| child.kind != ELEMENT))
+    let is_resource = |child: &ResourceSpec| !matches!(child.kind.as_str(), ELEMENT | shared::conf::database::ELEMENT);
+    let (resources, mut others): (Vec<_>, Vec<_>) = spec.resources.into_iter().partition(is_resource);
+    others.sort_by_key(|child| child.kind != ELEMENT);
+    Ok((resources, others))
 }
 
 /// The names of the checks, as in the status.
@@ -41,7 +44,7 @@ pub fn names(checks: &[ResourceSpec]) -> Vec<String> {
         let kind = given("type").and_then(CheckKind::parse).map_or(ELEMENT, CheckKind::name);
         unique_name(given("name").unwrap_or(kind).to_owned(), &mut used)
     };
-    checks.iter().map(name).collect()
+    checks.iter().filter(|child| child.kind == ELEMENT).map(name).collect()
 }
 
 /// The index of the check with this name.
@@ -55,13 +58,16 @@ pub fn edit(document: &Document, service: &ServiceName, changes: &[ClientCheckCh
     let (mut resources, mut checks) = split(document, service)?;
     for change in changes {
         match change {
-            ClientCheckChange::Add { attributes } => checks.push(ResourceSpec {
-                kind: ELEMENT.to_owned(),
-                reference: None,
-                attributes: attributes.clone(),
-                actions: Vec::new(),
-                children: Vec::new(),
-            }),
+            ClientCheckChange::Add { attributes } => checks.insert(
+                names(&checks).len(),
+                ResourceSpec {
+                    kind: ELEMENT.to_owned(),
+                    reference: None,
+                    attributes: attributes.clone(),
+                    actions: Vec::new(),
+                    children: Vec::new(),
+                },
+            ),
             ClientCheckChange::Set { name, attributes } => {
                 let index = position(&checks, name)?;
                 // An empty value is not written.

@@ -484,17 +484,30 @@ pub(crate) async fn delete_node(
     change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| Some(changed.version))
 }
 
-/// Adds the service of a template.
+/// Adds, replaces or removes the witness.
+pub(crate) async fn change_witness(
+    app: &App,
+    cluster: &Cluster,
+    user: &str,
+    edit: Edit,
+) -> Result<ConfVersion, AppError> {
+    let message =
+        if matches!(edit, Edit::RemoveQdevice) { sentence!("witness removed") } else { sentence!("witness set up") };
+    let (change, edits) = (Change { cluster, user, who: None, message: message.into(), base: None }, [edit]);
+    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
+}
+
+/// Makes the edits that add the service of a template or a database.
 pub(crate) async fn add_service(
     app: &App,
     cluster: &Cluster,
     user: &str,
-    service: &edit::ServiceSpec,
+    service: &shared::ids::ServiceName,
+    edits: &[Edit],
 ) -> Result<ConfVersion, AppError> {
-    let message = sentence!("{subject} added", subject = service.name).into();
-    let edits = [Edit::AddService { service: service.clone() }];
+    let message = sentence!("{subject} added", subject = service).into();
     let change = Change { cluster, user, who: None, message, base: None };
-    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
+    change.carry_out(app, |current| edited(current, edits)).await.map(|changed| changed.version)
 }
 
 /// Adds a newly created volume to its service; `None` if it is already there.
@@ -503,13 +516,17 @@ pub(crate) async fn add_volume(
     cluster: &Cluster,
     user: &str,
     plan: &management::storage::Plan,
+    facts: &[management::storage::NodeFacts],
 ) -> Result<Option<ConfVersion>, AppError> {
-    let edits = |current: &Current| management::storage::edits(plan, &current.loaded.document).map_err(refused);
+    let edits = |current: &Current| management::storage::edits(plan, &current.loaded.document, facts).map_err(refused);
     if edits(&app.current_conf(cluster).await?)?.is_empty() {
         return Ok(None);
     }
-    let change =
-        Change { cluster, user, who: None, message: sentence!("volume added to its service").into(), base: None };
+    let message = match plan {
+        management::storage::Plan::SetUpSbd(_) => sentence!("SBD added as a fence method"),
+        _ => sentence!("volume added to its service"),
+    };
+    let change = Change { cluster, user, who: None, message: message.into(), base: None };
     change.carry_out(app, |current| edited(current, &edits(current)?)).await.map(|changed| Some(changed.version))
 }
 

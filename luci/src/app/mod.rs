@@ -12,6 +12,7 @@ pub mod client_checks;
 pub mod clusters;
 pub mod conf;
 mod conf_cache;
+pub mod databases;
 mod destroy;
 pub mod detach;
 pub mod diagnosis;
@@ -43,6 +44,7 @@ pub mod tags;
 pub mod tasks;
 pub mod templates;
 pub mod users;
+pub mod witness;
 
 use std::sync::Arc;
 

@@ -20,6 +20,9 @@ impl App {
 
     /// Fails unless the user can send the request. `App::request` calls it for every request.
     pub async fn check_request(&self, who: &Who, cluster: &Cluster, command: &Command) -> Result<(), AppError> {
+        if matches!(command, Command::AcceptLoss { .. } | Command::DiscardData { .. }) {
+            return check_role(who.access.on(cluster.id), Role::Administrator);
+        }
         let stops = matches!(
             command,
             Command::Disable { .. } | Command::Stop { .. } | Command::Restart { .. } | Command::Relocate { .. }

@@ -288,7 +288,9 @@ pub fn object(command: &Command) -> String {
 
 fn detail(command: &Command) -> Text {
     match command {
-        Command::Enable { on: Some(node), .. } => sentence!("on {node}", node).into(),
+        Command::Enable { on: Some(node), .. }
+        | Command::RebuildCopy { node, .. }
+        | Command::DiscardData { node, .. } => sentence!("on {node}", node).into(),
         Command::Enable { by_domain: true, .. } => "automatic (failover domain)".into(),
         Command::Relocate { to: Some(node), .. } | Command::Migrate { to: node, .. } => {
             sentence!("to {node}", node).into()

@@ -107,6 +107,9 @@ fn original(document: &Document, service: &ServiceName) -> Result<ServiceSpec, A
     if service.as_str().starts_with("vm:") {
         return Err(AppError::Conflict("a virtual machine cannot be copied here; clone it with virt-clone".into()));
     }
+    if spec.resources.iter().any(|child| child.kind == shared::conf::database::ELEMENT) {
+        return Err(AppError::Conflict("a replicated database cannot be copied here; add a new one".into()));
+    }
     // Positions in the tree do not count client checks. Without an address, a check uses that of its own service.
     let (mut resources, mut checks) = super::client_checks::split(document, service)?;
     checks.iter_mut().for_each(|check| check.attributes.retain(|key, _| key != "address"));

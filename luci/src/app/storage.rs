@@ -106,7 +106,7 @@ impl App {
         let nodes = self.repo.nodes_of(cluster.id).await?;
         let mut findings = check(&plan, &facts, conf);
         if !has_errors(&findings) {
-            findings.extend(check_edits(&plan, &current));
+            findings.extend(check_edits(&plan, &current, &facts));
         }
         if !has_errors(&findings) {
             findings.extend(check_inspections(&plan, &self.inspect_storage(&nodes, &plan, conf).await));

@@ -58,7 +58,8 @@ fn fingerprint(status: &ClusterStatus) -> u64 {
     let conf = status.conf.as_ref().map(|conf| &conf.digest);
     (conf, status.locked, status.quorum.votes, status.quorum.votes_expected).hash(&mut hasher);
     for node in &status.nodes {
-        (node.id, node.online, node.member == Membership::Member, node.standby).hash(&mut hasher);
+        (node.id, node.online, node.member == Membership::Member, node.standby, node.watchdog.is_some())
+            .hash(&mut hasher);
     }
     for service in &status.services {
         (&service.name, service.state, service.frozen, service.running_on()).hash(&mut hasher);

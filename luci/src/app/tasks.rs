@@ -121,6 +121,11 @@ pub enum Input {
         service: ServiceName,
         nodes: Vec<NodeRow>,
     },
+    /// `host`: `None` removes the witness.
+    Witness {
+        nodes: Vec<NodeRow>,
+        host: Option<String>,
+    },
     /// `stages`: which node does what, as planned when the storage was checked.
     Storage {
         plan: storage::Plan,
@@ -172,6 +177,14 @@ impl Plan {
             Input::DeleteNode { out_of_reach: true, .. } => vec![(ClusterConf, vec![WHOLE_CLUSTER])],
             Input::DeleteNode { node, .. } => {
                 vec![(Leave, vec![*node]), (ClusterConf, vec![WHOLE_CLUSTER]), (Forget, vec![*node])]
+            }
+            Input::Witness { nodes, host: Some(_) } => vec![
+                (StepKind::WitnessCertificate, nodes.clone()),
+                (StepKind::WitnessConf, vec![WHOLE_CLUSTER]),
+                (StepKind::WitnessVote, nodes.clone()),
+            ],
+            Input::Witness { nodes, host: None } => {
+                vec![(StepKind::WitnessConf, vec![WHOLE_CLUSTER]), (StepKind::WitnessCertificate, nodes.clone())]
             }
             Input::CreateService(creation) => creation.stages.clone(),
             Input::Rehearse { nodes, .. } => nodes.iter().map(|node| (StepKind::ServiceStart, vec![*node])).collect(),

@@ -37,7 +37,11 @@ fn device_users(conf: &Conf, device: &str) -> Vec<String> {
 }
 
 fn agent_title(agent: &str) -> String {
-    fence_agent(agent).map_or_else(|| agent.to_owned(), |known| known.title.to_owned())
+    match agent {
+        shared::conf::watchdog::AGENT => "Watchdog".to_owned(),
+        shared::agents::sbd::AGENT => "Fencing through shared disks (SBD)".to_owned(),
+        _ => fence_agent(agent).map_or_else(|| agent.to_owned(), |known| known.title.to_owned()),
+    }
 }
 
 pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf) -> Page {

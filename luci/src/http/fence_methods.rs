@@ -57,6 +57,13 @@ pub(super) fn todays_name(schema: &AgentSchema, name: String) -> String {
     known.and_then(|known| known.replaced_by.clone()).unwrap_or(name)
 }
 
+/// Such a method must be the last one.
+fn uses_watchdog(document: &Document, method: &MethodSpec) -> bool {
+    let devices = document.select("/cluster/fencedevices/fencedevice").into_iter();
+    let mut watchdogs = devices.filter(|one| document.attribute(*one, "agent") == Some(shared::conf::watchdog::AGENT));
+    watchdogs.any(|one| method.devices.iter().any(|used| document.attribute(one, "name") == Some(used.device.as_str())))
+}
+
 /// The fence methods of a node after the changes from a form. `instance`: the added instance.
 fn edited_methods(
     document: &Document,
@@ -76,6 +83,7 @@ fn edited_methods(
                 return Err(AppError::field("method-name", "enter a method name that this node does not use yet"));
             }
             methods.push(MethodSpec { name: name.to_owned(), devices: vec![instance.cloned().ok_or_else(gone)?] });
+            methods.sort_by_key(|method| uses_watchdog(document, method));
             sentence!("fence method {name} added to {node}", name, node)
         }
         "remove-method" if place < methods.len() => {

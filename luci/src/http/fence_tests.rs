@@ -104,6 +104,8 @@ pub(super) struct FencingBody {
     methods: Vec<MethodBody>,
     rungs: Vec<RungBody>,
     power_cycle: Option<PowerCycleBody>,
+    /// `null` unless the node has armed its watchdog as a fence method.
+    watchdog: Option<shared::status::WatchdogStatus>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -181,5 +183,6 @@ pub(super) async fn fencing_body(app: &App, cluster: &Cluster, node: &str) -> Re
         back_at: card.back_at,
         verdict: card.verdict,
     });
-    Ok(FencingBody { node: node.to_owned(), methods: methods.collect(), rungs: rungs.collect(), power_cycle })
+    let watchdog = snapshot(app, cluster).live().and_then(|status| status.node(&row.name)?.watchdog.clone());
+    Ok(FencingBody { node: node.to_owned(), methods: methods.collect(), rungs: rungs.collect(), power_cycle, watchdog })
 }

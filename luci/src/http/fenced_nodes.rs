@@ -2,7 +2,7 @@
 
 use shared::agents::metadata::AgentSchema;
 use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
-use shared::conf::model::Conf;
+use shared::conf::model::{Conf, FenceMethod, Node};
 use shared::ids::NodeName;
 use shared::sentence;
 
@@ -16,12 +16,12 @@ use crate::views::fence_devices::FencedNode;
 /// Name of the method added to each node.
 const METHOD: &str = "power";
 
-/// The nodes without a fence method. If there is only one, a new form preselects it.
+/// The nodes without a fence method other than the watchdog. If there is only one, a new form preselects it.
 pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {
-    let unprotected: Vec<_> = conf.nodes.iter().filter(|node| node.methods.is_empty()).collect();
+    let unprotected: Vec<_> = conf.nodes.iter().filter(|node| has_no_device(node)).collect();
     let is_only = unprotected.len() == 1;
     let chosen = sent.map(|fields| fields.all("fences"));
-    let choice = |node: &&shared::conf::model::Node| {
+    let choice = |node: &&Node| {
         let name = node.name.to_string();
         FencedNode {
             plug: sent.map_or_else(String::new, |fields| fields.text(&format!("plug-{name}")).to_owned()),
@@ -30,6 +30,10 @@ pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {
         }
     };
     unprotected.iter().map(choice).collect()
+}
+
+fn has_no_device(node: &Node) -> bool {
+    node.methods.iter().all(FenceMethod::is_watchdog)
 }
 
 /// A fence method with the new device for each selected node.
@@ -47,12 +51,13 @@ pub(super) fn methods(
         let node = NodeName(node);
         let gone = || AppError::NoSuch { what: "node in the configuration", name: node.to_string() };
         let mut methods = MethodSpec::read(&current.loaded.document, &node).ok_or_else(gone)?;
-        if !methods.is_empty() {
+        let configured = current.loaded.conf.as_ref().and_then(|conf| conf.node(&node));
+        if !configured.map_or(methods.is_empty(), has_no_device) {
             return Err(AppError::Conflict(sentence!("{node} now has a fence method; reload the page", node).into()));
         }
         let attributes: Attributes = plug.into_iter().collect();
         let devices = vec![InstanceSpec { device: device.to_owned(), attributes }];
-        methods.push(MethodSpec { name: METHOD.to_owned(), devices });
+        methods.insert(0, MethodSpec { name: METHOD.to_owned(), devices });
         Ok(Edit::SetFenceMethods { node, methods })
     };
     fields.all("fences").into_iter().map(method).collect()

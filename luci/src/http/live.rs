@@ -201,6 +201,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf, events });
                 continue;
             }
+            "watchdog" => super::watchdog::drawn_panel(app, cluster).await?,
             "standings" => standings_panel(app, cluster, wanted.node.as_deref()).await?.render()?,
             "trouble" => {
                 let panel = trouble_panel(app, who, cluster, &snapshot).await?;

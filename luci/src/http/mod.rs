@@ -52,6 +52,8 @@ mod survival;
 mod tasks;
 mod users;
 mod versions;
+mod watchdog;
+mod witness;
 
 use std::time::Duration;
 
@@ -86,6 +88,7 @@ pub fn routes() -> Vec<Route> {
     routes.extend(cluster_pages());
     routes.extend(configuration_pages());
     routes.extend(everyday_pages());
+    routes.extend(services::databases::routes());
     routes.extend(api::routes());
     routes
 }
@@ -338,6 +341,12 @@ fn configuration_pages() -> Vec<Route> {
         get("/clusters/{cluster}/fence-devices/{name}", Rule::Cluster(VIEWER), fence_devices::show_device),
         post("/clusters/{cluster}/fence-devices/{name}", Rule::Cluster(ADMINISTRATOR), fence_devices::edit),
         post("/clusters/{cluster}/fence-devices/{name}/delete", Rule::Cluster(ADMINISTRATOR), fence_devices::delete),
+        get("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::form),
+        post("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::set),
+        get("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove_form),
+        post("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove),
+        get("/clusters/{cluster}/watchdog", Rule::Cluster(VIEWER), watchdog::show),
+        post("/clusters/{cluster}/watchdog", Rule::Cluster(ADMINISTRATOR), watchdog::save),
         post("/clusters/{cluster}/fence-key", Rule::Cluster(ADMINISTRATOR), fence_key::send_fence_key),
         post("/clusters/{cluster}/fence-key/file", Rule::Cluster(ADMINISTRATOR), fence_key::download_fence_key),
         post("/clusters/{cluster}/move-secrets", Rule::Cluster(ADMINISTRATOR), fence_devices::move_secrets),

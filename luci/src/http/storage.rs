@@ -1,10 +1,12 @@
-//! The Storage page: log in to iSCSI targets on all nodes, create volumes for services, enlarge them, and manage DRBD.
+//! The Storage page: log in to iSCSI targets on all nodes, create and enlarge volumes, and set up DRBD and SBD.
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect};
-use management::storage::{FileSystem, NewDrbd, Plan, parse_size_mb};
+use management::storage::sbd::{self, NewSbd};
+use management::storage::{FileSystem, NewDrbd, NodeFacts, Plan, parse_size_mb};
 use serde::Deserialize;
 use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
 
 use super::error::PageError;
 use super::forms::Fields;
@@ -16,6 +18,7 @@ use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
 use crate::views::drbd::DrbdForm;
 use crate::views::head::HeadPanel;
+use crate::views::sbd::SbdForm;
 use crate::views::storage::{StoragePage, StoragePanel, VolumeForm, refused};
 
 #[derive(Deserialize)]
@@ -29,6 +32,9 @@ pub(super) struct Wanted {
     /// Show the form for a DRBD resource.
     #[serde(default)]
     drbd: bool,
+    /// Show the form for SBD.
+    #[serde(default)]
+    sbd: bool,
 }
 
 pub(super) async fn storage(State(app): State<App>, who: Who, cluster: Cluster, Query(wanted): Query<Wanted>) -> Page {
@@ -43,7 +49,8 @@ pub(super) async fn storage(State(app): State<App>, who: Who, cluster: Cluster, 
     let form = Some(form).filter(|form| may_change && !form.disk.is_empty());
     let page = page(&app, who, &cluster, form).await?;
     let drbd_form = if wanted.drbd && may_change { Some(drbd_form(&app, &cluster, None).await?) } else { None };
-    render(&StoragePage { drbd_form, portal: wanted.portal, targets, ..page })
+    let sbd_form = if wanted.sbd && may_change { Some(sbd_form(&app, &cluster, None).await?) } else { None };
+    render(&StoragePage { drbd_form, sbd_form, portal: wanted.portal, targets, ..page })
 }
 
 /// The last reports of the nodes; never waits for a node.
@@ -71,6 +78,7 @@ async fn page(app: &App, who: Who, cluster: &Cluster, form: Option<VolumeForm>) 
         targets: None,
         form,
         drbd_form: None,
+        sbd_form: None,
     })
 }
 
@@ -89,6 +97,11 @@ async fn services(app: &App, cluster: &Cluster) -> Result<Vec<String>, PageError
 
 async fn drbd_form(app: &App, cluster: &Cluster, entered: Option<&NewDrbd>) -> Result<DrbdForm, PageError> {
     Ok(DrbdForm::new(&app.seen_storage(cluster).await?, services(app, cluster).await?, entered))
+}
+
+async fn sbd_form(app: &App, cluster: &Cluster, entered: Option<&NewSbd>) -> Result<SbdForm, PageError> {
+    let facts: Vec<NodeFacts> = app.seen_storage(cluster).await?.into_iter().map(|node| node.facts).collect();
+    Ok(SbdForm::new(&facts, entered))
 }
 
 pub(super) async fn change_storage(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
@@ -112,7 +125,20 @@ pub(super) async fn change_storage(State(app): State<App>, cluster: Cluster, Pos
         Plan::CreateDrbd(new) => Some(drbd_form(&app, &cluster, Some(new)).await?),
         _ => None,
     };
-    render_refused(&StoragePage { drbd_form, refused: refused(findings), resend, portal, targets, user, ..page })
+    let sbd_form = match &plan {
+        Plan::SetUpSbd(new) => Some(sbd_form(&app, &cluster, Some(new)).await?),
+        _ => None,
+    };
+    render_refused(&StoragePage {
+        drbd_form,
+        sbd_form,
+        refused: refused(findings),
+        resend,
+        portal,
+        targets,
+        user,
+        ..page
+    })
 }
 
 fn entered(fields: &Fields) -> VolumeForm {
@@ -146,6 +172,12 @@ fn plan(fields: &Fields) -> Result<Plan, AppError> {
         "resolve-split-brain" => {
             Plan::ResolveSplitBrain { resource: text("resource"), discard: NodeName(text("discard")), confirm }
         }
+        "set-up-sbd" => Plan::SetUpSbd(NewSbd {
+            disks: fields.all("disk"),
+            timeout_s: fields.number("timeout", sentence!("Watchdog timeout (seconds)"))?.unwrap_or(sbd::TIMEOUT_S),
+            erase: sbd::split_ids(fields.text("erase")),
+            softdog: fields.checked("softdog"),
+        }),
         "create-drbd" => {
             let disks = fields.prefixed("disk-").into_iter().filter(|(_, disk)| !disk.is_empty());
             Plan::CreateDrbd(NewDrbd {

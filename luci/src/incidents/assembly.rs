@@ -92,8 +92,14 @@ impl Scan {
     fn incident(&self, group: &Group) -> Incident {
         let lost = || group.losses.iter().map(|&index| &self.losses[index]);
         let down = || group.outages.iter().map(|&index| &self.outages[index]);
-        let loss =
-            |one: &Lost| Loss { node: one.node.clone(), from: one.from, until: one.until, ended_by: one.ended_by };
+        let loss = |one: &Lost| Loss {
+            node: one.node.clone(),
+            from: one.from,
+            until: one.until,
+            ended_by: one.ended_by,
+            detected: one.detected,
+            fenced: one.fenced.clone(),
+        };
         let mut outages: Vec<Outage> = down().map(|one| self.outage(one)).collect();
         outages.sort_by_key(|outage| Reverse(outage.until.unwrap_or(i64::MAX).saturating_sub(outage.from)));
         let spans = || lost().map(|one| (one.from, one.until)).chain(outages.iter().map(|one| (one.from, one.until)));

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use shared::sentence;
 use shared::sentence::Text;
 
 use crate::repo::events::Event;
@@ -85,6 +86,41 @@ pub struct Loss {
     pub from: i64,
     pub until: Option<i64>,
     pub ended_by: Phase,
+    /// Absent for a loss of quorum, for a node that did not fail, and in records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detected: Option<Detected>,
+    /// How the node was fenced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fenced: Option<Text>,
+}
+
+/// What revealed the failure of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LossDetected")]
+#[serde(rename_all = "kebab-case")]
+pub enum Detected {
+    /// The timeouts of corosync ended.
+    Timeout,
+    /// The fence device reported that the silent node was off.
+    PowerOff,
+    /// The node reported that its corosync had died.
+    CorosyncDied,
+    /// rgmanager ended and did not return, while corosync ran.
+    RgmanagerDied,
+}
+
+impl Loss {
+    /// How the failure was detected and the node was fenced, as far as that is known.
+    pub fn course(&self) -> Vec<Text> {
+        let node = &self.node;
+        let detected = self.detected.map(|detected| match detected {
+            Detected::Timeout => sentence!("The failure of {node} was detected by corosync's timeout", node),
+            Detected::PowerOff => sentence!("The fence device reported that {node} was off", node),
+            Detected::CorosyncDied => sentence!("{node} reported that its corosync had died", node),
+            Detected::RgmanagerDied => sentence!("rgmanager on {node} ended and did not restart in time", node),
+        });
+        detected.map(Text::from).into_iter().chain(self.fenced.clone()).collect()
+    }
 }
 
 /// A service that was down although it should have run.

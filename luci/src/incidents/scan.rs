@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use shared::fast_detection::{Detection, Evidence};
 use shared::sentence;
 use shared::sentence::{Sentence, Text, Value};
 use shared::status::{ClusterStatus, Membership, Reason};
 use shared::text::ServiceState;
 
-use super::Phase;
 use super::clients::{Gap, Measured};
+use super::{Detected, Phase};
 use crate::clock::ms;
 use crate::repo::event_kinds;
 use crate::repo::events::Event;
@@ -54,6 +55,10 @@ pub(super) struct Lost {
     /// An operator had an idle node fenced, as in a fencing test: its silence afterwards is no failure.
     requested: bool,
     fence_delay_ms: i64,
+    #[serde(default)]
+    pub(super) detected: Option<Detected>,
+    #[serde(default)]
+    pub(super) fenced: Option<Text>,
     pub(super) trace: Trace,
 }
 
@@ -175,7 +180,8 @@ impl Scan {
 
     fn node_lost(&mut self, event: &Event) {
         let timing = event.data.timing.unwrap_or_default();
-        let from = event.at - timing.detection_ms;
+        let early = Detection::of(&event.said());
+        let from = event.at.saturating_sub(early.map_or(timing.detection_ms, |early| early.after_ms.cast_signed()));
         match self.open_loss(&event.subject) {
             Some(index) if self.losses[index].requested => self.losses[index].trace.add(event),
             // By another member's clock, the decision to fence can be earlier than the loss.
@@ -186,6 +192,13 @@ impl Scan {
                 loss.trace.add(event);
             }
             None => self.begin_loss(event, from, false),
+        }
+        if let Some(index) = self.open_loss(&event.subject).filter(|index| !self.losses[*index].requested) {
+            self.losses[index].detected = Some(match early.map(|early| early.evidence) {
+                None => Detected::Timeout,
+                Some(Evidence::PowerOff) => Detected::PowerOff,
+                Some(Evidence::CorosyncDied) => Detected::CorosyncDied,
+            });
         }
     }
 
@@ -214,7 +227,8 @@ impl Scan {
         loss.decided = Some(event.at);
         // Only rgmanager had stopped: the services ran until the node was fenced.
         let grace = event.at - loss.noticed >= GRACE_MS - CLOCKS_APART_MS && loss.fence_delay_ms < GRACE_MS;
-        if grace && !waited_for_quorum {
+        if grace && !waited_for_quorum && matches!(loss.detected, None | Some(Detected::Timeout)) {
+            loss.detected = loss.detected.and(Some(Detected::RgmanagerDied));
             (loss.from, loss.down_from) = (loss.noticed, event.at);
         }
     }
@@ -240,6 +254,8 @@ impl Scan {
             planned,
             requested: false,
             fence_delay_ms: event.data.timing.unwrap_or_default().fence_delay_ms,
+            detected: None,
+            fenced: None,
             trace,
         });
         let hit = self.owners.iter().filter(|(_, owner)| node.is_empty() || **owner == node);
@@ -254,6 +270,7 @@ impl Scan {
     fn end_loss(&mut self, node: &str, event: &Event, ended_by: Phase) {
         let Some(index) = self.open_loss(node) else { return };
         self.losses[index].trace.add(event);
+        self.losses[index].fenced = (ended_by == Phase::Fenced).then(|| event.said());
         self.close_loss(index, event.at, ended_by);
     }
 
@@ -263,6 +280,8 @@ impl Scan {
         if ended_by == Phase::Returned {
             // Services without a report kept running. The node stopped the others when it detected the loss.
             (loss.from, loss.down_from) = (loss.noticed, loss.noticed);
+            // The event is the same if only rgmanager had ended.
+            loss.detected = loss.detected.filter(|detected| *detected != Detected::Timeout);
             self.outages.retain(|outage| outage.cause != Some(index) || outage.reported || outage.until.is_some());
         }
     }

@@ -85,6 +85,28 @@ fn outage_begins_with_the_last_sign_of_life_and_its_parts_add_up() {
 }
 
 #[test]
+fn loss_says_how_it_was_detected_and_fenced_and_begins_with_the_failure() {
+    use shared::fast_detection::{Detection, Evidence};
+    let course = |evidence: Option<Evidence>, decided_at: i64| {
+        let mut events = events(&format!(
+            "1600 service:web service-started Service service:web is now running on n1
+            35000 n1 node-lost n1 stopped responding
+            {decided_at} n1 fence-decided Fencing n1 from n2, attempt 1
+            47000 n1 fenced n1 was fenced from n2 with method sbd"
+        ));
+        events[2].data.sentence = evidence.map(|evidence| Detection { evidence, after_ms: 400 }.sentence(&"n1".into()));
+        let loss = incidents(&events, TIMING, None, 60_000).remove(0).losses.remove(0);
+        let course = loss.course();
+        assert_eq!(course[1].as_str(), "n1 was fenced from n2 with method sbd");
+        format!("{} {}", loss.from, course[0])
+    };
+    assert_eq!(course(None, 35_000), "32000 The failure of n1 was detected by corosync's timeout");
+    assert_eq!(course(Some(Evidence::PowerOff), 35_000), "34600 The fence device reported that n1 was off");
+    assert_eq!(course(Some(Evidence::CorosyncDied), 35_000), "34600 n1 reported that its corosync had died");
+    assert_eq!(course(None, 45_000), "35000 rgmanager on n1 ended and did not restart in time");
+}
+
+#[test]
 fn service_is_down_while_fencing_its_owner_fails() {
     let events = events(
         "1600 service:web service-started Service service:web is now running on n1

@@ -40,6 +40,7 @@ pub enum TaskKind {
     CreateService,
     Rehearse,
     Drill,
+    Witness,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
@@ -125,6 +126,8 @@ pub enum StepKind {
     ServerConfigure,
     /// Add the service to the configuration.
     ServiceSave,
+    /// Wait until the copy of a new database on the node is ready.
+    DatabaseCopy,
     /// Start the service, and wait for its client checks.
     ServiceStart,
     /// Put the node in standby for its maintenance, and wait until its services have moved.
@@ -137,6 +140,12 @@ pub enum StepKind {
     Healthy,
     /// End the standby, and wait until the services have returned.
     EndStandby,
+    /// Install the certificate of the witness on the node, or delete it.
+    WitnessCertificate,
+    /// Add the witness to the configuration, or remove it.
+    WitnessConf,
+    /// Wait until the node has the vote of the witness.
+    WitnessVote,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]

@@ -1,11 +1,13 @@
 //! The client for ricci, over TLS pinned to the certificate that an operator confirmed. Called by `app`,
 //! `tasks` and `watcher`. Every call has a deadline; errors say what to do next.
 
+mod databases;
 mod packages;
 mod servers;
 mod stream;
 mod support;
 mod survival;
+mod witness;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -248,6 +250,8 @@ fn ability(asked: &str) -> &'static str {
         "store passwords"
     } else if asked == path::FENCE_KEY {
         "store the fence_xvm key"
+    } else if asked.starts_with(path::WITNESS) {
+        "use a witness"
     } else if asked == path::PACKAGE_UPDATE {
         "update packages"
     } else if asked == path::HEARTBEAT {
@@ -266,6 +270,8 @@ fn ability(asked: &str) -> &'static str {
         "manage storage"
     } else if asked == path::SERVER_INSPECTION || asked == path::SERVER_STEP {
         "check or prepare servers"
+    } else if asked == path::COPY_INSPECTION || asked == path::COPY_SET_ASIDE {
+        "replicate databases"
     } else if asked.starts_with(path::BALANCER) {
         "report or test load balancers"
     } else {

@@ -164,7 +164,9 @@ async fn climb(app: &App, target: &Target, ricci: &Ricci, device: &FenceInstance
             }
         }
         let test = FenceTest { agent: device.agent.clone(), arguments, action };
-        let tested = match ricci.test_fence(&test).await {
+        let is_watchdog = device.agent == shared::conf::watchdog::AGENT;
+        let asked = if is_watchdog { Ok(watchdog_state(app, target)) } else { ricci.test_fence(&test).await };
+        let tested = match asked {
             Ok(tested) => tested,
             // A hanging device or a missing secret is a test result; an unresponsive node is not.
             Err(error) if error.problem().is_some() => {
@@ -181,6 +183,18 @@ async fn climb(app: &App, target: &Target, ricci: &Ricci, device: &FenceInstance
         });
     }
     Ok(results)
+}
+
+/// The watchdog has no agent: its status is what the node has reported to the members.
+fn watchdog_state(app: &App, target: &Target) -> FenceTested {
+    let snapshot = app.watchers.snapshot_or_unknown(&target.cluster);
+    let armed = seen(&snapshot, &target.node.name).and_then(|own| own.watchdog.as_ref());
+    FenceTested {
+        succeeded: armed.is_some(),
+        code: Some(i32::from(armed.is_none())),
+        output: armed.map_or_else(|| "not armed".into(), |armed| format!("armed: {} ({})", armed.device, armed.driver)),
+        duration_ms: 0,
+    }
 }
 
 /// The agent arguments that identify the device, without an action.

@@ -306,7 +306,23 @@ fn examine(
     if let Some(unproven) = status.services.iter().find(|service| awaits_client_check(service)) {
         return Err(sentence!("{service} has not answered a client yet", service = unproven.name.bare()).into());
     }
+    if let Some((service, node)) = status.services.iter().find_map(|it| Some((it, outdated_copy(status, it)?))) {
+        return Err(sentence!(
+            "the copy of {service} on {node} is not up to date",
+            service = service.name.bare(),
+            node
+        )
+        .into());
+    }
     wish(status, own).map_or_else(|| Ok(own.clone()), Err)
+}
+
+/// A node in service whose copy of a running database could not take over.
+fn outdated_copy<'a>(status: &ClusterStatus, service: &'a ServiceStatus) -> Option<&'a NodeName> {
+    use shared::status::CopyRole::{Primary, Streaming};
+    let database = service.database.as_ref().filter(|_| service.state == ServiceState::Started && !service.frozen)?;
+    let outdated = database.copies.iter().filter(|copy| !matches!(copy.role, Primary | Streaming));
+    outdated.map(|copy| &copy.node).find(|name| status.node(name).is_some_and(|node| !node.standby))
 }
 
 fn is_moving(service: &ServiceStatus) -> bool {

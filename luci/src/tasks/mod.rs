@@ -3,6 +3,7 @@
 //! luci is killed. Passwords are kept only in memory, so a step prompts for them again after a restart.
 
 pub mod checks;
+mod databases;
 pub mod deliver;
 mod drills;
 pub mod fence_tests;
@@ -10,6 +11,7 @@ mod maintenance;
 mod services;
 mod steps;
 mod storage;
+mod witness;
 
 use shared::sentence::Text;
 

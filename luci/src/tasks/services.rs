@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use management::checks::Severity;
 use management::servers::{InspectServer, ServerStep, Step as NodeStep};
-use shared::conf::edit::ServiceSpec;
+use shared::conf::edit::{Edit, ServiceSpec};
 use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
@@ -38,7 +38,13 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
     };
     let cluster = cluster.ok_or_else(|| AppError::Conflict("luci no longer manages this cluster".into()))?;
     let node = app.repo.node(step.node).await?;
-    match (input(task)?, step.step, node) {
+    let input = input(task)?;
+    if let Input::CreateService(creation) = &input
+        && let Some(database) = creation.database.as_ref().filter(|_| step.step != StepKind::ServiceStart)
+    {
+        return Box::pin(super::databases::perform(app, (task, step), &cluster, database, node)).await;
+    }
+    match (input, step.step, node) {
         (Input::CreateService(creation), StepKind::ServiceSave, _) => {
             Box::pin(save(app, task, &cluster, &creation)).await
         }
@@ -104,7 +110,8 @@ async fn save(app: &App, task: &Task, cluster: &Cluster, creation: &Creation) ->
         let hosts = nodes_of(&conf, std::slice::from_ref(&service.name));
         refuse(findings::unshared_disk(device, &app.inspect_servers(cluster, &disk, &hosts).await?))?;
     }
-    let version = conf::add_service(app, cluster, &task.user_name, service).await?;
+    let edits = [Edit::AddService { service: service.clone() }];
+    let version = conf::add_service(app, cluster, &task.user_name, &service.name, &edits).await?;
     Ok(sentence!("configuration version {version} saved on all members", version).into())
 }
 

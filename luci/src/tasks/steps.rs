@@ -10,7 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Membership;
 
-use super::{drills, fence_tests, maintenance, services, storage};
+use super::{drills, fence_tests, maintenance, services, storage, witness};
 use crate::app::tasks::{Input, WHOLE_CLUSTER, input};
 use crate::app::{App, AppError, conf};
 use crate::clock;
@@ -41,6 +41,9 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
     if matches!(step.step, StepKind::ServiceSave | StepKind::ServiceStart) {
         return Box::pin(services::perform(app, task, step)).await;
     }
+    if step.step == StepKind::WitnessConf {
+        return Box::pin(witness::configure(app, task)).await;
+    }
     if step.node == WHOLE_CLUSTER {
         return cluster_conf(app, task).await;
     }
@@ -63,6 +66,9 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         StepKind::Member => member(app, task, &node).await,
         StepKind::Leave => leave(app, task, &node).await,
         StepKind::Forget => forget(app, &node).await,
+        StepKind::WitnessCertificate => witness::certificate(app, task, &node).await,
+        StepKind::WitnessConf => Box::pin(witness::configure(app, task)).await,
+        StepKind::WitnessVote => witness::vote(app, &node).await,
         StepKind::ClusterConf => cluster_conf(app, task).await,
         StepKind::CauseFailure | StepKind::ObserveRecovery | StepKind::AwaitNode | StepKind::RestorePlacement => {
             Box::pin(drills::perform(app, task, step.step)).await
@@ -77,6 +83,7 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         StepKind::ServerStop
         | StepKind::ServerData
         | StepKind::ServerConfigure
+        | StepKind::DatabaseCopy
         | StepKind::ServiceSave
         | StepKind::ServiceStart => Box::pin(services::perform(app, task, step)).await,
         StepKind::Storage | StepKind::StorageCompare => storage::perform(app, task, &node, step.stage).await,
@@ -157,6 +164,7 @@ async fn key(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
         match app.clients.paired(&other)?.key().await {
             Ok(key) => {
                 app.clients.paired(node)?.put_key(&key).await?;
+                Box::pin(witness::hand_on(app, cluster, &other, node)).await?;
                 return Ok(sentence!("cluster key copied from {other}", other = other.name).into());
             }
             Err(error) => why = Some(error),

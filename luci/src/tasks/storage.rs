@@ -33,14 +33,15 @@ pub(super) async fn compare(app: &App, task: &Task) -> Result<Text, AppError> {
         None => None,
     };
     let cluster = cluster.ok_or_else(|| AppError::Conflict("luci no longer manages this cluster".into()))?;
-    let findings = compare_nodes(&plan, &app.storage(&cluster).await?);
+    let facts = app.storage(&cluster).await?;
+    let findings = compare_nodes(&plan, &facts);
     if !findings.is_empty() {
         let told = findings.iter().map(|finding| Text::sentences([finding.text.clone(), finding.remedy.clone()]));
         return Err(AppError::Conflict(Text::join(&told.collect::<Vec<_>>(), |first, rest| {
             sentence!("{first} {rest}", first, rest)
         })));
     }
-    Ok(match conf::add_volume(app, &cluster, &task.user_name, &plan).await? {
+    Ok(match conf::add_volume(app, &cluster, &task.user_name, &plan, &facts).await? {
         Some(version) => sentence!("configuration version {version} saved on all members", version).into(),
         None => "all nodes see the same storage".into(),
     })

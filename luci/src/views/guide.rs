@@ -3,6 +3,7 @@
 
 use askama::Template;
 use shared::conf::model::Conf;
+use shared::conf::watchdog;
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{ClusterStatus, FenceVerdict, Membership, NodeStatus};
@@ -26,6 +27,20 @@ pub struct GuideStep {
     /// Current state and what to do.
     pub text: Text,
     /// Links to the pages for this step: label and path.
+    pub ways: Vec<(Text, String)>,
+    /// Alternatives to choose from.
+    pub choices: Vec<GuideChoice>,
+}
+
+/// One way to complete a step.
+#[derive(Debug)]
+pub struct GuideChoice {
+    pub id: &'static str,
+    pub title: &'static str,
+    /// What it covers, and what it does not.
+    pub text: &'static str,
+    pub in_use: bool,
+    /// Links to what is still missing for it.
     pub ways: Vec<(Text, String)>,
 }
 
@@ -82,7 +97,7 @@ fn step(
     text: impl Into<Text>,
     ways: Vec<(Text, String)>,
 ) -> GuideStep {
-    GuideStep { id, title, badge: super::badge::UNKNOWN, done, text: text.into(), ways }
+    GuideStep { id, title, badge: super::badge::UNKNOWN, done, text: text.into(), ways, choices: Vec::new() }
 }
 
 /// Whether all fence methods of a node are proven. A node without a method is not proven.
@@ -113,7 +128,7 @@ impl Found<'_> {
     }
 
     fn quorum(&self) -> GuideStep {
-        let all: u32 = self.nodes().iter().map(|node| node.votes).sum();
+        let all = self.conf.map_or(0, Conf::votes);
         let two_node = self.conf.is_some_and(|conf| conf.cman.two_node);
         let text = match (two_node, all) {
             (true, _) => sentence!(
@@ -133,21 +148,58 @@ impl Found<'_> {
             }
         };
         let done = self.status.is_some_and(|status| status.quorum.quorate);
-        step("quorum", "Reach quorum", done, text, vec![self.way("Quorum and network", "/configure")])
+        let mut ways = vec![self.way("Quorum and network", "/configure")];
+        ways.extend(two_node.then(|| self.way("Set up witness", "/witness")));
+        step("quorum", "Reach quorum", done, text, ways)
     }
 
     fn devices(&self) -> GuideStep {
         let count = self.conf.map_or(0, |conf| conf.fence_devices.len());
         let text = match count {
-            0 => sentence!(
-                "The cluster powers off a failed node before its services start elsewhere. Add the device that \
-                controls the power: a power switch, a management controller (IPMI, iLO, iDRAC) or a hypervisor."
-            ),
+            0 => sentence!("A failed node must be off before its services start elsewhere. Choose one of these ways."),
             1 => sentence!("1 fence device is configured."),
             count => sentence!("{count} fence devices are configured.", count),
         };
-        let ways = vec![self.way("Add fence device", "/add-fence-device"), self.way("Fence devices", "/fence-devices")];
-        step("devices", "Add fence devices", count > 0, text, ways)
+        let ways = vec![self.way("Fence devices", "/fence-devices")];
+        GuideStep { choices: self.fencing_choices(), ..step("devices", "Choose how to fence", count > 0, text, ways) }
+    }
+
+    fn fencing_choices(&self) -> Vec<GuideChoice> {
+        let devices = self.conf.map(|conf| conf.fence_devices.as_slice()).unwrap_or_default();
+        let has_device = devices.iter().any(|device| device.agent != watchdog::AGENT);
+        let has_watchdog = self.conf.is_some_and(watchdog::is_used);
+        let device = self.way("Add fence device", "/add-fence-device");
+        let watchdog = match self.conf.is_some_and(watchdog::allows_two_quorums) {
+            true => self.way("Set up witness", "/witness"),
+            false => self.way("Set up watchdog", "/watchdog"),
+        };
+        let watchdog = (!has_watchdog).then_some(watchdog);
+        vec![
+            GuideChoice {
+                id: "device",
+                title: "Fence device",
+                text: "A power switch, a management controller (IPMI, iLO, iDRAC) or a hypervisor powers the node off \
+                    within seconds. If the device loses power together with the node, services stay down until you \
+                    confirm that the node is off.",
+                in_use: has_device && !has_watchdog,
+                ways: vec![device.clone()],
+            },
+            GuideChoice {
+                id: "watchdog",
+                title: "Watchdog",
+                text: "A node that hangs or loses quorum resets itself. This needs no device and also covers a \
+                    complete power failure, but every recovery waits about half a minute. Two nodes need a witness.",
+                in_use: has_watchdog && !has_device,
+                ways: watchdog.iter().cloned().collect(),
+            },
+            GuideChoice {
+                id: "both",
+                title: "Both (recommended)",
+                text: "The device recovers services within seconds. If it does not respond, the watchdog takes over.",
+                in_use: has_device && has_watchdog,
+                ways: (!has_device).then_some(device).into_iter().chain(watchdog).collect(),
+            },
+        ]
     }
 
     fn methods(&self) -> GuideStep {

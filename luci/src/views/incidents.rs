@@ -39,6 +39,8 @@ pub struct IncidentView {
     pub others: String,
     /// What failed, if it was a resource or a client check.
     pub cause: Option<Text>,
+    /// How the failures of nodes were detected, and how the nodes were fenced.
+    pub course: Vec<Text>,
     pub parts: Vec<PartView>,
     /// One lane for each node and service; empty if there is only one.
     pub lanes: Vec<Lane>,
@@ -129,6 +131,7 @@ impl IncidentView {
             ongoing: incident.until.is_none(),
             others: others.collect::<Vec<_>>().join(", "),
             cause: incident.outages.iter().find_map(|outage| outage.failure.clone()),
+            course: incident.losses.iter().flat_map(Loss::course).collect(),
             parts: worst.map(|outage| parts(outage, incident, now)).unwrap_or_default(),
             lanes: lanes(incident, now),
             period: (incident.from, incident.until),

@@ -44,6 +44,7 @@ pub mod predictions;
 pub mod requests;
 pub mod resources;
 pub mod risks;
+pub mod sbd;
 pub mod schema_form;
 pub mod search;
 pub mod services;
@@ -60,6 +61,8 @@ pub mod trouble;
 pub mod usage;
 pub mod users;
 pub mod versions;
+pub mod watchdog;
+pub mod witness;
 
 use shared::sentence::Text;
 

@@ -47,6 +47,7 @@ pub const FENCE_DAEMON: &[Setting] = &[
     setting(OF_FENCE_DAEMON, "skip_undefined", "Skip undefined"),
     setting(OF_FENCE_DAEMON, "require_witness", "Require reboot confirmation"),
     setting(OF_FENCE_DAEMON, "witness_timeout", "Reboot timeout (seconds)"),
+    setting(OF_FENCE_DAEMON, "fast_detection", "Fast failure detection"),
 ];
 const OF_TOTEM: &str = "/cluster/totem";
 pub const TOTEM: &[Setting] = &[
@@ -122,8 +123,8 @@ fn spoken(name: &str, word: &'static str) -> &'static str {
     match (name, word) {
         ("to_syslog" | "to_logfile", "yes") => "on",
         ("to_syslog" | "to_logfile", "no") => "off",
-        ("retry_starts", "1") => "on",
-        ("retry_starts", "0") => "off",
+        ("retry_starts" | "fast_detection", "1") => "on",
+        ("retry_starts" | "fast_detection", "0") => "off",
         ("rrp_mode", "rr") => "round-robin",
         ("heuristics", "sync") => "on membership changes",
         ("heuristics", "on") => "always",

@@ -11,6 +11,7 @@ use shared::tree::start_order;
 use super::Shell;
 use super::drbd::{DrbdForm, DrbdLine, drbd_lines};
 use super::head::HeadPanel;
+use super::sbd::{SbdForm, SbdState};
 use crate::app::Who;
 use crate::app::known_storage::SeenNode;
 use crate::language::filters;
@@ -105,6 +106,7 @@ pub struct StoragePanel {
     pub drbd: BTreeMap<String, DrbdLine>,
     /// Fewer than two nodes have a distribution with DRBD.
     pub lacks_drbd: bool,
+    pub sbd: SbdState,
     /// By node; empty if no node has a lockspace.
     pub locks: Vec<(String, LockManagers)>,
 }
@@ -127,6 +129,7 @@ impl StoragePanel {
             clustered_groups: known().flat_map(|(_, storage)| storage.clustered_groups.clone()).collect(),
             drbd: drbd_lines(&facts),
             lacks_drbd: facts.len() - known().filter(|(_, storage)| storage.cannot_get("drbdadm")).count() < 2,
+            sbd: conf.map(|conf| SbdState::new(&facts, conf)).unwrap_or_default(),
             locks: locks.collect(),
         }
     }
@@ -149,6 +152,7 @@ pub struct StoragePage {
     pub targets: Option<Vec<String>>,
     pub form: Option<VolumeForm>,
     pub drbd_form: Option<DrbdForm>,
+    pub sbd_form: Option<SbdForm>,
 }
 
 /// Problem and remedy of each finding.
@@ -184,7 +188,8 @@ fn disk_lines(nodes: &[NodeFacts]) -> Vec<DiskLine> {
                 used_on: Vec::new(),
             });
             line.seen.push(format!("{}: {}", node.name, disk.name));
-            if !disk.users.is_empty() {
+            let has_sbd = |storage: &NodeStorage| storage.sbd_disk(&disk.id).is_some_and(|it| it.watched.is_some());
+            if !disk.users.is_empty() || node.storage.as_ref().is_ok_and(has_sbd) {
                 line.used_on.push(node.name.to_string());
             }
         }

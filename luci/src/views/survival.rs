@@ -1,6 +1,7 @@
 //! Weak points: their page, their line on the overview, and their part of a draft's review.
 
 use askama::Template;
+use shared::forecast::{Forecast, slowest};
 use shared::sentence::Text;
 use shared::survival::{Fault, Survival, WeakPoint, Weakness};
 
@@ -39,6 +40,8 @@ impl WeakPointLine {
             remedy: point.remedy().into(),
             button: match (&point.cause, &point.failure) {
                 (Weakness::NoQuorum { .. }, Fault::Link { .. }) => Some(("/nodes".into(), "Nodes")),
+                (Weakness::FencingFails { .. }, Fault::PlugPulled { .. }) => Some(("/watchdog".into(), "Add watchdog")),
+                (Weakness::OnlySbdDisk, _) => Some(("/storage".into(), "Storage")),
                 (Weakness::NoFenceMethod { node } | Weakness::FencingFails { node }, _) => {
                     Some((format!("/nodes/{}", part(node.as_str())), "Add fence method"))
                 }
@@ -58,6 +61,24 @@ pub struct Verdict {
     pub headline: Text,
     /// The remedy of the first weak point; empty without one.
     pub remedy: Text,
+    /// For the nodes with services, the longest time after each kind of failure.
+    pub times: Vec<TimeLine>,
+}
+
+/// The time until recovery begins after one kind of failure.
+#[derive(Debug)]
+pub struct TimeLine {
+    pub failure: Text,
+    pub time: Text,
+    /// How the failure is detected and fenced.
+    pub how: Text,
+}
+
+impl TimeLine {
+    fn new(forecast: &Forecast) -> Self {
+        let how = forecast.recovery.as_ref().map(|recovery| recovery.how().into()).unwrap_or_default();
+        Self { failure: forecast.failure.title().into(), time: forecast.time().into(), how }
+    }
 }
 
 impl Verdict {
@@ -69,12 +90,13 @@ impl Verdict {
             (None, _) => Badge { kind: Kind::Ok, word: "protected" },
         };
         let remedy = first.map(|point| point.remedy().into()).unwrap_or_default();
-        Self { badge, headline: survival.headline().into(), remedy }
+        let times = slowest(&survival.forecasts).into_iter().map(TimeLine::new).collect();
+        Self { badge, headline: survival.headline().into(), remedy, times }
     }
 
     /// `None`: the answer has not arrived yet.
     pub fn of_cached(found: Option<Found>) -> Self {
-        let without = |badge, headline| Self { badge, headline, remedy: Text::default() };
+        let without = |badge, headline| Self { badge, headline, remedy: Text::default(), times: Vec::new() };
         match found {
             Some(Ok(survival)) => Self::new(&survival),
             Some(Err(why)) => without(super::badge::UNKNOWN, why),
@@ -107,17 +129,21 @@ pub struct Tried {
     pub single: Vec<WeakPointLine>,
     pub pairs: Vec<WeakPointLine>,
     pub survived: Vec<Text>,
+    /// By node.
+    pub times: Vec<(String, Vec<TimeLine>)>,
 }
 
 impl Tried {
     pub fn new(survival: &Survival) -> Self {
         let pairs = survival.weak_points.iter().filter(|point| matches!(point.failure, Fault::Pair { .. }));
         let survived = survival.survived.iter().filter(|_| survival.services > 0);
+        let by_node = survival.forecasts.chunk_by(|one, next| one.node == next.node);
         Self {
             verdict: Verdict::new(survival),
             single: survival.single().map(WeakPointLine::new).collect(),
             pairs: pairs.map(WeakPointLine::new).collect(),
             survived: survived.map(|fault| fault.sentence().into()).collect(),
+            times: by_node.map(|all| (all[0].node.to_string(), all.iter().map(TimeLine::new).collect())).collect(),
         }
     }
 }

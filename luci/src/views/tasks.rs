@@ -71,6 +71,7 @@ fn title(task: &Task, cluster: Option<&str>) -> Text {
             _ => sentence!("Testing the fencing of a node in {cluster}", cluster).into(),
         },
         TaskKind::Maintenance => sentence!("Rolling maintenance of {cluster}", cluster).into(),
+        TaskKind::Witness => sentence!("Changing the witness of {cluster}", cluster).into(),
         TaskKind::Drill => sentence!("Drill in {cluster}", cluster).into(),
         TaskKind::CreateService => {
             sentence!("Creating the service {name} in {cluster}", name = bare_service(task), cluster).into()
@@ -115,6 +116,9 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::UpdatePackages => "Update packages",
         StepKind::Reboot => "Reboot",
         StepKind::Healthy => "Wait until healthy",
+        StepKind::WitnessCertificate => "Update the certificate",
+        StepKind::WitnessConf => "Write the configuration",
+        StepKind::WitnessVote => "Wait for the vote",
         StepKind::EndStandby => "End standby",
         StepKind::CauseFailure => "Cause the failure",
         StepKind::ObserveRecovery => "Measure the recovery",
@@ -124,6 +128,7 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::ServerStop => "Stop the server",
         StepKind::ServerData => "Prepare the data",
         StepKind::ServerConfigure => "Configure the server",
+        StepKind::DatabaseCopy => "Make the copy",
         StepKind::ServiceSave => "Save the service",
         StepKind::ServiceStart => "Start and test the service",
         StepKind::StorageCompare => "Compare the nodes",

@@ -511,6 +511,20 @@ fn things() -> Vec<Story> {
             Check::NoConf("name=\"bmc\""),
         ),
         story(
+            of_cluster!("/watchdog"),
+            alpha!("/watchdog"),
+            alpha!("/watchdog"),
+            &[("timeout", "7")],
+            Check::Conf("agent=\"fence_watchdog\""),
+        ),
+        story(
+            of_cluster!("/fence-devices/{name}/delete"),
+            alpha!("/watchdog"),
+            alpha!("/fence-devices/watchdog/delete"),
+            &[],
+            Check::NoConf("fence_watchdog"),
+        ),
+        story(
             of_cluster!("/move-secrets"),
             alpha!("/fence-devices"),
             alpha!("/move-secrets"),
@@ -1190,7 +1204,18 @@ async fn set_up(seat: Seat) {
 }
 
 /// Forms that other tests submit: `logs` and `survival` here, and `support`, `survival` and `templates` on hosts.
+/// `replication` submits those of databases.
 const ELSEWHERE: &[&str] = &[
+    "/clusters/{cluster}/add-database",
+    "/clusters/{cluster}/services/{service}/database",
+    "/clusters/{cluster}/services/{service}/add-copy",
+    "/clusters/{cluster}/services/{service}/remove-copy",
+    "/clusters/{cluster}/services/{service}/rebuild-copy",
+    "/clusters/{cluster}/services/{service}/discard-data",
+    "/clusters/{cluster}/services/{service}/accept-loss",
+    // `witness` here, and `quorum_device` on hosts.
+    "/clusters/{cluster}/witness",
+    "/clusters/{cluster}/witness/remove",
     "/clusters/{cluster}/support-bundle",
     "/clusters/{cluster}/start-drill",
     "/clusters/{cluster}/drills/{task}/abort",

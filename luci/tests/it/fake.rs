@@ -3,8 +3,12 @@
 
 #![allow(dead_code, unreachable_pub, reason = "shared by tests and an example, each of which uses only a part")]
 
+#[path = "fake_databases.rs"]
+pub mod databases;
 #[path = "fake_support.rs"]
 pub mod support;
+#[path = "fake_witness.rs"]
+pub mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -118,6 +122,7 @@ pub struct NodeState {
     /// Overrides the default version.
     pub corosync_version: Option<String>,
     pub allows_updates: bool,
+    pub witness: witness::Witness,
     pub update: Option<PackageUpdate>,
 }
 
@@ -149,6 +154,7 @@ pub type Judged = (String, String, Vec<(String, String)>);
 /// The state that all nodes share.
 #[derive(Debug, Default)]
 pub struct World {
+    pub databases: databases::Databases,
     /// How the server of a node differs from a fresh installation.
     pub servers: BTreeMap<String, fn(&mut ServerFacts)>,
     /// Steps that prepared a server, by node.
@@ -249,6 +255,8 @@ impl Fake {
             .route(path::NODE, get(report))
             .route(path::HEALTH, get(health))
             .merge(support::routes())
+            .merge(databases::routes())
+            .merge(witness::routes())
             .route(path::DIAGNOSIS, get(diagnosis))
             .route(path::HEARTBEAT, get(heartbeat_files))
             .route(path::BALANCER_NETWORK, get(balancer_network))
@@ -384,6 +392,7 @@ impl World {
                     conf_version: version.filter(|_| running),
                     fencing: self.fencing.get(name.as_str()).cloned(),
                     last_fenced: self.fenced.get(name.as_str()).cloned(),
+                    watchdog: conf.as_ref().and_then(|conf| armed_watchdog(conf, name)).filter(|_| running),
                     fence_proofs: self
                         .proven
                         .get(name.as_str())
@@ -425,6 +434,7 @@ impl World {
                 failure: None,
                 ready: Vec::new(),
                 next_attempt: None,
+                database: databases::status(self, conf.as_ref(), service),
                 checks: service.checks.iter().map(|check| client_check(check, known, self.failed_checks)).collect(),
                 copies: false,
                 resources: resources
@@ -935,6 +945,7 @@ async fn storage(State(server): State<Server>) -> Response {
         ],
         groups: vec![group("mail", is_owner)],
         clustered_groups: vec!["rhel6".into()],
+        sbd: Some(sbd_of(&world, &server.name)),
         ..NodeStorage::default()
     };
     found.locks.lockspaces.push(Lockspace { name: "data-files".into(), blocked: true });
@@ -957,6 +968,42 @@ async fn storage(State(server): State<Server>) -> Response {
         }
     }
     Json(found).into_response()
+}
+
+/// node3 has no watchdog.
+fn armed_watchdog(conf: &shared::conf::model::Conf, name: &NodeName) -> Option<shared::status::WatchdogStatus> {
+    let node = conf.node(name).filter(|_| name.as_str() != "node3")?;
+    Some(shared::status::WatchdogStatus {
+        device: "/dev/watchdog0".into(),
+        driver: "iTCO_wdt".into(),
+        timeout_ms: node.watchdog()?.timeout_s * 1000,
+        wait_ms: shared::conf::watchdog::wait_ms(conf, node)?,
+        reset_at: None,
+    })
+}
+
+/// SBD on the blank disk, as far as the steps have set it up.
+fn sbd_of(world: &World, name: &str) -> management::storage::sbd::NodeSbd {
+    use management::storage::sbd::{NodeSbd, SbdDisk, Slot};
+    let mut sbd = NodeSbd { watchdog: Some("iTCO_wdt".into()), ..NodeSbd::default() };
+    for (number, (node, step)) in (0..).zip(&world.storage_steps) {
+        match (step, sbd.disks.first_mut()) {
+            (Step::FormatSbd { disks, timeout_s, .. }, None) => sbd.disks.push(SbdDisk {
+                paths: vec![format!("/dev/disk/by-id/wwn-{}", disks[0])],
+                timeout_s: *timeout_s,
+                msgwait_s: timeout_s * 2,
+                slots: Vec::new(),
+                watched: None,
+            }),
+            (Step::StartSbd { slot, .. }, Some(disk)) => {
+                disk.slots.push(Slot { number, name: slot.clone(), message: "clear".into() });
+                disk.watched = disk.watched.or((node == name).then_some(number));
+            }
+            _ => {}
+        }
+    }
+    let is_running = sbd.disks.iter().any(|disk| disk.watched.is_some());
+    NodeSbd { is_running, is_armed: is_running, ..sbd }
 }
 
 /// Only `/var/www/html` of node2 contains files.
@@ -1352,6 +1399,16 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
             })
         });
         let points: Vec<WeakPoint> = points.collect();
+        found.forecasts.extend(shared::forecast::NodeFailure::ALL.into_iter().filter_map(|failure| {
+            let conf = conf.as_ref()?;
+            let given = shared::forecast::Circumstances { remaining: 2, delay_ms: 0, watchdog_wait_ms: None };
+            Some(shared::forecast::Forecast {
+                node: node.name.clone(),
+                failure,
+                runs_services: running().any(|service| service.owner.as_ref() == Some(&node.name)),
+                recovery: shared::forecast::FencedAfter::estimate(conf, conf.node(&node.name)?, failure, given),
+            })
+        }));
         found.survived.extend(points.is_empty().then_some(failure));
         found.weak_points.extend(points);
     }

@@ -46,6 +46,7 @@ mod predictions;
 mod program;
 mod reference;
 mod released;
+mod replication;
 mod roles;
 mod scene;
 mod simulated_demo;
@@ -59,6 +60,7 @@ mod survival;
 mod templates;
 mod timeline;
 mod tree;
+mod watchdog;
 mod window;
 
 #[path = "../../../ricci/tests/cli/pages.rs"]
@@ -66,3 +68,4 @@ mod cli_pages;
 mod cluster_life;
 mod service_changes;
 mod tagged_operators;
+mod witness;

@@ -26,7 +26,7 @@ const MORE: &[(&str, &[&str])] = &[
     ("/clusters/{cluster}/services/{service}/add-resource", &["", "?parent=0", "?kind=script", UNSEEN]),
     ("/clusters", &["", "?q=web&only=problems", "?q=nothing-like-it"]),
     ("/clusters/{cluster}/events", &["", "?about=node:node1&group=fencing&words=bmc+power&problems=1"]),
-    ("/clusters/{cluster}/storage", &["", "?disk=0x6001405b2", "?portal=192.0.2.1&drbd=true"]),
+    ("/clusters/{cluster}/storage", &["", "?disk=0x6001405b2", "?portal=192.0.2.1&drbd=true&sbd=true"]),
     ("/clusters/{cluster}/survival", &["?pairs=on"]),
     ("/clusters/{cluster}/what-if", &["", "?lost=node1"]),
     ("/add-notification", &["?kind=mail", "?kind=webhook"]),

@@ -21,6 +21,12 @@ use crate::fake::{Fake, FakeService, now};
 
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
 const SERVICES: &str = include_str!("../../../tests/browser/src/demo_services.xml");
+const DATABASE: &str = r#"    <service name="reports">
+      <database name="reports" type="postgresql" clients="10.77.0.0/24"/>
+      <ip address="10.77.0.104/24"/>
+      <clientcheck type="postgresql"/>
+    </service>
+"#;
 const FENCE_AGENT: &str = r#"<resource-agent name="fence_ipmilan" shortdesc="Simulated IPMI"><parameters>
 <parameter name="ip" required="1"><content type="string"/></parameter></parameters>
 <actions><action name="off"/><action name="reboot"/><action name="status"/></actions></resource-agent>"#;
@@ -40,7 +46,7 @@ fn conf() -> String {
     }
     format!(
         "<cluster name=\"simulated\" config_version=\"1\">\n  <clusternodes>\n{nodes}  </clusternodes>\n  \
-         <fencedevices>\n{devices}  </fencedevices>\n  <rm>\n{SERVICES}  </rm>\n</cluster>\n"
+         <fencedevices>\n{devices}  </fencedevices>\n  <rm>\n{SERVICES}{DATABASE}  </rm>\n</cluster>\n"
     )
 }
 

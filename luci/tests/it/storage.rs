@@ -142,3 +142,29 @@ async fn split_brain_is_explained_and_resolved_after_confirmation() {
     assert_eq!(first, ("node2".into(), Step::ConnectDrbd { resource: "db".into(), discard: true }));
     stage.browser.wait_for(PAGE, "Both nodes have the same data.").await;
 }
+
+#[tokio::test]
+async fn sbd_is_set_up_on_an_unused_disk_and_its_state_is_shown() {
+    let mut stage = cluster().await;
+    let form = format!("{PAGE}?sbd=true");
+    stage.browser.wait_for(&form, "value=\"0x6001405b2\"").await;
+    let fields = |disk| vec![("plan", "set-up-sbd"), ("disk", disk), ("timeout", "20")];
+    let refused = stage.browser.submit(&form, PAGE, &fields("0x6001405a1")).await.text();
+    assert!(refused.contains("The disk 0x6001405a1 is in use on node1"), "{refused}");
+    let warned = stage.browser.submit(&form, PAGE, &fields("0x6001405b2")).await.text();
+    assert!(warned.contains("Every node resets if the only SBD disk fails for 20 s"), "{warned}");
+    assert!(stage.fake.change(|world| world.storage_steps.is_empty()));
+    let accepted = [fields("0x6001405b2"), vec![("accept", "on")]].concat();
+    let task = stage.done(&form, PAGE, &accepted).await.location.unwrap();
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
+    let conf = shared::conf::load_view(&stage.conf("node1")).unwrap();
+    for node in &conf.nodes {
+        let used = shared::agents::sbd::SbdUse::of(&node.methods[1].devices[0]).unwrap();
+        assert_eq!((used.disks, used.slot), (vec!["/dev/disk/by-id/wwn-0x6001405b2"], node.name.as_str()));
+    }
+    stage.browser.wait_for(PAGE, "Fencing takes 40 s.").await;
+    let page = stage.browser.get(PAGE).await;
+    assert!(!page.body.contains("sbd-problem") && !page.body.contains("use-disk"), "{}", page.text());
+    stage.fake.change(|world| drop(world.storage_steps.pop()));
+    stage.browser.wait_for(PAGE, "sbd is not running on node2").await;
+}

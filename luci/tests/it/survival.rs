@@ -235,3 +235,13 @@ async fn fence_request_that_luci_could_not_send_expires_while_luci_is_stopped() 
     let luci = luci.restart().await;
     luci.browser_with(&browser).wait_for(&report, "it is not sent again").await;
 }
+
+#[tokio::test]
+async fn time_until_recovery_is_shown_for_each_kind_of_failure() {
+    let (_luci, _fake, mut browser) = cluster().await;
+    browser.wait_for(OVERVIEW, "data-test=\"recovery-times\"").await;
+    let text = browser.get("/clusters/alpha/survival").await.text();
+    for part in ["Plug pulled", "about 0.6 s", "detected by the fence device after 0.4 s", "detected by timeout"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}

@@ -6,6 +6,7 @@ pub mod addresses;
 pub mod catalogue;
 pub mod corosync;
 pub mod corosync_conf;
+pub mod databases;
 pub mod distribution;
 pub mod fence_addresses;
 pub mod files;
@@ -14,7 +15,10 @@ pub mod lock_managers;
 pub mod managers;
 pub mod process;
 pub mod refusal;
+pub mod sbd;
 pub mod secrets;
+#[expect(unsafe_code, reason = "the ioctls of watchdogs have no safe wrapper")]
+pub mod watchdog;
 
 pub use journal;
 pub use management::masking;

@@ -7,19 +7,23 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use shared::agents::fence_targets::switches_power;
 use shared::agents::metadata::{self, AgentClass};
 use shared::conf::model::FenceInstance;
 pub use shared::conf::secret::is_secret;
 use shared::status::FenceDeviceRun;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::clock::millis;
 use super::masking::mask;
 use super::output::telling;
 use node::fence_addresses::FenceAddresses;
-use node::process::{self, How, Program};
+use node::process::{self, Finished, How, Program};
 use node::secrets::{Resolved, Secrets};
 
 /// Where distributions put fence agents.
@@ -40,6 +44,19 @@ const WAITS_ONCE: [&str; 4] = ["delay", "login_timeout", "shell_timeout", "timeo
 /// Size limit of a device's output, which is sent to all members and shown on pages.
 const OUTPUT_TOLD_BYTES: usize = 4096;
 
+/// How long an agent that was started early waits for its arguments.
+const EARLY_LIFE: Duration = Duration::from_secs(5);
+
+/// An agent that has loaded its modules, which takes most of its time, and waits for its arguments.
+#[derive(Debug)]
+struct Early {
+    path: PathBuf,
+    since: Instant,
+    input: oneshot::Sender<Vec<u8>>,
+    stop: CancellationToken,
+    ended: JoinHandle<Finished>,
+}
+
 /// The operation of the fence agents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FenceAction {
@@ -58,19 +75,20 @@ pub struct FenceAgents {
     deadline: Duration,
     secrets: Secrets,
     addresses: Option<FenceAddresses>,
+    early: Arc<Mutex<Option<Early>>>,
 }
 
 impl Default for FenceAgents {
     fn default() -> Self {
         let directories = AGENT_DIRECTORIES.map(PathBuf::from).to_vec();
-        Self { directories, deadline: DEVICE_DEADLINE, secrets: Secrets::default(), addresses: None }
+        Self::new(directories, DEVICE_DEADLINE)
     }
 }
 
 impl FenceAgents {
     /// Uses other agent directories and another timeout.
     pub fn new(directories: Vec<PathBuf>, deadline: Duration) -> Self {
-        Self { directories, deadline, secrets: Secrets::default(), addresses: None }
+        Self { directories, deadline, secrets: Secrets::default(), addresses: None, early: Arc::default() }
     }
 
     /// Sets the store of the secrets that cluster.conf refers to.
@@ -81,6 +99,48 @@ impl FenceAgents {
     /// Uses the last known address of a device whose name does not resolve.
     pub fn with_addresses(self, corosync_dir: &Path) -> Self {
         Self { addresses: Some(FenceAddresses::in_folder(corosync_dir)), ..self }
+    }
+
+    /// Whether an agent is built on the library of fence-agents.
+    pub(crate) fn uses_library(&self, agent: &str) -> bool {
+        self.find(agent).is_some_and(|path| reads_quotes(&path))
+    }
+
+    /// Starts the agent of the first device, because fencing is about to begin. If its input ends without arguments,
+    /// the agent has no address and no plug, and fails without any effect.
+    pub(crate) fn start_early(&self, devices: &[FenceInstance]) {
+        let device = devices.first().filter(|device| switches_power(&device.agent));
+        let Some(path) = device.and_then(|device| self.find(&device.agent)).filter(|path| reads_quotes(path)) else {
+            return;
+        };
+        let (input, arguments) = oneshot::channel();
+        let arguments =
+            async { tokio::time::timeout(EARLY_LIFE, arguments).await.ok().and_then(Result::ok).unwrap_or_default() };
+        let stop = CancellationToken::new();
+        let ended = tokio::spawn(process::run_with_input(program(path.clone(), Vec::new()), arguments, stop.clone()));
+        let early = Early { path, since: Instant::now(), input, stop, ended };
+        *self.early.lock().unwrap_or_else(PoisonError::into_inner) = Some(early);
+    }
+
+    /// Runs an agent, or continues the one that was started early.
+    async fn run_agent(&self, path: PathBuf, stdin: Vec<u8>, may_be_early: bool, stop: CancellationToken) -> Finished {
+        let is_usable = |early: &mut Early| {
+            may_be_early && early.path == path && early.since.elapsed() < EARLY_LIFE / 2 && !early.ended.is_finished()
+        };
+        let early = self.early.lock().unwrap_or_else(PoisonError::into_inner).take_if(is_usable);
+        let Some(mut early) = early else { return process::run(program(path, stdin), stop).await };
+        let begun = Instant::now();
+        // If the agent has ended meanwhile, its exit code reports the failure.
+        drop(early.input.send(stdin));
+        let ended = tokio::select! {
+            ended = &mut early.ended => ended,
+            () = stop.cancelled() => {
+                early.stop.cancel();
+                early.ended.await
+            }
+        };
+        let (how, output) = ended.map_or((How::Aborted, String::new()), |ended| (ended.how, ended.output));
+        Finished { how, output, duration: begun.elapsed() }
     }
 
     /// Runs the devices in order until one fails. All succeeded if the last run has code 0 and no device is missing
@@ -127,6 +187,10 @@ impl FenceAgents {
         if let Some(why) = lacking {
             return told(None, why, Duration::ZERO);
         }
+        // Pacemaker installs a program of this name, which fences nothing.
+        if device.agent == shared::conf::watchdog::AGENT {
+            return told(None, "only a running cluster can fence with a watchdog".to_owned(), Duration::ZERO);
+        }
         let Some(path) = self.find(&device.agent) else {
             let mut output = format!("fence agent {} is not installed on this node", device.agent);
             if let Some(command) = node::distribution::here().install_command(&device.agent) {
@@ -137,15 +201,10 @@ impl FenceAgents {
         let Some(stdin) = render_stdin(&arguments, reads_quotes(&path)) else {
             return told(None, "an argument contains a line break".to_owned(), Duration::ZERO);
         };
-        let program = Program {
-            path: path.clone(),
-            arguments: Vec::new(),
-            environment: environment(),
-            stdin: Some(stdin),
-            timeout: None,
-        };
+        // The library counts a `delay` from the start of the agent.
+        let may_be_early = action == FenceAction::Fence && arguments.iter().all(|(name, _)| name != "delay");
         let stop = abort.child_token();
-        let mut run = std::pin::pin!(process::run(program, stop.clone()));
+        let mut run = std::pin::pin!(self.run_agent(path.clone(), stdin, may_be_early, stop.clone()));
         let (ended, limit) = tokio::select! {
             ended = &mut run => (ended, None),
             limit = self.time_is_over(path, &arguments) => {
@@ -186,6 +245,10 @@ impl FenceAgents {
 /// Whether every device of the method succeeded.
 pub fn succeeded(devices: &[FenceInstance], runs: &[FenceDeviceRun]) -> bool {
     !devices.is_empty() && runs.len() == devices.len() && runs.iter().all(|run| run.code == Some(0))
+}
+
+fn program(path: PathBuf, stdin: Vec<u8>) -> Program {
+    Program { path, arguments: Vec::new(), environment: environment(), stdin: Some(stdin), timeout: None }
 }
 
 fn is_program(path: &Path) -> bool {

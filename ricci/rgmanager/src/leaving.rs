@@ -120,6 +120,7 @@ mod tests {
             failure: None,
             ready: Vec::new(),
             next_attempt: None,
+            database: None,
             checks: Vec::new(),
             copies: false,
             resources: vec![ResourceStatus { name, depth: 0, state: ResourceState::Stopping, at: Time(3_000) }],

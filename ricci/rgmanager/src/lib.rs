@@ -5,7 +5,8 @@
 //! and `address`), `fence` (fence agents), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon.
-//! `agents` and `fence` use
+//! `databases` runs the copies of replicated databases.
+//! `hurry` detects certain failures before corosync does. `agents` and `fence` use
 //! `systemd`, `output`, `cause`, `ports`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where
 //! services run.
 
@@ -19,12 +20,14 @@ pub mod cgroup;
 mod client_checks;
 pub mod clock;
 pub mod control;
+mod databases;
 mod disk;
 mod driver;
 pub mod fence;
 mod file_system_check;
 pub mod files;
 mod group;
+mod hurry;
 mod identity;
 mod leaving;
 pub mod leftover;
@@ -38,6 +41,7 @@ mod output;
 pub mod pauses;
 mod plan;
 mod ports;
+mod power_on;
 pub mod publish;
 mod qdevice;
 mod reboot;
@@ -58,6 +62,7 @@ mod watchdog;
 pub fn read_output(text: &str) {
     systemd::read_output(text);
     ports::read_output(text);
+    databases::read_output(text);
     for operation in [engine::Operation::Start, engine::Operation::Monitor] {
         let cause = cause::cause(&masking::mask_log(text, &[]), operation);
         assert!(cause.len() <= cause::CAUSE_BYTES_MAX && !cause.contains(char::is_control), "{cause:?}");
@@ -68,8 +73,10 @@ pub fn read_output(text: &str) {
     }
 }
 
-/// Reads bytes as the answer of every kind of server to a client check. Only for tests with damaged answers.
+/// Reads bytes as the answer of every kind of server to a client check, and as a heartbeat. Only for tests with
+/// damaged answers.
 #[doc(hidden)]
 pub fn read_answer(bytes: &[u8]) {
     client_checks::read_answer(bytes);
+    hurry::read_packet(bytes);
 }

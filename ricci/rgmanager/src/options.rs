@@ -18,6 +18,8 @@ use super::watchdog::WatchdogError;
 pub struct Options {
     pub paths: Paths,
     pub socket: PathBuf,
+    /// The folder of `dev` and `sys`: `/` except in tests.
+    pub root: PathBuf,
     /// The cgroups, or why they are unavailable.
     pub cgroups: Result<Cgroups, String>,
     pub places: Places,

@@ -1,8 +1,9 @@
 //! Records the pauses of the cluster's token, so that luci can advise a token timeout (`shared::pauses`). A separate
-//! thread measures ten times a second; the cluster does not depend on it.
+//! thread measures ten times a second; without it, only fast failure detection is missing.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use shared::delays::Delays;
@@ -10,7 +11,7 @@ use shared::pauses::Pauses;
 
 use super::clock::millis;
 use super::files::write_atomic;
-use node::corosync::{CallError, TokenSeen, TokenWatch};
+use node::corosync::{CallError, Steady, TokenSeen, TokenWatch};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;
@@ -22,8 +23,9 @@ const WRITE_MINUTES: u32 = 10;
 const FILE_MODE: u32 = 0o644;
 
 /// Records to `path` until the process ends. Calls `on_late` with the delay at every sample while the token is overdue.
-pub(super) fn record(path: PathBuf, on_late: impl Fn(u64) + Send + 'static) {
-    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path, &on_late));
+/// Keeps `steady` up to date.
+pub(super) fn record(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, on_late: impl Fn(u64) + Send + 'static) {
+    let thread = std::thread::Builder::new().name("pauses".into()).spawn(move || run(path, steady, &on_late));
     if let Err(error) = thread {
         tracing::warn!("cannot measure pauses: {error}");
     }
@@ -34,8 +36,8 @@ pub fn read(path: &std::path::Path) -> Option<Pauses> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-fn run(path: PathBuf, on_late: &dyn Fn(u64)) {
-    let mut recorder = Recorder { pauses: read(&path).unwrap_or_default(), path, ..Recorder::default() };
+fn run(path: PathBuf, steady: Arc<Mutex<Option<Steady>>>, on_late: &dyn Fn(u64)) {
+    let mut recorder = Recorder { pauses: read(&path).unwrap_or_default(), path, steady, ..Recorder::default() };
     recorder.pauses.virtual_machine = is_virtual_machine();
     loop {
         let Ok(mut watch) = TokenWatch::open() else {
@@ -58,6 +60,7 @@ fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, on_late: &dyn Fn(u64)
     let asked = Instant::now();
     let seen = watch.look()?;
     recorder.delays.corosync.add(millis(asked.elapsed()));
+    *recorder.steady.lock().unwrap_or_else(PoisonError::into_inner) = watch.steady();
     if seen.late_ms >= OVERDUE_MS {
         on_late(seen.late_ms);
     }
@@ -87,6 +90,7 @@ fn is_virtual_machine() -> bool {
 struct Recorder {
     path: PathBuf,
     pauses: Pauses,
+    steady: Arc<Mutex<Option<Steady>>>,
     /// The samples of the current minute.
     delays: Delays,
     before: Option<TokenSeen>,

@@ -7,10 +7,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use node::corosync::query;
 use node::process::Run;
+use shared::conf::corosync::{RenderOptions, render_corosync_conf};
+use shared::conf::model::Conf;
 
 const UNIT: &str = "corosync-qdevice.service";
 const WAIT: Duration = Duration::from_secs(90);
+const ASK_WAIT: Duration = Duration::from_secs(2);
 
 /// Starts the daemon and enables it at boot, or stops it.
 pub(super) async fn follow(wanted: bool) {
@@ -18,8 +22,7 @@ pub(super) async fn follow(wanted: bool) {
         return;
     }
     if !wanted {
-        systemctl(&["disable", "--now", UNIT]).await;
-        return;
+        return stop().await;
     }
     if !systemctl(&["start", UNIT]).await {
         tracing::error!(
@@ -31,7 +34,73 @@ pub(super) async fn follow(wanted: bool) {
     }
 }
 
+async fn stop() {
+    systemctl(&["disable", "--now", UNIT]).await;
+    systemctl(&["reset-failed", UNIT]).await;
+}
+
+/// Whether the running daemon is outdated by the new configuration: it reads its host and its timeouts only once.
+pub(super) fn is_outdated(old: &Conf, new: &Conf) -> bool {
+    let section = |conf: &Conf| {
+        let text = render_corosync_conf(conf, &RenderOptions::default());
+        let (_, rest) = text.split_once("    device {\n")?;
+        // The votes and the heuristics are read again at a reload.
+        let lines = rest.lines().take_while(|line| !line.ends_with("heuristics {") && *line != "    }");
+        Some(lines.filter(|line| !line.trim().starts_with("votes:")).collect::<String>())
+    };
+    old.qdevice.is_some() && section(old) != section(new)
+}
+
+/// Ends an outdated daemon; `follow` starts the new one. The vote is missing in between.
+pub(super) async fn replace(wanted: bool) {
+    if !super::systemd::is_running() {
+        return;
+    }
+    if !wanted {
+        // It is not active: it exits with an error when corosync drops the device, and systemd tries to restart it.
+        return stop().await;
+    }
+    let has_quorum_without = query::votes(ASK_WAIT).await.is_ok_and(|votes| {
+        votes.nodes.iter().filter(|node| node.is_member).map(|node| node.votes).sum::<u32>() >= votes.quorum
+    });
+    if has_quorum_without {
+        systemctl(&["stop", UNIT]).await;
+    } else {
+        tracing::warn!(
+            "corosync-qdevice keeps its old settings, because quorum depends on its vote. When all nodes are online, \
+             run: systemctl restart corosync-qdevice"
+        );
+    }
+}
+
 async fn systemctl(arguments: &[&str]) -> bool {
     let run = Run { program: Path::new("systemctl"), arguments, environment: &[], stdin: b"", wait: WAIT };
     run.end().await.is_ok_and(|ended| ended.code == Some(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn daemon_is_outdated_by_settings_that_it_reads_only_once() {
+        let conf = |inside: &str| {
+            let nodes = "<clusternode name='a' nodeid='1'/><clusternode name='b' nodeid='2'/>";
+            let text =
+                format!("<cluster name='c' config_version='1'>{inside}<clusternodes>{nodes}</clusternodes></cluster>");
+            shared::conf::load_view(&text).unwrap()
+        };
+        let old = conf("<qdevice host='w'/>");
+        for (new, expected) in [
+            ("<qdevice host='w'/><logging debug='on'/>", false),
+            ("<qdevice host='w'><heuristic name='h' program='/bin/true'/></qdevice>", false),
+            ("<qdevice host='other'/>", true),
+            ("<qdevice host='w' timeout='4000'/>", true),
+            ("<qdevice host='w' tls='required'/>", true),
+            ("", true),
+        ] {
+            assert_eq!(is_outdated(&old, &conf(new)), expected, "{new}");
+        }
+        assert!(!is_outdated(&conf(""), &old));
+    }
 }

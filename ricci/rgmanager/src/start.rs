@@ -19,6 +19,7 @@ use super::fence::{self, FenceAction, FenceAgents};
 use super::files::Files;
 pub use super::options::{Options, StartError};
 use super::started::Started;
+use super::watchdog::Watchdog;
 use node::corosync_conf::hostname;
 use node::fence_addresses::FenceAddresses;
 use node::refusal;
@@ -54,6 +55,8 @@ async fn serve(options: Options) -> Result<End, StartError> {
     let intents = intents_on_disk(&files)?;
     let listener =
         control::bind(&options.socket).map_err(|source| StartError::Socket { path: options.socket.clone(), source })?;
+    // Only now: the socket shows that no other daemon runs.
+    let mut watchdog = Watchdog::resume(&options.root, options.socket.with_file_name("watchdog-lease"));
     // `admission` finds the reason again if it still holds. Other errors stay visible while the unit retries.
     if refusal::read(&options.socket).is_some_and(|reason| reason.kind != AlarmKind::Other) {
         drop(refusal::clear(&options.socket));
@@ -63,22 +66,22 @@ async fn serve(options: Options) -> Result<End, StartError> {
     }
     // The socket answers from here on, while corosync may still be starting.
     let (driver, mut reports) = Driver::start(options.clone(), files, listener)?;
-    super::leftover::end_all(&options.places.records).await;
+    watchdog.feed_during(super::leftover::end_all(&options.places.records)).await;
     let started = Started::new(options.places.started.clone()).read();
     let model = shared::conf::load_view(&conf.text);
     let admit =
         admission::admit(&options, model.as_ref().map(|model| (model, conf.text.as_str())), !started.is_empty());
     let node = tokio::select! {
-        node = admit => node?,
+        node = watchdog.feed_during(Box::pin(admit)) => node?,
         // This daemon has started nothing that would have to be stopped.
         _ = reports.terminate.recv() => return Ok(End::Done(ExitReason::Left)),
     };
     if let Some(model) = &model {
         FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
     }
-    unfence(node, model.as_ref(), &options.fence_agents).await?;
+    watchdog.feed_during(Box::pin(unfence(node, model.as_ref(), &options.fence_agents))).await?;
     let incarnation = Incarnation(uuid::Uuid::new_v4().as_u64_pair().0);
-    Box::pin(driver.drive(reports, Booted { node, incarnation, boot, conf, intents, started })).await
+    Box::pin(driver.drive(reports, watchdog, Booted { node, incarnation, boot, conf, intents, started })).await
 }
 
 fn conf_on_disk(files: &Files) -> Result<ConfText, StartError> {

@@ -2,17 +2,19 @@
 //! to the device are then cached when fencing begins, and the log shows whether the node still had power.
 //!
 //! The result never replaces fencing: a node that is off now may be running again by the time it is declared lost. It
-//! only ends the wait with which one of two nodes lets the other fence first.
+//! only ends the wait with which one of two nodes lets the other fence first. `hurry` usually has the
+//! result sooner; this query remains for members of earlier releases, and if `hurry` is off.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::conf::model::{Conf, Node};
+use shared::conf::model::{Conf, FenceInstance, Node};
 use shared::ids::NodeId;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::fence::{FenceAction, FenceAgents};
+use super::hurry::Power;
 use node::corosync::query;
 
 const LINKS_TIMEOUT: Duration = Duration::from_millis(200);
@@ -50,7 +52,11 @@ impl WarmUp {
             let abort = self.abort.clone();
             self.task = Some(tokio::spawn(async move {
                 let Some(node) = silent_member(&silence, &abort).await else { return };
-                if is_off(node, &agents, &abort).await {
+                let power = power(node, &agents, &abort).await;
+                if !abort.is_cancelled() {
+                    log_power(node, power);
+                }
+                if power == Power::Off {
                     on_off(node.id);
                 }
                 abort.run_until_cancelled(tokio::time::sleep(INTERVAL)).await;
@@ -83,21 +89,36 @@ async fn silent_member<'a>(silence: &'a Silence, abort: &CancellationToken) -> O
     conf.node_by_id(silent.first()?.node)
 }
 
-/// Whether every device of the first method reports the node as off: it may have several power supplies.
-async fn is_off(node: &Node, agents: &FenceAgents, abort: &CancellationToken) -> bool {
-    let devices = node.methods.first().map_or(&[][..], |method| &method.devices);
-    for device in devices.chunks(1) {
-        let Some(run) = agents.run(device, FenceAction::Status, abort.clone()).await.pop() else { return false };
-        let status = match run.code {
-            _ if abort.is_cancelled() => return false,
-            Some(0) => "on",
-            Some(STATUS_OFF) => "off",
-            _ => "unknown",
-        };
-        tracing::warn!("{} is not responding; status according to {}: {status}", node.name, run.device);
-        if run.code != Some(STATUS_OFF) {
-            return false;
+/// "Off" only if every device of the first method reports it: the node may have several power supplies.
+pub(super) async fn power(node: &Node, agents: &FenceAgents, abort: &CancellationToken) -> Power {
+    let mut power = Power::Unknown;
+    for device in first_devices(node).chunks(1) {
+        let run = agents.run(device, FenceAction::Status, abort.clone()).await.pop();
+        match run.and_then(|run| run.code).filter(|_| !abort.is_cancelled()) {
+            Some(STATUS_OFF) => power = Power::Off,
+            Some(0) => return Power::On,
+            _ => return Power::Unknown,
         }
     }
-    !devices.is_empty()
+    power
+}
+
+/// Logs the result for a node that is silent.
+pub(super) fn log_power(node: &Node, power: Power) {
+    let mut devices: Vec<&str> = first_devices(node).iter().map(|device| device.device.as_str()).collect();
+    devices.sort_unstable();
+    devices.dedup();
+    let status = match power {
+        Power::On => "on",
+        Power::Off => "off",
+        Power::Unknown => "unknown",
+    };
+    if !devices.is_empty() {
+        tracing::warn!("{} is not responding; status according to {}: {status}", node.name, devices.join(", "));
+    }
+}
+
+/// The devices of the first method.
+pub(super) fn first_devices(node: &Node) -> &[FenceInstance] {
+    node.methods.first().map_or(&[][..], |method| &method.devices)
 }

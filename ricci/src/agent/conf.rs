@@ -293,6 +293,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
         return Err(ApiError::new(ProblemCode::ClusterRunning, text));
     }
     app.host.set_enabled(false).await.map_err(|error| ApiError::internal(&error))?;
+    super::witness::forget(app, who).await?;
     // Delete cluster.conf last. While it exists, the node belongs to the cluster and the request can be retried.
     let of_rgmanager = &app.options.cluster_state_dir;
     let [new_key, draft] = legacy::new_cluster(app);

@@ -49,6 +49,7 @@ mod takeover;
 mod tls;
 mod tokens;
 mod usage;
+mod witness;
 
 pub use log::OwnLines;
 pub use packages::run_package_update;

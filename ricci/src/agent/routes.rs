@@ -18,6 +18,7 @@ use management::api::schemas::BodyType;
 use management::api::{self, ProblemCode, path};
 use management::balancer::{KernelTable, NodeNetwork, TestedServer};
 use management::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
+use management::databases::{CopyFacts, CopyQuery};
 use management::diagnosis::Diagnosis;
 use management::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::diagnosis::repair::{RepairNode, Repaired};
@@ -27,6 +28,7 @@ use management::period::Period;
 use management::servers::{InspectServer, ServerFacts, ServerStep};
 use management::storage::{Inspect, Inspection, NodeStorage, StepDone, StepRequest};
 use management::usage::NodeUsage;
+use management::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
 use schemars::JsonSchema;
 use shared::agents::metadata::AgentSchema;
 use shared::status::{self, Answer, ClusterStatus, Outcome, StreamItem};
@@ -40,7 +42,7 @@ use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{fail_service, survival};
-use super::{diagnosis, handlers, packages, repair, servers, support, usage};
+use super::{diagnosis, handlers, packages, repair, servers, support, usage, witness};
 use node::fingerprint::Fingerprint;
 
 /// The client; the server adds it to every request.
@@ -244,6 +246,14 @@ pub(super) fn table() -> Vec<Route> {
             .within(3600)
             .takes::<ServerStep>()
             .gives::<StepDone>(200),
+        route(Post, path::COPY_INSPECTION, "Whether this node can hold a copy of a database.", servers::inspect_copy)
+            .within(40)
+            .takes::<CopyQuery>()
+            .gives::<CopyFacts>(200),
+        route(Post, path::COPY_SET_ASIDE, "Stop a database server and rename its data.", servers::set_copy_aside)
+            .within(600)
+            .takes::<CopyQuery>()
+            .gives::<StepDone>(200),
         route(Get, path::BALANCER, "Load balancers in the kernel of this node.", handlers::load_balancer)
             .gives::<KernelTable>(200),
         route(
@@ -323,6 +333,20 @@ pub(super) fn table() -> Vec<Route> {
         route(Post, path::FENCE_KEY, "Create a fence_xvm key.", handlers::make_fence_key)
             .takes::<api::MakeFenceKey>()
             .gives::<api::FenceKey>(200),
+        route(Get, path::WITNESS, "The certificate of the witness, to copy it to another node.", witness::read)
+            .gives::<WitnessCertificate>(200),
+        route(Put, path::WITNESS, "Install the certificate of the witness.", witness::put)
+            .within(WITH_SYSTEMD_S)
+            .takes::<WitnessCertificate>()
+            .gives_nothing(204),
+        route(Delete, path::WITNESS, "Delete the certificate of the witness.", witness::delete).gives_nothing(204),
+        route(Post, path::WITNESS_PROBE, "Try to reach a witness. Nothing is changed.", witness::probe)
+            .within(20)
+            .takes::<ProbeWitness>()
+            .gives::<WitnessProbe>(200),
+        route(Get, path::WITNESS_VOTE, "Wait for the vote of the quorum device.", witness::vote)
+            .within(WITH_SYSTEMD_S)
+            .gives::<WitnessVote>(200),
         route(Get, path::SECRETS, "Names of the secrets on this node.", handlers::secret_names)
             .gives::<api::SecretNames>(200),
         route(Get, path::SECRET, "A secret, to copy it to another node.", handlers::secret).gives::<api::Secret>(200),

@@ -102,6 +102,7 @@ fn options(arguments: Arguments) -> Options {
     Options {
         paths,
         socket: arguments.socket,
+        root: arguments.root,
         cgroups,
         places: Places { secrets, ping, sets_addresses, ..Places::default() },
         fence_agents,

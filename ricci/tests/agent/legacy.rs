@@ -139,6 +139,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         targets: Vec::new(),
         watches: Vec::new(),
         alarms: Vec::new(),
+        watchdog: None,
         fence_proofs: Vec::new(),
     };
     let service = ServiceStatus {
@@ -157,6 +158,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        database: None,
         checks: Vec::new(),
         copies: false,
         resources: Vec::new(),

@@ -528,3 +528,23 @@ fn incomplete_configuration_stays_a_draft_until_complete() {
     assert!(ran.err.contains("has changed since the draft "), "{}", ran.err);
     assert_eq!(*in_force.lock().unwrap(), IN_FORCE.replace("\"7\"", "\"20\""));
 }
+
+#[test]
+fn watchdog_is_added_to_every_node_stays_last_and_is_removed() {
+    let desk = three_nodes();
+    let methods = || -> Vec<String> {
+        let nodes = load(&desk.text()).conf.unwrap().nodes;
+        nodes.iter().map(|node| node.methods.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(" ")).collect()
+    };
+    desk.silent("--addwatchdog");
+    desk.ccs("--addnode host4").expect(0, "Node host4 added.\n");
+    desk.silent("--addwatchdog timeout=10");
+    desk.ccs("--addmethod second host1").expect(0, "Method second added to host1.\n");
+    assert_eq!(methods(), ["primary second watchdog", "primary watchdog", "primary watchdog", "watchdog"]);
+    assert_eq!(load(&desk.text()).conf.unwrap().nodes[3].watchdog().unwrap().timeout_s, 10);
+    let (before, ran) = (desk.text(), desk.ccs("--addwatchdog timeout=5000"));
+    assert!(ran.code != 0 && ran.err.contains("enter 3 to 600 seconds") && desk.text() == before, "{}", ran.err);
+    desk.silent("--rmwatchdog");
+    assert_eq!(methods(), ["primary second", "primary", "primary", ""]);
+    desk.refused("--rmwatchdog", 1, "cluster.conf has no watchdog as a fence method");
+}

@@ -45,6 +45,10 @@ pub mod path {
     pub const SERVER_INSPECTION: &str = "/v1/servers/inspection";
     /// POST `ServerStep` → `StorageStepDone`: prepares a server for the cluster.
     pub const SERVER_STEP: &str = "/v1/servers/step";
+    /// POST `CopyQuery` → `CopyFacts`: whether this node can hold a copy of a replicated database.
+    pub const COPY_INSPECTION: &str = "/v1/databases/inspection";
+    /// POST `CopyQuery` → `StorageStepDone`: stops the server of the distribution, and renames its data folder.
+    pub const COPY_SET_ASIDE: &str = "/v1/databases/set-aside";
     /// GET → `NodeStorage`: disks, volume groups and iSCSI sessions of this node.
     pub const STORAGE: &str = "/v1/storage";
     /// POST `Inspect` → `Inspection`: examines the disk and the mount point of a new file system.
@@ -96,6 +100,12 @@ pub mod path {
     /// The fence_xvm key. GET → `FenceKey`, to copy it to another node. PUT `FenceKey` → 204. POST `MakeFenceKey` →
     /// `FenceKey`.
     pub const FENCE_KEY: &str = "/v1/fence/key";
+    /// GET → `WitnessCertificate`. PUT `WitnessCertificate`. DELETE.
+    pub const WITNESS: &str = "/v1/witness";
+    /// POST `ProbeWitness` → `WitnessProbe`.
+    pub const WITNESS_PROBE: &str = "/v1/witness/probe";
+    /// GET → `WitnessVote`, as soon as this node has the vote of the quorum device, or after 25 s.
+    pub const WITNESS_VOTE: &str = "/v1/witness/vote";
     /// GET → `CorosyncKey`. PUT `CorosyncKey`. POST: create one if there is none → `CorosyncKey`.
     pub const COROSYNC_KEY: &str = "/v1/cluster/key";
     /// POST `StartCluster`: start corosync and rgmanager on this node → 202.

@@ -168,6 +168,15 @@ pub struct Account {
     pub secret: String,
 }
 
+/// The name of a service in the letters that accounts, shares and directories allow.
+pub fn plain_name(service: &str) -> String {
+    let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '_' };
+    let name: String = service.chars().map(plain).take(24).collect();
+    // Samba and PostgreSQL reserve these names.
+    let is_reserved = ["global", "homes", "printers", "pg"].contains(&name.as_str()) || name.starts_with("pg_");
+    if name.starts_with(char::is_alphabetic) && !is_reserved { name } else { format!("s_{name}") }
+}
+
 /// A step on one node. Each can be repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]

@@ -40,6 +40,16 @@ pub fn needs_address(agent: &str) -> bool {
         && !WITHOUT_ADDRESS.split_whitespace().any(|known| known == name)
 }
 
+/// Agents in `PLUGS` whose status is not the power of the node: they switch network ports, or have no status.
+const WITHOUT_POWER: &str = "brocade cisco_mds ifmib ovh sanbox2";
+
+/// Whether an agent switches the power of a node and reports it as its status.
+pub fn switches_power(agent: &str) -> bool {
+    let name = agent.strip_prefix("fence_").unwrap_or_default();
+    matches!(fence_target(agent), Some(FenceTarget::Board | FenceTarget::Outlet | FenceTarget::Plug))
+        && !WITHOUT_POWER.split_whitespace().any(|known| known == name)
+}
+
 /// `None` for third-party agents and agents that switch nothing.
 pub fn fence_target(agent: &str) -> Option<FenceTarget> {
     let name = agent.strip_prefix("fence_")?;

@@ -8,3 +8,4 @@ pub mod mapping;
 pub mod metadata;
 pub mod packages;
 pub mod programs;
+pub mod sbd;

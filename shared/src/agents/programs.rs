@@ -55,6 +55,8 @@ const PROGRAMS: &[(&str, [Source; 3])] = &[
     ("dlm_controld", [Package("dlm-controld"), ResilientStorage("dlm"), Source::None]),
     ("lvmlockd", everywhere("lvm2-lockd")),
     ("drbdadm", [Package("drbd-utils"), Source::None, Source::None]),
+    ("sbd", everywhere("sbd")),
+    ("fence_sbd", renamed("fence-agents", "fence-agents-sbd")),
     ("ldirectord", [Package("ldirectord"), Source::None, Source::None]),
 ];
 

@@ -222,15 +222,11 @@ fn render_quorum(text: &mut String, conf: &Conf, options: &RenderOptions) {
     {
         let _ = writeln!(text, "    expected_votes: {votes}");
     }
-    // two_node alone would let a rebooted node fence its peer immediately; wait_for_all prevents that.
-    match conf.cman.wait_for_all {
-        Some(wait) => {
-            let _ = writeln!(text, "    wait_for_all: {}", u8::from(wait));
-        }
-        None if two_node => text.push_str("    wait_for_all: 1\n"),
-        None => {}
+    // two_node implies wait_for_all. Written out, it would outlast a reload that replaces two_node by a quorum device.
+    if let Some(wait) = conf.cman.wait_for_all {
+        let _ = writeln!(text, "    wait_for_all: {}", u8::from(wait));
     }
-    if let Some(device) = &conf.qdevice {
+    if let Some(device) = super::watchdog::quorum_device(conf) {
         device.render(text, conf.nodes.len(), options);
     }
     text.push_str("}\n");
@@ -309,7 +305,7 @@ mod tests {
              <clusternode name=\"y\" nodeid=\"2\"/></clusternodes>",
         );
         let text = render_corosync_conf(&conf, &RenderOptions::default());
-        assert!(text.contains("two_node: 1\n    wait_for_all: 1\n"), "{text}");
+        assert!(text.contains("two_node: 1\n}\n"), "{text}");
         assert!(text.contains("token: 3000\n    token_coefficient: 0\n"), "{text}");
         assert!(!text.contains("ring1_addr"), "{text}");
         assert!(!text.contains("expected_votes"), "{text}");

@@ -202,6 +202,8 @@ fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
     changes.compare("fence daemon", "override time (s)", &before.override_time_s, &after.override_time_s);
     changes.compare_switch("fence daemon", "require witness", before.require_witness, after.require_witness);
     changes.compare("fence daemon", "witness timeout (s)", &before.witness_timeout_s, &after.witness_timeout_s);
+    let fast = (!before.no_fast_detection, !after.no_fast_detection);
+    changes.compare_switch("fence daemon", "fast failure detection", fast.0, fast.1);
     changes.compare_switch("rm", "disabled", old.rm.disabled, new.rm.disabled);
     changes.compare_switch("rm", "central processing", old.rm.central_processing, new.rm.central_processing);
     changes.compare_switch("rm", "retry of failed starts", !old.rm.stay_stopped, !new.rm.stay_stopped);
@@ -281,6 +283,20 @@ fn diff_resource(changes: &mut Changes, subject: &Value, old: &GlobalResource, n
     changes.compare_attributes(subject, &pairs(&old.attributes), &pairs(&new.attributes));
 }
 
+fn diff_database(changes: &mut Changes, subject: &Value, old: &Service, new: &Service) {
+    fn given(values: &BTreeMap<String, String>) -> BTreeMap<&str, &str> {
+        values.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    }
+    let name = |service: &Service| service.database.as_ref().map(|database| database.name.clone());
+    match (&old.database, &new.database) {
+        (Some(before), Some(after)) if before.name == after.name => {
+            changes.compare_attributes(subject, &given(&before.attributes), &given(&after.attributes));
+            changes.compare_attributes(subject, &given(&before.settings), &given(&after.settings));
+        }
+        _ => changes.compare_option(subject, "replicated database", &name(old), &name(new)),
+    }
+}
+
 fn diff_client_checks(changes: &mut Changes, subject: &Value, old: &[ClientCheck], new: &[ClientCheck]) {
     fn given(check: &ClientCheck) -> BTreeMap<&str, &str> {
         check.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
@@ -323,6 +339,7 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
         Some(targets) => targets.join(", "),
     };
     changes.compare(subject, "connectivity targets", &targets(old), &targets(new));
+    diff_database(changes, subject, old, new);
     diff_client_checks(changes, subject, &old.checks, &new.checks);
     let (before, after) = (flatten(&old.tree), flatten(&new.tree));
     let (in_old, in_new) = (by_key(&before, |(path, _)| path), by_key(&after, |(path, _)| path));

@@ -4,6 +4,7 @@
 //! Read by the checks. `docs/reference/cluster-conf.md` is generated from it.
 
 use super::client_check::{self, CheckKind};
+use super::database::{self, DatabaseKind, ReplicationMode};
 use super::duration::is_duration;
 use super::logging::{FACILITIES, PRIORITIES};
 
@@ -296,6 +297,38 @@ pub const ACTION: Element = element(
 )
 .repeats();
 
+/// `<database>` below a service.
+pub const DATABASE: Element = element(
+    database::ELEMENT,
+    "A replicated database. Every node of the service's failover domain has a copy; the owner has the primary.",
+    &[
+        text("name", "Unique in the cluster. Another name means another database.").required(),
+        attribute("type", Values::Words(&DatabaseKind::NAMES), "The server. redis also stands for Valkey.").required(),
+        attribute(
+            "mode",
+            Values::Words(&ReplicationMode::NAMES),
+            "sync: a commit waits for one standby, if there is one. strict: it always does. async: it never does.",
+        )
+        .default("sync"),
+        attribute("port", PORT, "Default: the usual port of the server."),
+        text("version", "The major version of the server, if several are installed.").example("15"),
+        attribute("directory", Values::Path, "The data folder. Default: the folder of the distribution."),
+        text("source", "The node whose data is used at the first start. Default: the first node with a copy."),
+        text("clients", "The networks from which clients may log in.").example("192.0.2.0/24"),
+        text("password", "The password of the replication account."),
+        text("user", "An account for clients. It is created with a database of the same name, if it is missing."),
+        text("user_password", "The password of that account."),
+    ],
+);
+
+/// `<setting>` below a database.
+pub const DATABASE_SETTING: Element = element(
+    database::SETTING,
+    "A setting of the database server, for all copies. If it needs a restart, the copies restart one by one.",
+    &[text("name", "As in the manual of the server.").required(), text("value", "Without quotes.").example("64MB")],
+)
+.repeats();
+
 /// `<clientcheck>` below a service.
 pub const CLIENT_CHECK: Element = element(
     client_check::ELEMENT,
@@ -528,6 +561,12 @@ pub const ELEMENTS: &[Element] = &[
                 "If a fenced node does not reboot within this time, it is fenced again.",
             )
             .default("600"),
+            attribute(
+                "fast_detection",
+                Values::OnOff("1", "0"),
+                "Skip the token timeout if the fence device reports a silent node as off, or if a node's corosync has died.",
+            )
+            .default("1"),
             unused("override_path", Values::Path, "fence_ack_manual needs no file"),
         ],
     ),

@@ -27,6 +27,7 @@ pub(super) struct Positions {
     pub(super) exclusive: Vec<ServiceName>,
     pub(super) always_ready: BTreeSet<ServiceName>,
     pub(super) with_copies: BTreeSet<ServiceName>,
+    pub(super) with_database: BTreeSet<ServiceName>,
 }
 
 impl Index {
@@ -76,6 +77,9 @@ impl Positions {
             }
             if service.exclusive > 0 {
                 positions.exclusive.push(service.name.clone());
+            }
+            if service.database.is_some() {
+                positions.with_database.insert(service.name.clone());
             }
             if service.copies {
                 positions.with_copies.insert(service.name.clone());

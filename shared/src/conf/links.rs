@@ -69,7 +69,7 @@ fn links(conf: &Conf) -> u32 {
 }
 
 /// A link's UDP port: set explicitly, or derived from the `<cman>` port.
-pub(super) fn port(conf: &Conf, link: u32) -> u32 {
+pub(crate) fn port(conf: &Conf, link: u32) -> u32 {
     let own = conf.totem.links.iter().find(|settings| settings.number == link).and_then(|settings| settings.port);
     own.map_or(u32::from(conf.cman.port) + link, u32::from)
 }

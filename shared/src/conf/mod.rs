@@ -9,6 +9,7 @@ pub mod check;
 pub mod client_check;
 pub mod connectivity;
 pub mod corosync;
+pub mod database;
 pub mod delta;
 pub mod diff;
 mod diff_stack;
@@ -34,6 +35,7 @@ mod splice;
 pub mod tags;
 pub mod validation;
 pub mod view;
+pub mod watchdog;
 mod xml;
 
 use std::fmt::Write as _;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::client_check::ClientCheck;
 use super::connectivity::Connectivity;
+use super::database::Database;
 use super::index::Index;
 use super::logging::Logging;
 use super::qdevice::Qdevice;
@@ -139,6 +140,9 @@ pub struct FenceDaemon {
     /// With `require_witness`: how long the node may take to come back before it is fenced again. Default 600.
     #[serde(default)]
     pub witness_timeout_s: u64,
+    /// `fast_detection="0"`: every failure waits for corosync's timeouts.
+    #[serde(default)]
+    pub no_fast_detection: bool,
 }
 
 /// `<clusternode>`.
@@ -292,6 +296,9 @@ pub struct Service {
     /// `<clientcheck>`, in document order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<ClientCheck>,
+    /// `<database>`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<Box<Database>>,
     /// The top-level resources in document order.
     pub tree: Vec<Resource>,
 }
@@ -380,6 +387,7 @@ impl Service {
             copies: false,
             needs: Vec::new(),
             checks: Vec::new(),
+            database: None,
             tree: Vec::new(),
         }
     }
@@ -435,6 +443,11 @@ impl Conf {
     /// The services with `copies="all"`.
     pub fn services_with_copies(&self) -> &BTreeSet<ServiceName> {
         &self.index.of(self).with_copies
+    }
+
+    /// The services with a `<database>`.
+    pub fn services_with_database(&self) -> &BTreeSet<ServiceName> {
+        &self.index.of(self).with_database
     }
 
     /// The services with an owner and with resources that are always ready (`conf::overlap`).

@@ -6,16 +6,35 @@
 //! (`elements`).
 
 use std::fmt::Write as _;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
 use super::corosync::{RenderOptions, TIME_MS_LARGEST, is_key, render_setting};
 use super::diff::{ChangeKind, Changes};
 use super::diff_stack::compare;
+use super::model::Conf;
 use super::view::Reader;
+use crate::ids::ServiceName;
 
 /// Default port of corosync-qnetd.
 pub const PORT: u16 = 5403;
+
+/// Whether two names are equal, or one is the other without its domain.
+pub fn is_same_host(one: &str, other: &str) -> bool {
+    let is_short_for = |short: &str, long: &str| {
+        long.parse::<IpAddr>().is_err() && long.split('.').next().is_some_and(|it| it.eq_ignore_ascii_case(short))
+    };
+    one.eq_ignore_ascii_case(other) || is_short_for(one, other) || is_short_for(other, one)
+}
+
+impl Conf {
+    /// The virtual machine of this cluster that has the name of a host.
+    pub fn machine_named(&self, host: &str) -> Option<&ServiceName> {
+        let mut names = self.services.iter().map(|service| &service.name);
+        names.find(|name| name.as_str().strip_prefix("vm:").is_some_and(|name| is_same_host(name, host)))
+    }
+}
 
 /// Attributes in the order of the console, with their labels.
 pub const LABELS: [(&str, &str); 9] = [

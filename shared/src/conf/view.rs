@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::client_check;
 use super::connectivity::{NO_TARGETS, words};
+use super::database;
 use super::document::{Document, ElementId};
 use super::duration::{atoi, parse_duration_ms};
 use super::finding::{Finding, Place, Severity};
@@ -214,6 +215,7 @@ impl Reader<'_> {
             override_time_s: 3,
             require_witness: false,
             witness_timeout_s: 600,
+            no_fast_detection: false,
         };
         let Some(element) = self.document.select("/cluster/fence_daemon").first().copied() else { return default };
         let post_join_delay_s = match self.text(element, "post_join_delay") {
@@ -229,6 +231,7 @@ impl Reader<'_> {
             override_time_s: self.number(element, "override_time").unwrap_or(default.override_time_s),
             require_witness: self.switch(element, "require_witness"),
             witness_timeout_s: self.number(element, "witness_timeout").unwrap_or(default.witness_timeout_s),
+            no_fast_detection: self.text(element, "fast_detection").is_some_and(|text| !is_true(text)),
         }
     }
 
@@ -406,6 +409,7 @@ impl Reader<'_> {
             copies,
             needs: attribute("needs").into_iter().flat_map(words).map(ServiceName::parse).collect(),
             checks: self.read_client_checks(element, &tree),
+            database: self.read_database(element).filter(|_| kind == "service").map(Box::new),
             name,
             tree,
         })
@@ -438,7 +442,8 @@ impl Reader<'_> {
         names: &mut Names,
     ) -> Vec<Resource> {
         let document = self.document;
-        let is_resource = |child: &ElementId| !matches!(document.name(*child), "action" | client_check::ELEMENT);
+        let is_resource =
+            |child: &ElementId| !matches!(document.name(*child), "action" | client_check::ELEMENT | database::ELEMENT);
         let children = document.children(parent).filter(is_resource);
         children.filter_map(|child| self.read_resource(child, service, above, names)).collect()
     }

@@ -21,6 +21,8 @@ pub trait Usage {
     fn count_others(&self, node: NodeId, service: &ServiceName) -> usize;
     /// Whether a copy of the service runs on the node, and will keep running.
     fn has_copy(&self, node: NodeId, service: &ServiceName) -> bool;
+    /// Whether the node's copy of the service's database is the primary, or can become it without a loss.
+    fn has_data(&self, node: NodeId, service: &ServiceName) -> bool;
 }
 
 /// Why a node cannot run a service.
@@ -37,6 +39,8 @@ pub enum Veto<'a> {
     ExclusiveThere,
     /// `needs`: no copy of this service runs on the node.
     NoCopy(&'a ServiceName),
+    /// The node has no up-to-date copy of the service's database.
+    NoData,
 }
 
 /// A service, and a node that could run it.
@@ -50,7 +54,7 @@ struct Candidate<'a, 'u> {
 type Rule = for<'a> fn(&Candidate<'a, '_>) -> Option<Veto<'a>>;
 
 /// In the order in which they are reported.
-const RULES: &[Rule] = &[standby, domain, same_files, exclusive, needs];
+const RULES: &[Rule] = &[standby, domain, same_files, exclusive, needs, data];
 
 /// Every rule that excludes the node.
 pub fn vetoes<'a>(
@@ -98,6 +102,10 @@ fn needs<'a>(it: &Candidate<'a, '_>) -> Option<Veto<'a>> {
     it.service.needs.iter().find(|needed| !it.usage.has_copy(it.node, needed)).map(Veto::NoCopy)
 }
 
+fn data<'a>(it: &Candidate<'a, '_>) -> Option<Veto<'a>> {
+    (it.service.database.is_some() && !it.usage.has_data(it.node, &it.service.name)).then_some(Veto::NoData)
+}
+
 impl Veto<'_> {
     pub fn sentence(self, name: &NodeName) -> Sentence {
         match self {
@@ -108,6 +116,7 @@ impl Veto<'_> {
             }
             Self::Exclusive => sentence!("the service is exclusive, and {name} runs another service", name),
             Self::ExclusiveThere => sentence!("{name} runs an exclusive service", name),
+            Self::NoData => sentence!("{name} has no up-to-date copy of the database", name),
             Self::NoCopy(service) => {
                 sentence!("the service needs {service}, which is not running on {name}", service, name)
             }
@@ -118,6 +127,7 @@ impl Veto<'_> {
     pub fn test(self) -> Option<Test> {
         match self {
             Self::Standby | Self::OutsideDomain | Self::SameFiles(_) | Self::Exclusive | Self::ExclusiveThere => None,
+            Self::NoData => Some(Test::DatabaseCopy { is_current: false }),
             Self::NoCopy(service) => Some(Test::Dependency { on: service.clone(), started: false }),
         }
     }

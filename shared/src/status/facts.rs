@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FencedHow, MoreTargets};
+use super::{DatabaseReason, FencedHow, MoreTargets};
 use crate::agents::footprint::Rival;
 use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
 use crate::sentence;
@@ -87,6 +87,8 @@ pub enum FactKind {
     StoppedForeign,
     /// A node joined with an operator request (disabled, frozen, locked) that the cluster does not have.
     IntentUnheard,
+    /// The primary of a database, its synchronous standbys or the state of a copy has changed.
+    DatabaseChanged,
 }
 
 /// Reason for a state or an event, as data. `text` returns it in English.
@@ -199,6 +201,10 @@ pub enum Reason {
     },
     NodeLost {
         node: NodeName,
+    },
+    /// The database of the service waits, or is changed.
+    Database {
+        why: DatabaseReason,
     },
     /// The selected node and the deciding criterion.
     Placed {
@@ -324,6 +330,7 @@ impl Reason {
                 sentence!("it was already running on {node} when rgmanager started there", node)
             }
             Self::NodeLost { node } => sentence!("{node} stopped responding", node),
+            Self::Database { why } => why.sentence(),
             // The reason already names the node.
             Self::Placed { because, .. } if matches!(**because, Self::BetterNode { .. } | Self::HomeAgain { .. }) => {
                 because.sentence()

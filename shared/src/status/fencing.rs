@@ -73,6 +73,36 @@ pub fn fencing_advice(name: &NodeName, member: Membership, step: FencingStep, la
     }
 }
 
+/// The armed watchdog of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct WatchdogStatus {
+    /// Path of the device.
+    pub device: String,
+    /// The name that its driver reports, such as `iTCO_wdt` or `Software Watchdog`.
+    pub driver: String,
+    /// Time from the last keepalive to the reset.
+    pub timeout_ms: u64,
+    /// Time from the detected loss of the node until it counts as reset.
+    pub wait_ms: u64,
+    /// Set while the node is lost: when the wait ends, by the clock of the reporting member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset_at: Option<Time>,
+}
+
+impl WatchdogStatus {
+    /// What happens next to a lost node whose watchdog will fence it, whatever its fence devices do.
+    pub fn advice(&self, name: &NodeName, step: FencingStep) -> Option<Sentence> {
+        let seconds = self.wait_ms.div_ceil(1000);
+        (self.reset_at.is_some() && step == FencingStep::Running).then(|| {
+            sentence!(
+                "No action needed: the watchdog of {name} fences it within {seconds} s, then its services are recovered.",
+                name,
+                seconds
+            )
+        })
+    }
+}
+
 /// Lifetime of a proof in milliseconds. It expires because devices, firmware, cables and passwords change.
 pub const FENCE_PROOF_LIFE_MS: u64 = 90 * 24 * 3600 * 1000;
 

@@ -3,6 +3,7 @@
 
 mod alarms;
 mod client_checks;
+mod databases;
 mod facts;
 mod fencing;
 mod requests;
@@ -18,10 +19,11 @@ use crate::watch::Watch;
 
 pub use alarms::{Alarm, AlarmKind};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
+pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencedHow,
-    FencingStatus, FencingStep, fencing_advice,
+    FencingStatus, FencingStep, WatchdogStatus, fencing_advice,
 };
 pub use requests::{Answer, Command, Outcome, Refusal, Request};
 pub use services::{
@@ -107,6 +109,9 @@ pub struct NodeStatus {
     /// Proof of every configured fence method, in order.
     #[serde(default)]
     pub fence_proofs: Vec<FenceProof>,
+    /// Set while the node has reported an armed watchdog, so that the others can rely on it as a fence method.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watchdog: Option<WatchdogStatus>,
     /// The node is in standby and runs no services.
     #[serde(default)]
     pub standby: bool,

@@ -47,6 +47,12 @@ pub enum Command {
     Standby { node: NodeName },
     /// End standby. Services that moved away return.
     Unstandby { node: NodeName },
+    /// Promote the best available copy of the service's database, although acknowledged commits may be lost.
+    AcceptLoss { service: ServiceName },
+    /// Make a new copy of the database on the node. Its old data folder is renamed and kept.
+    RebuildCopy { service: ServiceName, node: NodeName },
+    /// Delete the data of the database on the node, whatever it is, and make a new copy.
+    DiscardData { service: ServiceName, node: NodeName },
 }
 
 impl Command {
@@ -61,6 +67,9 @@ impl Command {
             | Self::Migrate { service, .. }
             | Self::Freeze { service }
             | Self::Unfreeze { service }
+            | Self::AcceptLoss { service }
+            | Self::RebuildCopy { service, .. }
+            | Self::DiscardData { service, .. }
             | Self::Convalesce { service } => Some(service),
             Self::Lock
             | Self::Unlock
@@ -82,6 +91,9 @@ impl Command {
             | Self::Migrate { service, .. }
             | Self::Freeze { service }
             | Self::Unfreeze { service }
+            | Self::AcceptLoss { service }
+            | Self::RebuildCopy { service, .. }
+            | Self::DiscardData { service, .. }
             | Self::Convalesce { service } => Some(service),
             _ => None,
         }
@@ -105,6 +117,9 @@ impl Command {
             Self::AcknowledgeFence { .. } => "acknowledge-fence",
             Self::Standby { .. } => "standby",
             Self::Unstandby { .. } => "unstandby",
+            Self::AcceptLoss { .. } => "accept-loss",
+            Self::RebuildCopy { .. } => "rebuild-copy",
+            Self::DiscardData { .. } => "discard-data",
         }
     }
 }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClientCheckStatus, Command, Reason};
+use super::{ClientCheckStatus, Command, DatabaseStatus, Reason};
 use crate::ids::{NodeName, RequestId, ResourceName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -48,6 +48,9 @@ pub struct ServiceStatus {
     /// The client checks, in the order of cluster.conf.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<ClientCheckStatus>,
+    /// The replicated database of the service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<Box<DatabaseStatus>>,
 }
 
 impl ServiceStatus {

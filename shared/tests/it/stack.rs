@@ -82,7 +82,9 @@ fn wait_for_all_is_configurable_and_defaults_to_on_for_two_nodes() {
     let of = |inside: &str| {
         rendered(inside).lines().find(|line| line.contains("wait_for_all")).map(|line| line.trim().to_owned())
     };
-    assert_eq!(of("<cman two_node='1' expected_votes='1'/>").as_deref(), Some("wait_for_all: 1"));
+    // corosync derives it from two_node.
+    assert_eq!(of("<cman two_node='1' expected_votes='1'/>"), None);
+    assert!(rendered("<cman two_node='1' expected_votes='1'/>").contains("two_node: 1\n"));
     assert_eq!(of("<cman two_node='1' expected_votes='1' wait_for_all='0'/>").as_deref(), Some("wait_for_all: 0"));
     assert_eq!(of("<cman wait_for_all='1'/>").as_deref(), Some("wait_for_all: 1"));
     assert_eq!(of("<qdevice host='w'/>"), None);

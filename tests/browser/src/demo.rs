@@ -1,5 +1,6 @@
 //! The cluster of `cargo xtask demo` and of the pictures in the documents: tested fencing, and five services of
-//! different kinds with client checks. The hosts share no disk, so each server has its own data on every host.
+//! different kinds with client checks. The hosts share no disk: PostgreSQL is replicated, and each other server has its
+//! own data on every host.
 
 use std::time::Duration;
 
@@ -24,9 +25,6 @@ const PREPARE_SERVERS: &str = r#"
 set -eu
 echo 'server { listen 8080; location / { return 200 "ok from $hostname\n"; } }' >/etc/nginx/sites-available/default
 printf 'bind 0.0.0.0\nprotected-mode no\n' >>/etc/redis/redis.conf
-cd /etc/postgresql/*/main
-echo "listen_addresses = '*'" >>postgresql.conf
-echo 'host all all 10.77.0.0/24 scram-sha-256' >>pg_hba.conf
 "#;
 
 /// Creates the cluster through luci, and returns when every service answers its clients. `progress` receives each step.
@@ -53,18 +51,30 @@ pub async fn create(suite: &Suite, console: &Console, progress: impl Fn(&str)) -
         .await?;
     }
     progress("starting the services");
-    let postgresql = if lab::image_has("/usr/lib/postgresql/17") { "@17-" } else { "@15-" };
     // The fence devices stay as they are: a new password would void their tests.
-    let services = format!("<rm>\n{}", SERVICES.replace("@15-", postgresql));
+    let services = format!("<rm>\n{SERVICES}");
     let conf = |text: &str| {
         let number = |version: u64| format!("config_version=\"{version}\"");
         text.replace(&number(version(text)), &number(version(text) + 1)).replace("<rm>", services.trim_end())
     };
-    console.change_conf(CLUSTER, "five services with client checks", conf).await?;
+    console.change_conf(CLUSTER, "four services with client checks", conf).await?;
+    if hosts > 1 {
+        progress("adding a replicated PostgreSQL");
+        add_database(console, &nodes).await?;
+    }
     wait_until(suite, "every service to answer its clients", |status| {
         all(&status["services"], |service| all(&service["checks"], |check| check["state"] == "passed"))
     })
     .await
+}
+
+async fn add_database(console: &Console, nodes: &[String]) -> Result<()> {
+    let form = format!("/clusters/{CLUSTER}/add-database");
+    let mut fields = vec![("type", "postgresql"), ("a-name", "reports"), ("a-address", "10.77.0.104/24")];
+    fields.extend(nodes.iter().map(|node| ("node", node.as_str())));
+    let digest = console.submit(&form, &form, &fields).await?.hidden("accept").context("no review of the nodes")?;
+    fields.push(("accept", digest.as_str()));
+    console.see_task_through(&console.submit(&form, &form, &fields).await?.path).await
 }
 
 /// Whether a list is not empty and each item satisfies `wish`.

@@ -18,8 +18,3 @@
       <systemd name="samba" unit="smbd.service"/>
       <clientcheck type="smb"/>
     </service>
-    <service name="reports">
-      <ip address="10.77.0.104/24"/>
-      <systemd name="postgresql" unit="postgresql@15-main.service"/>
-      <clientcheck type="postgresql"/>
-    </service>

@@ -28,6 +28,16 @@ const FORMING: Duration = Duration::from_secs(120);
 /// Response timeout on the control socket.
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 
+/// The fence methods of every node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fencing {
+    /// Its BMC.
+    Device,
+    Watchdog,
+    /// Its BMC, then its watchdog.
+    Both,
+}
+
 /// Cluster settings.
 pub struct ClusterOptions {
     pub hosts: usize,
@@ -39,6 +49,7 @@ pub struct ClusterOptions {
     pub two_links: bool,
     /// The content of `<rm>`.
     pub rm: String,
+    pub fencing: Fencing,
     /// Attributes of the fence device instance of a host, e.g. ` delay="2"`.
     pub fence_extra: Vec<String>,
     /// The password the fence devices are configured with.
@@ -66,6 +77,7 @@ impl ClusterOptions {
             token_ms: 2000,
             two_links: false,
             rm: web_service(""),
+            fencing: Fencing::Device,
             fence_extra: vec![String::new(); hosts],
             fence_password: BMC_PASSWORD.to_owned(),
             fence_by_name: false,
@@ -99,16 +111,28 @@ impl ClusterOptions {
             let name = host_name(host);
             let altname = if self.two_links { format!("<altname name=\"{name}-r1\"/>") } else { String::new() };
             let extra = self.fence_extra.get(host - 1).map_or("", String::as_str);
+            let power = format!("<method name=\"power\"><device name=\"bmc-{name}\"{extra}/></method>");
+            let watchdog = "<method name=\"watchdog\"><device name=\"watchdog\"/></method>";
+            let methods = match self.fencing {
+                Fencing::Device => power,
+                Fencing::Watchdog => watchdog.to_owned(),
+                Fencing::Both => power + watchdog,
+            };
             nodes += &format!(
-                "    <clusternode name=\"{name}\" nodeid=\"{host}\">{altname}<fence><method name=\"power\">\
-                 <device name=\"bmc-{name}\"{extra}/></method></fence></clusternode>\n"
+                "    <clusternode name=\"{name}\" nodeid=\"{host}\">{altname}<fence>{methods}</fence></clusternode>\n"
             );
+            if self.fencing == Fencing::Watchdog {
+                continue;
+            }
             devices += &format!(
                 "    <fencedevice name=\"bmc-{name}\" agent=\"fence_ipmilan\" ip=\"{}\" username=\"{BMC_USER}\" \
                  password=\"{}\" lanplus=\"1\" cipher=\"3\" power_wait=\"0\"/>\n",
                 if self.fence_by_name { format!("{name}-bmc") } else { bmc_address(host).to_string() },
                 self.fence_password,
             );
+        }
+        if self.fencing != Fencing::Device {
+            devices += "    <fencedevice name=\"watchdog\" agent=\"fence_watchdog\"/>\n";
         }
         for number in 1..=self.absent {
             nodes += &format!(
@@ -248,6 +272,11 @@ impl Cluster {
     pub fn fencings(&self) -> Result<Vec<String>> {
         let events = self.lab.events()?;
         Ok(events.lines().filter(|line| line.contains("bmc: set power")).map(str::to_owned).collect())
+    }
+
+    /// The resets by the watchdogs of hosts in namespaces.
+    pub fn resets(&self) -> Result<Vec<String>> {
+        Ok(self.lab.events()?.lines().filter(|line| line.ends_with("watchdog: reset")).map(str::to_owned).collect())
     }
 
     /// The parsed `clustat` output of a host; `None` if it does not respond.

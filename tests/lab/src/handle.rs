@@ -187,6 +187,12 @@ impl Lab {
         self.act(&Request::PowerOff { host })
     }
 
+    /// Cuts the power of a host and of its BMC, until [`Lab::restore`]. Returns the time of [`Lab::power_off`].
+    pub fn pull_plug(&self, host: usize) -> Result<SystemTime> {
+        self.set_bmc(host, BmcMode::Silent)?;
+        self.power_off(host)
+    }
+
     /// Power-cycles a host.
     pub fn power_cycle(&self, host: usize) -> Result<SystemTime> {
         self.act(&Request::Cycle { host })

@@ -56,6 +56,8 @@ enum Verb {
     On { host: String },
     /// Cut a host's power.
     Off { host: String },
+    /// Cut the power of a host and of its BMC, until `restore`.
+    Unplug { host: String },
     /// Power off and on again.
     Cycle { host: String },
     /// Stop every process; the host's kernel still answers.
@@ -131,6 +133,7 @@ fn run(arguments: Arguments) -> Result<i32> {
         Verb::Exec { place, command } => return exec(&attach()?, place_of(&place)?, &command),
         Verb::On { host } => drop(attach()?.power_on(host_of(&host)?)?),
         Verb::Off { host } => drop(attach()?.power_off(host_of(&host)?)?),
+        Verb::Unplug { host } => drop(attach()?.pull_plug(host_of(&host)?)?),
         Verb::Cycle { host } => drop(attach()?.power_cycle(host_of(&host)?)?),
         Verb::Freeze { host } => drop(attach()?.freeze(host_of(&host)?)?),
         Verb::Thaw { host } => drop(attach()?.thaw(host_of(&host)?)?),

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::plan::Nic;
 
 /// What handle and keeper must agree on; the `lab` binary may be older than the program that uses the library.
-const AGREED: [&str; 15] = [
+const AGREED: [&str; 16] = [
     include_str!("cgroup.rs"),
     include_str!("disk.rs"),
     include_str!("image.rs"),
@@ -31,6 +31,7 @@ const AGREED: [&str; 15] = [
     include_str!("inside/power.rs"),
     include_str!("inside/stage.rs"),
     include_str!("inside/switch.rs"),
+    include_str!("inside/watchdog.rs"),
 ];
 
 /// Distinguishes builds whose keepers behave differently.

@@ -1,6 +1,7 @@
-//! What servers answer to client checks.
+//! What servers answer to client checks, and the heartbeats of members.
 
-const ANSWERS: [&str; 6] = [
+const ANSWERS: [&str; 7] = [
+    "\x01\x02\0\0\0\x01ring seqserial..round...\0\0\0\x02\0\0\x01\x2csignature.......",
     "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
     "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok",
     "+OK\r\n+PONG\r\n",

@@ -1,4 +1,4 @@
-//! Tables of the kernel: the state of DRBD and of the load balancer.
+//! Tables of the kernel: the state of DRBD and of the load balancer; and the output of sbd.
 
 const DRBD_DUMP: &str = r#"<config><resource name="r0"><host name="node1"><volume vnr="0"><device minor="1"/></volume>
 <address family="ipv4" port="7789">10.0.0.1</address></host></resource></config>"#;
@@ -7,12 +7,19 @@ const PROC_DRBD: &str = " 1: cs:SyncSource ro:Primary/Secondary ds:UpToDate/Inco
 
 const PROC_IP_VS: &str = "TCP  C0000250:0050 wlc\n  -> C000020B:0050 Masq 5 12 3\nFWM  00000010 rr\n";
 
+const SBD: &str = "Timeout (watchdog) : 5\nTimeout (msgwait)  : 10\n0\tnode1\treset\tnode2\n";
+
+const SBD_TITLE: &str = "sbd: watcher: /dev/vda - slot: 1 - uuid: 1f";
+
 pub(crate) fn samples() -> Vec<String> {
-    [DRBD_DUMP, PROC_DRBD, PROC_IP_VS].map(str::to_owned).to_vec()
+    [DRBD_DUMP, PROC_DRBD, PROC_IP_VS, SBD, SBD_TITLE].map(str::to_owned).to_vec()
 }
 
 pub(crate) fn check(text: &str) {
     management::balancer::read_table(text);
+    let disk = management::storage::sbd::SbdDisk::read(text, text);
+    assert!(disk.is_none_or(|disk| text.contains("(msgwait)") && disk.slots.len() <= text.lines().count()));
+    assert!(management::storage::sbd::watched(text).is_none_or(|(path, _)| text.contains(path)));
     management::storage::drbd::read(text, PROC_DRBD, "node1");
     let resources = management::storage::drbd::read(DRBD_DUMP, text, "node1").unwrap_or_default();
     assert_eq!(resources.len(), 1, "a configured resource is listed in any state");

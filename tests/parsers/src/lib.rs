@@ -13,6 +13,7 @@ mod logs;
 mod secrets;
 mod servers;
 mod values;
+mod witness;
 
 use std::path::Path;
 
@@ -35,7 +36,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 14] = [
+pub const PARSERS: [Parser; 15] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -104,14 +105,18 @@ pub const PARSERS: [Parser; 14] = [
         check: kernel::check,
         samples: kernel::samples,
         large: kernel::large,
-        sources: &["shared/management/src/storage/drbd", "shared/management/src/balancer/table.rs"],
+        sources: &[
+            "shared/management/src/storage/drbd",
+            "shared/management/src/storage/sbd.rs",
+            "shared/management/src/balancer/table.rs",
+        ],
     },
     Parser {
         name: "server-config",
         check: servers::check,
         samples: servers::samples,
         large: servers::large,
-        sources: &["ricci/src/agent/servers/config.rs"],
+        sources: &["ricci/src/agent/servers/config.rs", "shared/management/src/databases/edits.rs"],
     },
     Parser {
         name: "server-answer",
@@ -130,6 +135,13 @@ pub const PARSERS: [Parser; 14] = [
             "shared/management/src/masking.rs",
             "shared/management/src/period.rs",
         ],
+    },
+    Parser {
+        name: "witness-certificate",
+        check: witness::check,
+        samples: witness::samples,
+        large: witness::large,
+        sources: &["shared/management/src/witness.rs"],
     },
     Parser {
         name: "values",

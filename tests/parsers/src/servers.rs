@@ -1,15 +1,23 @@
-//! Configuration files of servers, which service templates read and extend.
+//! Configuration files of servers, which service templates read and extend, and the settings of a database.
 
+use management::databases::edits::{read_settings, write_settings};
 use ricci::agent::read_server_config;
 
 const NGINX: &str = "http {\n  server { listen [::]:80 default_server; root \"/var/www\"; } # listen 1;\n}\n";
 const REDIS: &str = "# requirepass foobared\nbind 127.0.0.1 -::1\nsave \"\"\n";
 
 pub(crate) fn samples() -> Vec<String> {
-    vec![NGINX.to_owned(), read_server_config(REDIS, "appendonly yes\n").1]
+    vec![
+        NGINX.to_owned(),
+        "work_mem = 64MB # more\nsearch_path = 'a, it''s'\n".to_owned(),
+        read_server_config(REDIS, "appendonly yes\n").1,
+    ]
 }
 
 pub(crate) fn check(text: &str) {
+    if let Ok(settings) = read_settings(text) {
+        assert_eq!(read_settings(&write_settings(&settings)), Ok(settings), "the form shows what was saved");
+    }
     let (_, written) = read_server_config(text, "port 1\n");
     assert!(written.contains("\nport 1\n"));
     if !text.contains("# END") {

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use engine::ConfText;
 use shared::ids::{ConfVersion, ServiceName};
 
+use crate::databases::DatabaseSpec;
 use crate::rng::Rng;
 
 /// The service that has copies.
@@ -24,6 +25,8 @@ pub struct Spec {
     pub delay: u64,
     /// A fence agent's report alone does not permit recovery.
     pub require_witness: bool,
+    /// The last fence method of every node is its watchdog.
+    pub watchdogs: bool,
     /// Exclusive services evict each other by their numbers.
     pub central_processing: bool,
     /// Seconds after which a node without quorum that still runs something reboots itself; 0: never.
@@ -32,6 +35,7 @@ pub struct Spec {
     pub targets: bool,
     pub domains: Vec<DomainSpec>,
     pub services: Vec<ServiceSpec>,
+    pub database: Option<DatabaseSpec>,
 }
 
 /// A failover domain: priority per node, 0 = not in it.
@@ -184,11 +188,13 @@ impl Spec {
             post_fail_delay: if rng.chance(200) { 3 } else { 0 },
             delay: if rng.chance(200) { 2 } else { 0 },
             require_witness: false,
+            watchdogs: false,
             central_processing: rng.chance(300),
             quorum_loss_reboot: if rng.chance(250) { 15 } else { 0 },
             targets: false,
             domains,
             services,
+            database: None,
         }
     }
 
@@ -246,7 +252,9 @@ impl Spec {
     pub fn render(&self, wrong_password: bool) -> ConfText {
         let mut text = format!("<cluster name=\"sim\" config_version=\"{}\">\n", self.version);
         let mut devices = String::new();
-        if self.nodes == 2 {
+        if self.database.as_ref().is_some_and(|database| database.has_device) {
+            text.push_str("<qdevice host=\"arbiter.example.com\" algorithm=\"ffsplit\" tls=\"off\"/>\n");
+        } else if self.nodes == 2 {
             text.push_str("<cman two_node=\"1\" expected_votes=\"1\"/>\n");
         }
         // Writing to a String cannot fail.
@@ -271,9 +279,21 @@ impl Spec {
                     "<fencedevice name=\"d{node}-{method}\" agent=\"fence_ipmilan\" ip=\"10.9.{method}.{node}\" username=\"a\" password=\"{password}\"/>"
                 );
             }
+            if self.watchdogs {
+                text.push_str("<method name=\"watchdog\"><device name=\"watchdog\"/></method>");
+            }
             text.push_str("</fence></clusternode>\n");
         }
+        if self.watchdogs {
+            // Most new versions change the timeout and the lease.
+            let timeout = [5, 3, 8][self.version as usize % 3];
+            let _ =
+                writeln!(devices, "<fencedevice name=\"watchdog\" agent=\"fence_watchdog\" timeout=\"{timeout}\"/>");
+        }
         let _ = write!(text, "</clusternodes>\n<fencedevices>\n{devices}</fencedevices>\n");
+        if self.watchdogs {
+            let _ = writeln!(text, "<totem token=\"{}\"/>", [4000, 2000][self.version as usize % 2]);
+        }
         let central = u8::from(self.central_processing);
         let reboot = match self.quorum_loss_reboot {
             0 => String::new(),
@@ -314,6 +334,7 @@ impl Spec {
                 render_service(&mut text, index, service, &more);
             }
         }
+        self.database.iter().for_each(|database| database.render(&mut text));
         text.push_str("</rm>\n</cluster>\n");
         ConfText { version: ConfVersion(self.version), digest: shared::conf::digest(&text), text }
     }

@@ -63,7 +63,7 @@ impl Sim {
     /// Whether every copy that the service needs really runs on the node.
     pub(crate) fn has_needed_copies(&self, state: &Replicated, service: &Service, id: NodeId) -> bool {
         let is_started = |name| state.services.get(name).is_some_and(|record| record.state == ServiceState::Started);
-        service.needs.iter().all(|needed| is_started(needed) && self.is_busy(id, needed))
+        service.needs.iter().all(|needed| is_started(needed) && (self.is_busy(id, needed) || self.runs_database(id)))
     }
 }
 

@@ -32,8 +32,12 @@ impl Sim {
         if self.history_of(id) != before {
             self.enter_history(id, inherited);
         }
+        let has_switched = actions.iter().any(|action| matches!(action, Action::SwitchConf { .. }));
         for action in actions {
             self.perform(id, action);
+        }
+        if has_switched && self.daemon(id).is_some() {
+            self.follow_watchdog(id, false);
         }
         if let Some(at) = timeout {
             self.arm_timer(id, at);
@@ -41,7 +45,7 @@ impl Sim {
     }
 
     fn arm_timer(&mut self, id: NodeId, at: Time) {
-        let now = self.time_on(id);
+        let (now, drift) = (self.time_on(id), self.nodes.get(&id).map_or(0, |node| node.drift_permille));
         let Some(daemon) = self.daemon_mut(id) else { return };
         // An overdue timer fires at once, but the clock still advances.
         let delay = at.since_ms(now).max(1);
@@ -49,7 +53,7 @@ impl Sim {
         let pid = daemon.pid;
         if daemon.timer.is_none_or(|timer| timer > due) {
             daemon.timer = Some(due);
-            self.later(delay, Task::Timer(id, pid, due));
+            self.later(delay - delay.saturating_mul(drift) / (1000 + drift), Task::Timer(id, pid, due));
         }
     }
 
@@ -132,11 +136,15 @@ impl Sim {
                 self.offers.insert(offer.0, true);
             }
             Action::Publish(fact) => self.publish(id, fact),
+            Action::FeedWatchdog { until } => self.lease_watchdog(id, until),
             Action::Reboot { .. } => {
                 self.power_off(id);
                 let delay = self.rng.between(self.params.reboot_ms);
                 self.later(delay, Task::Boot(id));
             }
+            Action::SaveRoster { database, saved } => self.save_roster(id, database, saved),
+            Action::RunDatabase { id: job_id, job } => self.run_database(id, job_id, *job),
+            Action::ReleaseDatabase { database, was_primary } => self.release_database(id, &database, was_primary),
             Action::StatusChanged | Action::ReloadCorosync => {}
             Action::Exit { reason } => self.exit(id, pid, reason),
         }
@@ -224,6 +232,7 @@ impl Sim {
                 self.violate(|| format!("n{id} cannot use its configuration: {findings:?}"));
             }
         }
+        self.close_watchdog(id, true);
         self.cpg.leave(GroupMember { node: id, pid }, LeftReason::ProcessDown);
         self.drop_daemon(id);
         self.wake_token(id);
@@ -233,6 +242,7 @@ impl Sim {
     pub fn kill_daemon(&mut self, id: NodeId) {
         let Some(pid) = self.daemon(id).map(|daemon| daemon.pid) else { return };
         self.tell(|| format!("world: rgmanager of n{id} is killed"));
+        self.close_watchdog(id, false);
         self.cpg.leave(GroupMember { node: id, pid }, LeftReason::ProcessDown);
         self.drop_daemon(id);
         self.wake_token(id);

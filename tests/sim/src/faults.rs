@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Decision, Event, Message};
+use engine::{DatabaseNews, Decision, Event, Message};
+use shared::conf::watchdog;
 use shared::ids::{NodeId, ServiceName};
 use shared::status::Command;
 
@@ -17,6 +18,10 @@ pub enum Blow {
     Kill,
     Corosync,
     Freeze,
+    /// Its database server is killed.
+    Server,
+    /// All nodes lose power.
+    Outage,
 }
 
 /// A fault that is triggered when a message of a given kind is ordered, to hit a critical moment.
@@ -56,6 +61,11 @@ pub enum Moment {
     Offer,
     Stored,
     Goodbye,
+    /// The witnesses of a database change.
+    Roster,
+    RosterSaved,
+    /// A copy of a database reports.
+    Copy,
 }
 
 const MOMENTS: [Moment; 20] = [
@@ -105,11 +115,14 @@ fn moment_of(message: &Message) -> Option<(Moment, Option<NodeId>)> {
         Message::Decide(decide) => match &decide.decision {
             Decision::Start { on, .. } => (Moment::Start, Some(*on)),
             Decision::Stop { .. } => (Moment::Stop, None),
+            Decision::Roster { .. } => (Moment::Roster, None),
             Decision::Migrate { to, .. } | Decision::Prepare { on: Some(to), .. } => (Moment::Migrate, Some(*to)),
             Decision::Fence { by, .. } => (Moment::Fence, Some(*by)),
             Decision::Switch { .. } => (Moment::Switch, None),
             _ => return None,
         },
+        Message::Database { news, .. } if matches!(**news, DatabaseNews::Copy(_)) => (Moment::Copy, None),
+        Message::Database { .. } => (Moment::RosterSaved, None),
         Message::Report(_) => (Moment::Report, None),
         Message::FenceReport(_) => (Moment::FenceReport, None),
         Message::Request { .. } => (Moment::Request, None),
@@ -182,6 +195,8 @@ impl Sim {
                     self.later(delay, Task::StartCorosync(node));
                 }
             }
+            Blow::Server => self.crash_database(node),
+            Blow::Outage => self.total_outage(),
             Blow::Freeze => {
                 let for_ms = self.rng.between((500, 30_000));
                 self.freeze(node, for_ms);
@@ -363,6 +378,14 @@ impl Sim {
 
     /// Periodic repair by an administrator until the cluster is healthy: powers on nodes and unblocks services.
     pub fn maintain(&mut self) {
+        self.maintain_nodes();
+        let Some((on, commands)) = self.wanted_commands() else { return };
+        for command in commands {
+            self.request(on, command);
+        }
+    }
+
+    pub(crate) fn maintain_nodes(&mut self) {
         let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
         for id in ids {
             let Some(node) = self.nodes.get(&id) else { continue };
@@ -377,10 +400,6 @@ impl Sim {
                 self.later(0, Task::StartCorosync(id));
             }
         }
-        let Some((on, commands)) = self.wanted_commands() else { return };
-        for command in commands {
-            self.request(on, command);
-        }
     }
 
     fn wanted_commands(&mut self) -> Option<(NodeId, Vec<Command>)> {
@@ -392,8 +411,12 @@ impl Sim {
         // A leaving node accepts little besides stop requests.
         let (_, on, state) = working.min_by_key(|(leaving, id, _)| (*leaving, *id))?;
         let state = state.clone();
+        let is_unarmed = |lost: &engine::Lost| {
+            let tried = lost.last.iter().flat_map(|last| &last.devices);
+            lost.boot.is_some() && tried.filter(|run| run.code != Some(0)).any(|run| run.agent == watchdog::AGENT)
+        };
         let unfenceable: Vec<NodeId> =
-            state.lost.iter().filter(|(_, lost)| lost.unfenceable).map(|(&id, _)| id).collect();
+            state.lost.iter().filter(|(_, lost)| lost.unfenceable || is_unarmed(lost)).map(|(&id, _)| id).collect();
         for id in unfenceable {
             self.power_off(id);
             self.later(1000, Task::Boot(id));
@@ -415,6 +438,9 @@ impl Sim {
             }
             match record.state {
                 shared::text::ServiceState::Failed => commands.push(Command::Disable { service }),
+                shared::text::ServiceState::Disabled if record.database.is_some() && self.rng.chance(700) => {
+                    commands.push(Command::Enable { service, on: None, by_domain: true });
+                }
                 shared::text::ServiceState::Stopped if record.pause.parked => {
                     commands.push(Command::Enable { service, on: None, by_domain: true });
                 }

@@ -50,6 +50,7 @@ impl Sim {
         let Some(conf) = self.conf(&state.conf) else { return vec!["the configuration cannot be used".to_owned()] };
         for service in &conf.services {
             unmet.extend(self.unmet_by_service(&state, &conf, service));
+            unmet.extend(self.unmet_by_database(&state, &conf, service));
         }
         self.unmet_requests(&state, &mut unmet);
         unmet
@@ -121,6 +122,8 @@ impl Sim {
                 let kept_by_rule = alone
                     || service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
                     || service.exclusive > 0
+                    // The preferred node may have lacked the data.
+                    || service.database.is_some()
                     // The preferred node may have lacked a copy.
                     || self.has_known_copies()
                     // Includes a removed one: it kept other services away, and running services move only when a node

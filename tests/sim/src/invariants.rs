@@ -37,6 +37,9 @@ impl Sim {
                 wrong = Some(format!("{service} is to be started on n{on} although n{owner} says that it runs it"));
             }
         }
+        if let Decision::Reset { victim, .. } = &decide.decision {
+            wrong = wrong.or_else(|| self.not_reset(state, *victim));
+        }
         Some(Doubts { decided: state.decided, wrong })
     }
 

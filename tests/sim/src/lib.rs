@@ -4,13 +4,15 @@
 //! `driver` (the daemon's loop, pure), `targets` (connectivity targets), `faults` and `operator` (faults and requests),
 //! `invariants` and `goal` (checks at every step and at the end), `told` (checks of status output), `rogue` and `laws`
 //! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
-//! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input).
+//! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
+//! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod any_conf;
 pub mod conf;
 mod copies;
 pub mod cpg;
+pub mod databases;
 mod driver;
 pub mod faults;
 pub mod goal;
@@ -29,4 +31,5 @@ pub mod scenario;
 pub mod sim;
 pub mod targets;
 mod told;
+pub mod watchdogs;
 mod world;

@@ -18,6 +18,7 @@ impl Sim {
         let key = self.new_key();
         let id = RequestId(format!("request {key}"));
         match &command {
+            Command::AcceptLoss { .. } => self.excuse_losses(),
             Command::Enable { service, .. } => {
                 self.disabled.remove(service);
             }
@@ -107,6 +108,8 @@ pub(crate) fn describe(command: &Command) -> String {
         Command::Migrate { to, .. } => words.push(format!("to {to}")),
         Command::Enable { by_domain: true, .. } => words.push("by domain".to_owned()),
         Command::Fence { node }
+        | Command::RebuildCopy { node, .. }
+        | Command::DiscardData { node, .. }
         | Command::AcknowledgeFence { node }
         | Command::Standby { node }
         | Command::Unstandby { node } => words.push(node.0.clone()),

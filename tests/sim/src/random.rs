@@ -4,10 +4,12 @@ use engine::law::{self, LawCheck};
 use shared::ids::{NodeId, ServiceName};
 
 use crate::conf::{STORE, Spec};
+use crate::databases::{Habits, Shortcut};
 use crate::params::Params;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
 use crate::sim::{EPOCH_MS, Sim, Task, Trace};
+use crate::watchdogs::DRIFT_PERMILLE_MAX;
 
 /// Simulated time that healing may take: some reboots, fencing rounds and check intervals one after another.
 const HEAL_BOUND_MS: u64 = 400_000;
@@ -46,6 +48,14 @@ pub struct Options {
     pub copies: bool,
     /// With `copies`: the world expects that the others need it, but cluster.conf does not say so.
     pub hides_needs: bool,
+    /// One service has a replicated database, to which clients write.
+    pub databases: bool,
+    /// With `databases`: the protocol is simplified in this way.
+    pub shortcut: Option<Shortcut>,
+    /// Watchdogs are the last or only fence method, and clocks run at different speeds.
+    pub watchdogs: bool,
+    /// With `watchdogs`: they expire this much later than they report, which makes the wait too short.
+    pub watchdogs_late_ms: u64,
 }
 
 impl Default for Options {
@@ -61,6 +71,10 @@ impl Default for Options {
             moves: false,
             copies: false,
             hides_needs: false,
+            databases: false,
+            shortcut: None,
+            watchdogs: false,
+            watchdogs_late_ms: 0,
         }
     }
 }
@@ -76,6 +90,14 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     let mut spec = Spec::draw(&mut rng);
     spec.require_witness = options.require_witness;
     spec.targets = options.targets;
+    if options.databases {
+        spec.add_database(&mut rng, options.shortcut);
+    }
+    if options.watchdogs {
+        (spec.watchdogs, spec.nodes) = (true, spec.nodes.max(3));
+        spec.methods.resize(spec.nodes as usize, 0);
+        spec.methods.iter_mut().for_each(|methods| *methods *= u32::from(seed.is_multiple_of(3)));
+    }
     for service in spec.services.iter_mut().filter(|_| options.moves) {
         service.overlaps = true;
         service.resources = service.resources.min(2);
@@ -89,10 +111,18 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
         params.fence_lies_permille = 500;
     }
     let mut sim = Sim::new(params, rng, options.law, spec.nodes, &spec.render(false));
+    if let Some(database) = &spec.database {
+        sim.databases.habits = Habits::draw(&mut sim.rng, options.shortcut);
+        sim.databases.has_device = database.has_device;
+    }
     // The comparison doubles the run time of a seed.
     sim.compares = seed.is_multiple_of(4);
     sim.hidden_need = options.hides_needs.then(|| ServiceName::parse(STORE));
-    if sim.rng.chance(250) && !options.copies {
+    for node in sim.nodes.values_mut().filter(|_| options.watchdogs) {
+        node.drift_permille = if sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };
+        node.watchdog.late_ms = options.watchdogs_late_ms;
+    }
+    if sim.rng.chance(250) && !options.watchdogs && !options.copies && !options.databases {
         // A rolling upgrade is under way.
         let ids: Vec<NodeId> = sim.nodes.keys().copied().collect();
         for id in ids {
@@ -110,7 +140,8 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     prepare(&mut sim);
     trouble(&mut sim, &mut spec, options);
     if sim.violation.is_none() {
-        settle(&mut sim);
+        // The beats for watchdogs and the writes to databases are most of the steps.
+        settle(&mut sim, if options.watchdogs || options.databases { 5 * STEPS_MAX } else { STEPS_MAX });
     }
     look(&mut sim);
     let trace = sim.trace.take().map(|trace| trace.lines).unwrap_or_default();
@@ -156,14 +187,16 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, options: Options) {
     // Larger clusters get more faults and requests.
     let mut faults = [1, 2, 2, 3, 3, 4][sim.rng.index(6)] + u64::from(spec.nodes / 4);
     let mut works = sim.rng.below(10 + u64::from(spec.nodes));
-    let pace = [30, 100, 250][sim.rng.index(3)];
+    let pace = [30, 100, 250][sim.rng.index(3)] * if options.watchdogs { 5 } else { 1 };
     let mut next = sim.rng.below(pace * 6);
     let mut next_target = EPOCH_MS + 5_000;
     let mut next_move = EPOCH_MS + 5_000;
     let mut next_by_hand = EPOCH_MS + 10_000;
     let mut rogue_next = 300;
     let mut rogue_left = if rogue.is_some() { 25 } else { 0 };
-    let until = EPOCH_MS + 20_000 + sim.rng.below(60_000);
+    let until = EPOCH_MS + 20_000 + sim.rng.below(60_000) + if options.databases { 40_000 } else { 0 };
+    let (mut next_for_database, mut next_look) = (EPOCH_MS + 5_000, EPOCH_MS);
+    let is_impatient = options.databases && options.shortcut.is_none() && sim.rng.chance(100);
     while sim.violation.is_none() && (sim.now < until || faults + works > 0) {
         if sim.now > until + 60_000 {
             break;
@@ -176,6 +209,20 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, options: Options) {
         if options.targets && sim.now >= next_target {
             sim.draw_target_fault();
             next_target = sim.now + 500 + sim.rng.below(30_000);
+        }
+        if options.databases && sim.now >= next_for_database {
+            sim.draw_database_trouble(spec);
+            // Most losses need a second fault during the recovery from the first.
+            let pause_ms = [300, 3_000, 20_000][sim.rng.index(3)];
+            next_for_database = sim.now + sim.rng.below(pause_ms);
+        }
+        if options.databases && sim.now >= next_look {
+            if is_impatient {
+                sim.accept_loss_early()
+            } else {
+                sim.take_shortcut()
+            }
+            next_look = sim.now + 2_000;
         }
         if options.moves && sim.now >= next_move {
             sim.draw_move();
@@ -221,16 +268,17 @@ fn work(sim: &mut Sim, spec: &mut Spec, options: Options) {
     }
 }
 
-fn settle(sim: &mut Sim) {
+fn settle(sim: &mut Sim, steps_max: u64) {
     sim.heal();
+    sim.databases.heal();
     sim.maintain();
     let healed = sim.now;
     let mut next_check = healed + 5000;
     let mut well = 0;
     while sim.violation.is_none() {
         sim.step();
-        if sim.steps > STEPS_MAX {
-            sim.violate(|| format!("more than {STEPS_MAX} steps"));
+        if sim.steps > steps_max {
+            sim.violate(|| format!("more than {steps_max} steps"));
         }
         if sim.now < next_check {
             continue;
@@ -250,6 +298,7 @@ fn settle(sim: &mut Sim) {
         }
         if (sim.now - healed) > 20_000 {
             sim.maintain();
+            sim.maintain_database();
         }
     }
 }

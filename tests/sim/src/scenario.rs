@@ -151,6 +151,7 @@ impl Stage<'_> {
         let nodes = shared::conf::load_view(&conf.text).map_or(0, |conf| conf.nodes.len());
         let params = Params::calm(nodes == 2);
         let mut sim = Sim::new(params, Rng::calm(), law::check, u32::try_from(nodes)?, &conf);
+        sim.databases.has_device = nodes == 2 && self.text.contains("<qdevice") && self.text.contains("<database");
         sim.trace = Some(if self.detailed { Trace::detailed() } else { Trace::default() });
         Ok(sim)
     }
@@ -250,6 +251,12 @@ impl Stage<'_> {
                 sim.tell(|| format!("world: the fence device of {node} wrongly reports to {by} that it is off"));
                 sim.happen(parse_node(by)?, Event::FoundOff { node: parse_node(node)? });
             }
+            ["hurry", "for", node, "on", ref members @ ..] => {
+                sim.tell(|| format!("world: corosync is about to drop {node} without its timeouts"));
+                for member in members {
+                    sim.happen(parse_node(member)?, Event::Hurried { node: parse_node(node)? });
+                }
+            }
             ["link", node, word @ ("down" | "up")] => {
                 sim.tell(|| format!("world: the service network of {node} is {word}"));
                 sim.set_plugged(parse_node(node)?, word == "up");
@@ -294,6 +301,15 @@ impl Stage<'_> {
                 sim.tell_prediction(parse_node(node)?, &assumption)
                     .with_context(|| format!("no rgmanager runs on {node}"))?;
             }
+            ["database", "crashes", "on", node] => sim.crash_database(parse_node(node)?),
+            ["database", word @ ("emptied" | "foreign"), "on", node] => {
+                sim.replace_database_data(parse_node(node)?, word == "foreign")
+            }
+            ["database", "cut", "on", node, time] => {
+                sim.cut_replication(parse_node(node)?, time.parse::<u64>()? * 1000)
+            }
+            ["database", "forgets"] => sim.databases.habits.forgets = true,
+            ["rosters", "lost", "on", node] => sim.lose_rosters(parse_node(node)?),
             ["heal"] => sim.heal_network(),
             ["kill", node] => sim.kill_daemon(parse_node(node)?),
             ["kill", "corosync", node] => sim.stop_corosync(parse_node(node)?),
@@ -349,6 +365,9 @@ impl Stage<'_> {
             ["disk", node, "slow"] => {
                 sim.slow_disks.insert(parse_node(node)?);
             }
+            ["watchdog", node, "missing"] => {
+                sim.nodes.get_mut(&parse_node(node)?).context("there is no such node")?.watchdog.is_missing = true;
+            }
             ["kernel", "silent"] => sim.params.notices = false,
             ["kernel", "certain"] => sim.params.notices_certain = true,
             ["at", moment, blow] => sim.ambush = Some(parse_ambush(moment, blow, None)?),
@@ -394,6 +413,9 @@ impl Stage<'_> {
             let running = if running.is_empty() { "nothing".to_owned() } else { running.join(" ") };
             let power = if node.power { "" } else { " (off)" };
             writeln!(text, "  n{id}{power} runs {running}")?;
+        }
+        for line in sim.describe_databases() {
+            writeln!(text, "  {line}")?;
         }
         if let Some(violation) = &sim.violation {
             bail!("{violation}\n{text}");
@@ -445,6 +467,8 @@ fn parse_ambush(moment: &str, blow: &str, node: Option<NodeId>) -> Result<Ambush
         "offer" => Moment::Offer,
         "stored" => Moment::Stored,
         "goodbye" => Moment::Goodbye,
+        "roster" => Moment::Roster,
+        "roster-saved" => Moment::RosterSaved,
         _ => bail!("unknown moment"),
     };
     let blow = match blow {
@@ -480,6 +504,9 @@ fn parse_command(words: &[&str]) -> Result<Command> {
         ["unfreeze", name] => Command::Unfreeze { service: service(name) },
         ["standby", node] => Command::Standby { node: NodeName::from(node) },
         ["unstandby", node] => Command::Unstandby { node: NodeName::from(node) },
+        ["accept-loss", name] => Command::AcceptLoss { service: service(name) },
+        ["rebuild", name, node] => Command::RebuildCopy { service: service(name), node: node.into() },
+        ["discard", name, node] => Command::DiscardData { service: service(name), node: node.into() },
         ["lock"] => Command::Lock,
         ["unlock"] => Command::Unlock,
         ["fence", node] => Command::Fence { node: NodeName::from(node) },

@@ -12,11 +12,13 @@ use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ResourceNa
 use shared::status::Command;
 
 use crate::cpg::{Cpg, Position, RingId, Told};
+use crate::databases::Databases;
 use crate::meter::Meter;
 use crate::params::Params;
 use crate::quorum::is_quorate;
 use crate::rng::Rng;
 use crate::targets::{TargetMoves, View};
+use crate::watchdogs::Watchdog;
 
 /// The start time of every simulation.
 pub const EPOCH_MS: u64 = 1_000_000_000;
@@ -92,8 +94,15 @@ pub enum Task {
         resource: ResourceName,
     },
     Thaw(NodeId),
+    /// The watchdog is fed or expires, if this is still the time for it.
+    Watchdog(NodeId, u64),
     /// The driver of a daemon reports which connectivity targets it reaches.
     LookAtTargets(NodeId, u32),
+    /// The database servers of a node and their drivers take a step.
+    DatabaseStep(NodeId),
+    RosterSaved(NodeId, u32),
+    /// Clients write to the databases.
+    Write,
 }
 
 /// The actual state of one machine.
@@ -103,6 +112,9 @@ pub struct Node {
     pub boots: u32,
     /// Its clock is ahead by this much.
     pub skew_ms: u64,
+    /// Its clock is faster by this much.
+    pub drift_permille: u64,
+    pub watchdog: Watchdog,
     pub frozen: bool,
     /// The cable of its service network is plugged in.
     pub plugged: bool,
@@ -277,6 +289,7 @@ pub struct Sim {
     pub trace: Option<Trace>,
     /// A fault that waits for a certain moment.
     pub ambush: Option<crate::faults::Ambush>,
+    pub databases: Databases,
 }
 
 /// The human-readable trace.
@@ -343,6 +356,7 @@ impl Sim {
             violation: None,
             trace: None,
             ambush: None,
+            databases: Databases::default(),
         };
         for id in 1..=nodes {
             sim.add_node(NodeId(id), conf);
@@ -356,6 +370,8 @@ impl Sim {
             power: false,
             boots: 0,
             skew_ms,
+            drift_permille: 0,
+            watchdog: Watchdog::default(),
             frozen: false,
             plugged: true,
             view: View::default(),
@@ -451,6 +467,10 @@ impl Sim {
                 }
             }
             Task::Thaw(node) => self.thaw(node),
+            Task::DatabaseStep(node) => self.database_step(node),
+            Task::RosterSaved(node, pid) => self.roster_saved(node, pid),
+            Task::Write => self.write_to_databases(),
+            Task::Watchdog(node, due) => self.look_at_watchdog(node, due),
             Task::LookAtTargets(node, pid) => self.look_at_targets(node, pid),
         }
     }
@@ -470,7 +490,8 @@ impl Sim {
 
     /// The time on a node's clock.
     pub fn time_on(&self, node: NodeId) -> Time {
-        Time(self.now + self.nodes.get(&node).map_or(0, |node| node.skew_ms))
+        let ahead_ms = |node: &Node| node.skew_ms + self.now.saturating_sub(EPOCH_MS) * node.drift_permille / 1000;
+        Time(self.now + self.nodes.get(&node).map_or(0, ahead_ms))
     }
 
     pub fn new_key(&mut self) -> u64 {
@@ -687,13 +708,14 @@ impl Sim {
         self.network_changed();
     }
 
-    fn count_votes(&mut self, members: &[NodeId]) {
+    pub(crate) fn count_votes(&mut self, members: &[NodeId]) {
         let Some((RingId { seq, .. }, _)) = members.first().and_then(|node| self.cpg.ring(*node)) else { return };
         let expected = self.nodes.len();
         let all = members.len() == expected;
         // One member that has seen all nodes ends the wait for the whole ring.
         let seen = all || members.iter().any(|id| self.nodes.get(id).is_some_and(|node| !node.waits_for_all));
-        let quorate = is_quorate(members.len(), expected, self.params.two_node, seen);
+        let quorate =
+            self.ask_device(members).unwrap_or(is_quorate(members.len(), expected, self.params.two_node, seen));
         let votes = u32::try_from(members.len()).unwrap_or(0);
         for &id in members {
             if let Some(node) = self.nodes.get_mut(&id) {
@@ -798,7 +820,9 @@ impl Sim {
             }
         }
         self.tell(|| format!("world: rgmanager of n{id} starts"));
+        self.load_rosters(id);
         self.happen(id, event);
+        self.follow_watchdog(id, true);
         if self.nodes.get(&id).is_some_and(|node| !node.plugged) {
             self.happen(id, Event::ServiceLinkChanged { works: false });
         }
@@ -812,12 +836,14 @@ impl Sim {
         for run in node.runs.values_mut() {
             run.asked_by = None;
         }
+        self.end_database_drivers(id);
     }
 
     /// Cuts the power, which stops everything on the node.
     pub fn power_off(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.power) else { return };
         node.power = false;
+        node.watchdog.power_off();
         node.frozen = false;
         node.frozen_tasks.clear();
         node.running.clear();
@@ -825,6 +851,7 @@ impl Sim {
         node.runs.clear();
         node.daemon = None;
         self.cpg.stop(id);
+        self.power_off_databases(id);
         self.tell(|| format!("world: n{id} loses power"));
         if self.params.two_node && self.params.power_status {
             self.later(self.params.token_loss_ms.0 / 2, Task::QueryPower(id));
@@ -915,11 +942,13 @@ impl Task {
             | Self::TellCorosyncLost(node, _)
             | Self::Notice { node, .. }
             | Self::Thaw(node)
+            | Self::DatabaseStep(node)
+            | Self::RosterSaved(node, _)
             | Self::LookAtTargets(node, _)
             | Self::StartCorosync(node)
             | Self::StopCorosync(node)
             | Self::StartDaemon(node) => Some(*node),
-            Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) => None,
+            Self::Write | Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) | Self::Watchdog(..) => None,
         }
     }
 }

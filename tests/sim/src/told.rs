@@ -2,7 +2,7 @@
 
 use engine::{Decision, Message, why};
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
-use shared::status::{ClusterStatus, ServiceStatus};
+use shared::status::{ClusterStatus, CopyStatus, ServiceStatus};
 use shared::text::ServiceState;
 use shared::why::{Assumption, Outcome, Test, Verdict};
 
@@ -81,6 +81,14 @@ impl Sim {
             lines.push(format!("{name} {state}{owner} [{reason}]{}{restarts}", waits.unwrap_or_default()));
             let copies = service.ready.iter().filter(|_| service.copies);
             lines.extend(copies.map(|copy| format!("copy on {}: {}", copy.node, copy.sentence())));
+            if let Some(database) = &service.database {
+                let copy = |it: &CopyStatus| {
+                    format!("{} {:?}{}", it.node, it.role, if it.is_witness { " (witness)" } else { "" })
+                };
+                let copies = database.copies.iter().map(copy).collect::<Vec<_>>().join(", ");
+                let offer = if database.can_accept_loss { "; a loss can be accepted" } else { "" };
+                lines.push(format!("database in term {}, {:?}: {copies}{offer}", database.term, database.protection));
+            }
             lines.extend(service.next_attempt.map(|at| format!("next attempt at {:.1}", crate::random::seconds(at.0))));
         }
         for line in lines {

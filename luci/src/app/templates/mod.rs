@@ -216,7 +216,7 @@ impl App {
         self.begin(who, Plan { kind: TaskKind::CreateService, cluster: Some(cluster.id), input }, Vec::new()).await
     }
 
-    async fn refuse_second_task(&self, cluster: &Cluster, kind: TaskKind) -> Result<(), AppError> {
+    pub(super) async fn refuse_second_task(&self, cluster: &Cluster, kind: TaskKind) -> Result<(), AppError> {
         let running = self.repo.running_tasks().await?;
         if running.iter().any(|task| task.kind == kind && task.cluster_id == Some(cluster.id)) {
             return Err(AppError::Conflict("a task of this type is still running; wait until it ends".into()));

@@ -24,6 +24,9 @@ pub struct Creation {
     pub setup: Setup,
     /// The steps of a stage run in parallel.
     pub stages: Vec<(StepKind, Vec<NodeRow>)>,
+    /// Only for a replicated database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<management::databases::Creation>,
 }
 
 /// The result of the checks.
@@ -206,7 +209,7 @@ pub(super) fn review(wanted: &Wanted, reports: &[Report]) -> Review {
         settings: hosts.iter().find_map(|(_, facts)| facts.settings.clone()),
         source,
         sources,
-        creation: Creation { service: wanted.service(&found), setup, stages },
+        creation: Creation { service: wanted.service(&found), setup, stages, database: None },
     };
     review.add(findings::of_nodes(wanted, &found, reports));
     review

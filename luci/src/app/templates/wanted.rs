@@ -164,13 +164,8 @@ impl Wanted {
         parse_address(self.address.as_deref()?)
     }
 
-    /// The name in the letters that accounts, shares and directories allow.
     pub(super) fn plain_name(&self) -> String {
-        let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '_' };
-        let name: String = self.name.chars().map(plain).take(24).collect();
-        // Samba and PostgreSQL reserve these names.
-        let is_reserved = ["global", "homes", "printers", "pg"].contains(&name.as_str()) || name.starts_with("pg_");
-        if name.starts_with(char::is_alphabetic) && !is_reserved { name } else { format!("s_{name}") }
+        management::servers::plain_name(&self.name)
     }
 
     /// Stand-ins for the answers of the nodes, to validate the entries first.

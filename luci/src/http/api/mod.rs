@@ -8,6 +8,7 @@ mod balancers;
 mod checks;
 mod client_checks;
 mod clusters;
+mod databases;
 mod detection;
 mod diagnosis;
 mod heartbeat;
@@ -28,6 +29,7 @@ mod templates;
 mod usage;
 mod users;
 mod versions;
+mod witness;
 
 use axum::Json;
 use axum::extract::{FromRequest, Request, State};
@@ -83,6 +85,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(checks::routes());
     routes.extend(nodes::routes());
     routes.extend(maintenance::routes());
+    routes.extend(witness::routes());
     routes.extend(survival::routes());
     routes.extend(versions::routes());
     routes.extend(resources::routes());
@@ -90,6 +93,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(balancers::routes());
     routes.extend(storage::routes());
     routes.extend(templates::routes());
+    routes.extend(databases::routes());
     routes.extend(tasks::routes());
     routes.extend(notifications::routes());
     routes

@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use schemars::JsonSchema;
 use serde::Serialize;
+use shared::forecast::Forecast;
 use shared::ids::{NodeName, ServiceName};
 use shared::survival::{Fault, SurvivalQuery, WeakPoint};
 
@@ -49,6 +50,8 @@ struct WeakPoints {
     weak_points: Vec<ExplainedWeakPoint>,
     /// The failures after which all services run.
     survived: Vec<Fault>,
+    /// For each member and kind of failure, the estimated time until its services can start elsewhere.
+    forecasts: Vec<Forecast>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -74,6 +77,7 @@ async fn find(app: &App, cluster: &Cluster, query: &SurvivalQuery) -> Answer<Jso
         headline: told.what.headline().text(),
         weak_points: told.what.weak_points.into_iter().map(explain).collect(),
         survived: told.what.survived,
+        forecasts: told.what.forecasts,
     }))
 }
 

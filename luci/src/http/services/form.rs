@@ -1,6 +1,7 @@
 //! Create, change and delete a service. For its resources see `resources::tree`.
 
 use axum::extract::{Path, Query, State};
+use management::databases;
 use serde::Deserialize;
 use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec, ServiceSpec};
 use shared::ids::ServiceName;
@@ -8,6 +9,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::{service_address, service_page, templates};
+use crate::app::conf::Current;
 pub(in crate::http) use crate::app::services::check_name as check_service_name;
 use crate::app::templates::ServiceTemplate;
 use crate::app::{App, AppError, Who};
@@ -196,22 +198,36 @@ pub(crate) async fn delete_form(
     known.conf.service(&name).ok_or(AppError::NoSuch { what: "service", name: service })?;
     let back = service_address(&known.cluster, name.as_str());
     let heading = Text::from(sentence!("Delete {name}", name));
+    let (paragraphs, commands) = match databases::edits::find(&known.conf, &name) {
+        Ok(_) => (
+            vec![
+                "Removes the database from the cluster, with its addresses.".into(),
+                "The primary restarts as a plain server. The other nodes keep their data, with the server stopped."
+                    .into(),
+            ],
+            vec![management::commands::line(["ccs", "--rmdatabase", name.bare()])],
+        ),
+        Err(_) => (
+            vec![
+                "Stops the service and removes it from the configuration with its own resources. Shared resources are \
+                    kept."
+                    .into(),
+                "To undo this, restore the previous configuration version under Configure.".into(),
+            ],
+            known.commands_of(&[Edit::RemoveService { name: name.clone() }]),
+        ),
+    };
     render(&ConfirmPage {
         shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
         heading,
-        paragraphs: vec![
-            "Stops the service and removes it from the configuration with its own resources. Shared resources are \
-                kept."
-                .into(),
-            "To undo this, restore the previous configuration version under Configure.".into(),
-        ],
+        paragraphs,
         action: format!("{back}/delete"),
         button: Text::from(sentence!("Delete {name}", name)),
         danger: true,
         type_name: None,
         base: Some(known.base()),
         hidden: Vec::new(),
-        commands: known.commands_of(&[Edit::RemoveService { name: name.clone() }]),
+        commands,
         back,
         error: None,
     })
@@ -224,8 +240,10 @@ pub(crate) async fn delete(
     Posted { who, fields }: Posted,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    let edit = Edit::RemoveService { name: name.clone() };
-    let done =
-        app.change_conf(&who, &cluster, fields.base()?, sentence!("{name} deleted", name), |_| Ok(vec![edit])).await?;
+    let edits = |current: &Current| {
+        let of_database = current.loaded.conf.as_ref().and_then(|conf| databases::edits::remove(conf, &name).ok());
+        Ok(of_database.unwrap_or_else(|| vec![Edit::RemoveService { name: name.clone() }]))
+    };
+    let done = app.change_conf(&who, &cluster, fields.base()?, sentence!("{name} deleted", name), edits).await?;
     changed(&app, &who, &at(&cluster, "/services"), sentence!("{name} deleted", name), &done).await
 }

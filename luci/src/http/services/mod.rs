@@ -1,6 +1,8 @@
 //! Service groups: the list, and a single service.
 
 pub(super) mod client_checks;
+mod copies;
+pub(super) mod databases;
 pub(super) mod form;
 pub(super) mod naming;
 pub(super) mod requests;

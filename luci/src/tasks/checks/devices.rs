@@ -102,7 +102,8 @@ impl Devices {
             let (before, after) = nodes.split_at(place);
             let tester = after.iter().skip(1).chain(before).find(|(_, responds)| *responds).map(|(node, _)| *node);
             let methods = conf.node(&node.name).map(|node| node.methods.as_slice()).unwrap_or_default();
-            for method in methods {
+            // A node raises an alarm if its watchdog is not armed.
+            for method in methods.iter().filter(|method| !method.is_watchdog()) {
                 for (number, device) in method.devices.iter().enumerate() {
                     let answer = self.answer(app, cluster, (tester, device), held).await?;
                     let (node, place) = (node.name.clone(), format!("{} {number}", method.name));

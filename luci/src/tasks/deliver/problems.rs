@@ -27,6 +27,7 @@ fn is_reported(kind: Kind) -> bool {
         Kind::Unknown
         | Kind::Stopped
         | Kind::ClientCheck
+        | Kind::Replication
         | Kind::ServiceDegraded
         | Kind::NodeAbsent
         | Kind::Connectivity

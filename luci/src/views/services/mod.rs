@@ -1,6 +1,7 @@
 //! Service groups: the list, and a single service with its state, its resource tree and its forms.
 
 pub mod client_checks;
+pub mod databases;
 pub mod effect;
 pub mod form;
 pub mod offers;
@@ -29,6 +30,7 @@ use crate::language::{Speech, filters};
 use crate::repo::users::Role;
 use crate::watcher::Snapshot;
 use client_checks::{CheckList, CheckResult};
+use databases::CopiesCard;
 use form::ServiceForm;
 use offers::{Occupancy, Offers};
 
@@ -153,6 +155,8 @@ pub struct ServicePanel {
     pub ready: Vec<(NodeName, Text)>,
     /// Empty without a current status.
     pub checks: Vec<CheckResult>,
+    /// The copies of its database; `None` also without a current status.
+    pub database: Option<CopiesCard>,
     /// Nodes that the service can be started on or relocated to.
     pub targets: Vec<NodeName>,
     pub frozen: bool,
@@ -223,6 +227,9 @@ impl ServicePanel {
             }),
             ready: status.map(ready_lines).unwrap_or_default(),
             checks: status.iter().filter(|_| live.is_some()).flat_map(|it| &it.checks).map(CheckResult::new).collect(),
+            database: live
+                .and(status)
+                .and_then(|status| Some(CopiesCard::new(cluster, name, status.database.as_deref()?, conf, who))),
             targets,
             frozen: status.is_some_and(|status| status.frozen),
             runs: status.is_some_and(|status| !status.running_on().is_empty()),

@@ -30,6 +30,8 @@ pub struct Offers {
 pub struct Occupancy<'a> {
     owned: BTreeMap<NodeId, BTreeSet<&'a ServiceName>>,
     copies: BTreeSet<(NodeId, &'a ServiceName)>,
+    /// The copies of databases that are up to date.
+    current: BTreeSet<(NodeId, &'a ServiceName)>,
     standby: BTreeSet<NodeId>,
 }
 
@@ -37,8 +39,16 @@ impl<'a> Occupancy<'a> {
     pub fn of(status: &'a ClusterStatus) -> Self {
         let ids: BTreeMap<&NodeName, NodeId> = status.nodes.iter().map(|node| (&node.name, node.id)).collect();
         let standby = status.nodes.iter().filter(|node| node.standby).map(|node| node.id).collect();
-        let mut all = Self { owned: BTreeMap::new(), copies: BTreeSet::new(), standby };
+        let mut all = Self { owned: BTreeMap::new(), copies: BTreeSet::new(), current: BTreeSet::new(), standby };
         for service in &status.services {
+            let copies = service.database.iter().flat_map(|it| it.copies.iter().map(move |copy| (it, copy)));
+            for (database, copy) in copies {
+                let Some(&node) = ids.get(&copy.node) else { continue };
+                let runs = copy.can_take_over || database.primary.as_ref() == Some(&copy.node);
+                all.copies.extend(runs.then_some((node, &service.name)));
+                // The copies of a stopped database report their positions only when it starts.
+                all.current.extend((runs || service.owner.is_none()).then_some((node, &service.name)));
+            }
             for &node in service.running_on().into_iter().filter_map(|name| ids.get(name)) {
                 if service.copies {
                     all.copies.insert((node, &service.name));
@@ -68,6 +78,10 @@ impl<'a> Occupancy<'a> {
 }
 
 impl Usage for Occupancy<'_> {
+    fn has_data(&self, node: NodeId, service: &ServiceName) -> bool {
+        self.current.contains(&(node, service))
+    }
+
     fn is_in_standby(&self, node: NodeId) -> bool {
         self.standby.contains(&node)
     }

@@ -69,6 +69,8 @@ fn one(command: &str, words: &[String], options: &Options, edited: &mut Edited) 
         }
         ("addfencedev", [name, rest @ ..]) => add_fence_device(document, name, rest)?,
         ("rmfencedev", [name]) => remove_fence_device(document, name)?,
+        ("addwatchdog", rest) => super::watchdog::add(document, map(rest)?)?,
+        ("rmwatchdog", []) => super::watchdog::remove(document)?,
         ("addfenceinst", [device, node, method, rest @ ..]) => {
             add_instance(document, (device, node, method), rest)?;
             if !options.nounfence {
@@ -232,7 +234,8 @@ fn add_method(document: &mut Document, method: &str, node: &str) -> Result<(), F
     if methods.iter().any(|known| known.name == method) {
         return Err(Fault::new(format!("Method '{method}' already exists in cluster.conf.")));
     }
-    methods.push(MethodSpec { name: method.to_owned(), devices: Vec::new() });
+    let at = super::watchdog::position(document, &methods).unwrap_or(methods.len());
+    methods.insert(at, MethodSpec { name: method.to_owned(), devices: Vec::new() });
     set_methods(document, node, methods)
 }
 

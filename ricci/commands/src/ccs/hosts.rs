@@ -96,7 +96,7 @@ impl Hosts<'_> {
     }
 
     /// Copies the secrets that a host lacks from the source host.
-    fn hand_on_secrets(from: &Remote, to: &Remote, text: &str) -> Result<(), Fault> {
+    pub(super) fn hand_on_secrets(from: &Remote, to: &Remote, text: &str) -> Result<(), Fault> {
         let there: SecretNames = to.fetch(Method::GET, path::SECRETS, None::<&()>, QUICK)?;
         for found in sealed::references(&Document::parse(text).0) {
             let name = sealed::referred(&found.value).unwrap_or_default().to_owned();

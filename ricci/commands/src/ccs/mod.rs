@@ -4,6 +4,7 @@
 //! Reads the configuration, edits it with the pure modules `edit` and `section`, validates the result and writes it
 //! back. Every change increments the version. Comments and unknown content are preserved.
 
+mod databases;
 mod edit;
 mod fault;
 mod home;
@@ -16,6 +17,8 @@ mod section;
 mod storage;
 mod storage_plan;
 mod target;
+mod watchdog;
+mod witness;
 
 use std::process::ExitCode;
 
@@ -69,6 +72,9 @@ fn run() -> Result<String, Fault> {
         Some("discard") => discard(&options)?,
         Some("checkconf") => check_conf(&options)?,
         Some("movesecrets") => move_secrets(&options)?,
+        Some(command) if witness::COMMANDS.contains(&command) => witness::run(command, &options)?,
+        Some(command) if databases::IMMEDIATE.contains(&command) => databases::add(command, &options)?,
+        Some(command) if databases::EDITS.contains(&command) => databases::edit(command, &options)?,
         Some(command) if storage::COMMANDS.contains(&command) => storage::run(command, &options)?,
         Some(command) if let Some(format) = import::format_of(command) => import::run(command, format, &options)?,
         Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, &options)?,
@@ -87,7 +93,11 @@ fn run() -> Result<String, Fault> {
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
     let others = ["movesecrets", "start", "stop", "startall", "stopall", "destroycluster"];
-    storage::COMMANDS.contains(&command) || others.contains(&command) || import::format_of(command).is_some()
+    storage::COMMANDS.contains(&command)
+        || witness::COMMANDS.contains(&command)
+        || databases::IMMEDIATE.contains(&command)
+        || others.contains(&command)
+        || import::format_of(command).is_some()
 }
 
 /// The name of the draft for the selected cluster; `None` for a file.

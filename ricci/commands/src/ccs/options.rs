@@ -78,6 +78,7 @@ Fencing:
   --lsfenceopts [AGENT]  --lsfencedev  --lsfenceinst [NODE]
   --addmethod METHOD NODE  --rmmethod METHOD NODE
   --addfencedev DEVICE agent=AGENT [OPTIONS]  --rmfencedev DEVICE
+  --addwatchdog [OPTIONS]  --rmwatchdog
   --addfenceinst DEVICE NODE METHOD [OPTIONS] [--nounfence]
   --rmfenceinst DEVICE NODE METHOD
   --addunfenceinst DEVICE NODE [OPTIONS]  --rmunfenceinst DEVICE NODE
@@ -95,6 +96,13 @@ Services:
   --addvm NAME [OPTIONS]  --rmvm NAME
   --addsubservice SERVICE PATH [OPTIONS]  --rmsubservice SERVICE PATH
   --addaction NAME ACTION [OPTIONS]  --rmaction NAME [ACTION [OPTIONS]]
+Replicated databases (--adddatabase and --addcopy require -h):
+  --adddatabase NAME type=postgresql address=ADDRESS [clients=NETWORK,...]
+                [nodes=NODE,...] [source=NODE] [read_address=ADDRESS]
+                [mode=sync|strict|async] [replace=NODE,...]
+  --setdatabase NAME [clients=NETWORK,...] [mode=MODE]  --rmdatabase NAME
+  --setparameter NAME [OPTIONS] (settings of the server, for all copies)
+  --addcopy NAME NODE [replace=NODE]  --rmcopy NAME NODE
 Shared storage (requires -h):
   --lsstorage  --loginiscsi SERVER [TARGET [user=NAME]]
   --addvolume DISK group=NAME mountpoint=DIR service=SERVICE
@@ -104,6 +112,9 @@ Shared storage (requires -h):
   --adddrbd NAME disks=NODE/DISK,NODE/DISK mountpoint=DIR service=SERVICE
             [fstype=ext4|xfs] [erase=DISK,DISK]
   --resolvedrbd NAME discard=NODE confirm=NODE
+  --addsbd DISK[,DISK,DISK] [timeout=SECONDS] [erase=DISK,...] [softdog=1]
+Witness (requires -h):
+  --setwitness HOST [certificate=FILE]  --rmwitness
 Quorum disk and other sections:
   --lsquorum  --setquorumd [OPTIONS]  --addheuristic OPTIONS
   --rmheuristic OPTIONS  --lsmisc  --settotem  --setcman  --setrm
@@ -176,6 +187,8 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("rmmethod", "METHOD", NOTHING, "remove a fence method from a node").then("NODE"),
     long_value("addfencedev", "DEVICE", NOTHING, "add a fence device").then("OPTIONS"),
     long_value("rmfencedev", "DEVICE", DEVICE, "remove a fence device"),
+    long("addwatchdog", "make the watchdog the last fence method of every node").then("[OPTIONS]"),
+    long("rmwatchdog", "remove the watchdog from the fence methods"),
     long_value("addfenceinst", "DEVICE", DEVICE, "add a fence device to a method")
         .then("NODE METHOD [OPTIONS] [--nounfence]"),
     long_value("rmfenceinst", "DEVICE", DEVICE, "remove a fence device from a method").then("NODE METHOD"),
@@ -203,6 +216,13 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("rmsubservice", "SERVICE", SERVICE, "remove a resource from a service").then("PATH"),
     long_value("addaction", "NAME", NOTHING, "set the interval or timeout of an action").then("ACTION [OPTIONS]"),
     long_value("rmaction", "NAME", NOTHING, "reset the interval or timeout of an action").then("[ACTION [OPTIONS]]"),
+    long_value("adddatabase", "NAME", NOTHING, "check the nodes, and add a replicated database").then("OPTIONS"),
+    long_value("setdatabase", "SERVICE", SERVICE, "change the clients or the mode of a database").then("OPTIONS"),
+    long_value("setparameter", "SERVICE", SERVICE, "list or change the server settings of a database")
+        .then("[OPTIONS]"),
+    long_value("addcopy", "SERVICE", SERVICE, "give a node a copy of a database").then("NODE [OPTIONS]"),
+    long_value("rmcopy", "SERVICE", SERVICE, "remove the copy of a database on a node").then("NODE"),
+    long_value("rmdatabase", "SERVICE", SERVICE, "remove a database from the cluster; its data stays"),
     long("lsstorage", "list disks, volumes and iSCSI sessions of all nodes"),
     long_value("loginiscsi", "SERVER", NOTHING, "list iSCSI targets, or log in to one on all nodes")
         .then("[TARGET [user=NAME]]"),
@@ -213,6 +233,9 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("convertgroup", "GROUP", NOTHING, "convert a clustered volume group of RHEL 6").then("OPTIONS"),
     long_value("adddrbd", "NAME", NOTHING, "create a DRBD resource and add it to a service").then("OPTIONS"),
     long_value("resolvedrbd", "NAME", NOTHING, "resolve a split brain of a DRBD resource").then("OPTIONS"),
+    long_value("addsbd", "DISKS", NOTHING, "set up fencing through shared disks").then("[OPTIONS]"),
+    long_value("setwitness", "HOST", NOTHING, "make a machine outside the cluster its quorum device").then("[OPTIONS]"),
+    long("rmwitness", "remove the quorum device"),
     long("lsquorum", "show the quorum disk"),
     long("setquorumd", "configure the quorum disk").then("[OPTIONS]"),
     long("addheuristic", "add a quorum disk heuristic").then("OPTIONS"),

@@ -7,7 +7,7 @@ use management::api::path;
 use management::checks::Severity;
 use management::storage::{
     Finding, Inspect, Inspected, NodeFacts, NodeStorage, Plan, StepDone, StepRequest, check, check_edits,
-    check_inspections, compare, edits, size_text, stages,
+    check_inspections, check_sbd, compare, edits, size_text, stages,
 };
 use reqwest::Method;
 use shared::conf::edit::{Edit, apply, apply_all};
@@ -17,6 +17,7 @@ use shared::ids::{ConfVersion, NodeName};
 
 use super::fault::Fault;
 use super::home::Home;
+use super::hosts::Hosts;
 use super::options::Options;
 use super::remote::{Remote, SLOW, ask_password};
 use super::storage_plan::plan;
@@ -28,11 +29,27 @@ use crate::console::complain;
 /// ricci itself gives up after 120 s.
 const STEP: Duration = Duration::from_secs(130);
 
-pub(super) const COMMANDS: [&str; 8] =
-    ["lsstorage", "loginiscsi", "addvolume", "growvolume", "sharevolume", "convertgroup", "adddrbd", "resolvedrbd"];
+pub(super) const COMMANDS: [&str; 9] = [
+    "lsstorage",
+    "loginiscsi",
+    "addvolume",
+    "growvolume",
+    "sharevolume",
+    "convertgroup",
+    "adddrbd",
+    "resolvedrbd",
+    "addsbd",
+];
 
 /// A node and its ricci.
-type Node = (NodeName, Result<Remote, Fault>);
+pub(super) type Node = (NodeName, Result<Remote, Fault>);
+
+/// Connects to every node of the configuration `text`, which was read from `host`.
+pub(super) fn open_nodes(hosts: &Hosts<'_>, host: &str, text: &str, conf: &Conf) -> Vec<Node> {
+    let addresses = hosts.nodes(text, Some(&super::remote::address(host)));
+    let names = conf.nodes.iter().map(|node| node.name.clone());
+    names.zip(addresses.iter().map(|address| hosts.open(address))).collect()
+}
 
 pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let host = options.host.as_deref().ok_or_else(|| Fault::usage(format!("--{command} requires -h HOST")))?;
@@ -40,19 +57,16 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     let source = target.read()?;
     let conf = load_view(&source.text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
     let (home, credentials) = (Home::open()?, credentials(options));
-    let hosts = hosts(options, &home, &credentials);
-    let addresses = hosts.nodes(&source.text, Some(&super::remote::address(host)));
-    let names = conf.nodes.iter().map(|node| node.name.clone());
-    let nodes: Vec<Node> = names.zip(addresses.iter().map(|address| hosts.open(address))).collect();
+    let nodes = open_nodes(&hosts(options, &home, &credentials), host, &source.text, &conf);
     let words: Vec<&str> = options.words.iter().map(String::as_str).collect();
     let plan = match (command, &words[..]) {
-        ("lsstorage", []) => return Ok(render(&facts(&nodes))),
+        ("lsstorage", []) => return Ok(render(&facts(&nodes), &conf)),
         ("loginiscsi", [portal]) => return targets(&nodes, portal),
         _ => plan(command, &options.words)?,
     };
     let before = facts(&nodes);
     refuse(check(&plan, &before, &conf))?;
-    refuse(check_edits(&plan, &load(&source.text)))?;
+    refuse(check_edits(&plan, &load(&source.text), &before))?;
     refuse(check_inspections(&plan, &inspect(&nodes, &plan, &conf)))?;
     let password = match &plan {
         Plan::LogIn { target, user: Some(_), .. } => Some(ask_password(target)?),
@@ -64,11 +78,12 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
         let done: StepDone = remote(&nodes, &node)?.fetch(Method::POST, path::STORAGE_STEP, Some(&request), STEP)?;
         let _ = writeln!(said, "{node}: {}", done.text);
     }
-    refuse(compare(&plan, &facts(&nodes)))?;
+    let after = facts(&nodes);
+    refuse(compare(&plan, &after))?;
     // The configuration may have changed in the meantime.
     let source = target.read()?;
     let mut document = load(&source.text).document;
-    let changes = edits(&plan, &document)?;
+    let changes = edits(&plan, &document, &after)?;
     if !changes.is_empty() {
         let version = load_view(&source.text).map_or(conf.version, |conf| conf.version);
         apply_all(&mut document, &changes).map_err(|(_, error)| error)?;
@@ -78,7 +93,7 @@ pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
     Ok(said)
 }
 
-fn remote<'a>(nodes: &'a [Node], name: &NodeName) -> Result<&'a Remote, Fault> {
+pub(super) fn remote<'a>(nodes: &'a [Node], name: &NodeName) -> Result<&'a Remote, Fault> {
     let found = nodes.iter().find(|(node, _)| node == name);
     let (_, remote) = found.ok_or_else(|| Fault::new(format!("there is no node {name}")))?;
     remote.as_ref().map_err(Clone::clone)
@@ -106,7 +121,7 @@ fn inspect(nodes: &[Node], plan: &Plan, conf: &Conf) -> Vec<Inspected> {
 }
 
 /// Prints warnings and aborts the command on errors.
-fn refuse(findings: Vec<Finding>) -> Result<(), Fault> {
+pub(super) fn refuse(findings: Vec<Finding>) -> Result<(), Fault> {
     let text = |finding: &Finding| format!("{}. {}", finding.text, finding.remedy);
     let (errors, others): (Vec<_>, Vec<_>) = findings.iter().partition(|one| one.severity == Severity::Error);
     others.into_iter().for_each(|finding| complain(&format!("ccs: {}", text(finding))));
@@ -127,7 +142,7 @@ fn targets(nodes: &[Node], portal: &str) -> Result<String, Fault> {
     Ok(found.iter().map(|target| format!("{target}\n")).collect())
 }
 
-fn render(nodes: &[NodeFacts]) -> String {
+fn render(nodes: &[NodeFacts], conf: &Conf) -> String {
     let mut text = String::new();
     for node in nodes {
         let storage = match &node.storage {
@@ -154,6 +169,9 @@ fn render(nodes: &[NodeFacts]) -> String {
         }
         render_states(&mut text, storage);
     }
+    for finding in check_sbd(nodes, conf) {
+        let _ = writeln!(text, "problem: {}. {}", finding.text, finding.remedy);
+    }
     text
 }
 
@@ -167,6 +185,12 @@ fn render_states(text: &mut String, storage: &NodeStorage) {
     for resource in &storage.drbd {
         let role = if resource.primary { "primary" } else { "secondary" };
         let _ = writeln!(text, "  drbd: {}, {role}. {}", resource.name, resource.describe());
+    }
+    for disk in storage.sbd.iter().flat_map(|sbd| &sbd.disks) {
+        let path = disk.paths.first().map_or("", String::as_str);
+        let own = disk.slots.iter().find(|slot| Some(slot.number) == disk.watched);
+        let slot = own.map_or_else(|| "not watched".to_owned(), |slot| format!("slot {} {}", slot.name, slot.message));
+        let _ = writeln!(text, "  sbd: {path}, timeout {} s, msgwait {} s, {slot}", disk.timeout_s, disk.msgwait_s);
     }
     if let Some(why) = &storage.drbd_problem {
         let _ = writeln!(text, "  drbd: unknown ({why})");

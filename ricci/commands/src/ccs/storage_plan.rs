@@ -1,5 +1,6 @@
 //! Reads the arguments of the storage commands of `ccs` into a plan.
 
+use management::storage::sbd::{self, NewSbd};
 use management::storage::{FileSystem, NewDrbd, Plan, parse_size_mb};
 use shared::ids::{NodeName, ServiceName};
 
@@ -59,6 +60,7 @@ pub(super) fn plan(command: &str, arguments: &[String]) -> Result<Plan, Fault> {
         ("addvolume", [_, _, ..]) => with_settings(command, arguments, new_volume)?,
         ("convertgroup", [_, ..]) => with_settings(command, arguments, conversion)?,
         ("adddrbd", [_, ..]) => with_settings(command, arguments, new_drbd)?,
+        ("addsbd", [_, ..]) => with_settings(command, arguments, |disks, given| new_sbd(&disks, given))?,
         ("resolvedrbd", [_, ..]) => with_settings(command, arguments, |resource, given| {
             let discard = NodeName(given.require("discard")?);
             Ok(Plan::ResolveSplitBrain { resource, discard, confirm: given.take("confirm") })
@@ -115,6 +117,17 @@ fn new_drbd(resource: String, given: &mut Settings) -> Result<Plan, Fault> {
         mountpoint: given.require("mountpoint")?,
         service: ServiceName::parse(&given.require("service")?),
         erase: given.take("erase").iter().flat_map(|ids| ids.split(',')).map(str::to_owned).collect(),
+    }))
+}
+
+fn new_sbd(disks: &str, given: &mut Settings) -> Result<Plan, Fault> {
+    let timeout = given.take("timeout").map(|text| text.trim().trim_end_matches('s').parse());
+    let timeout_s = timeout.transpose().map_err(|_| Fault::usage("timeout= is a number of seconds"))?;
+    Ok(Plan::SetUpSbd(NewSbd {
+        disks: sbd::split_ids(disks),
+        timeout_s: timeout_s.unwrap_or(sbd::TIMEOUT_S),
+        erase: sbd::split_ids(&given.take("erase").unwrap_or_default()),
+        softdog: given.flag("softdog")?,
     }))
 }
 

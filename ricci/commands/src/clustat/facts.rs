@@ -99,6 +99,7 @@ fn status_of(members: members::Members) -> ClusterStatus {
         conf_version: None,
         fencing: None,
         last_fenced: None,
+        watchdog: None,
         fence_proofs: Vec::new(),
         standby: false,
         targets: Vec::new(),

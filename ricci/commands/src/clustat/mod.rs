@@ -4,6 +4,7 @@
 //! information is reported on stderr. Never changes anything.
 
 pub mod bundle;
+mod databases;
 mod detection;
 mod diagnose;
 pub mod diagnosis;

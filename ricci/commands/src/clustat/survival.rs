@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use shared::forecast::slowest;
 use shared::socket::{Ask, Reply};
 use shared::survival::{Survival, SurvivalQuery, WeakPoint};
 
@@ -50,6 +51,14 @@ fn render(survival: &Survival, json: bool) -> Result<String, String> {
     let survived: Vec<String> = survival.survived.iter().map(|fault| format!("\n  {}", fault.sentence())).collect();
     if survival.services > 0 && !survived.is_empty() {
         blocks.push(format!("All services keep running or are recovered if:{}", survived.concat()));
+    }
+    let times = slowest(&survival.forecasts).into_iter().map(|one| {
+        let how = one.recovery.as_ref().map(|recovery| format!(" ({})", recovery.how())).unwrap_or_default();
+        format!("\n  {:<13}: {}{how}", one.failure.title().text(), one.time())
+    });
+    let times: String = times.collect();
+    if !times.is_empty() {
+        blocks.push(format!("If a node fails now, recovery begins after:{times}"));
     }
     Ok(blocks.join("\n\n"))
 }

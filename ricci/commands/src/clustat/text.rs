@@ -12,8 +12,8 @@ use shared::text::ServiceState;
 use super::page::{Page, runs_rgmanager};
 
 /// Colors for errors and for temporary or partial states.
-const RED: &str = "31";
-const YELLOW: &str = "33";
+pub(super) const RED: &str = "31";
+pub(super) const YELLOW: &str = "33";
 
 const STATE_WIDTH: usize = 14;
 const NAME_WIDTH_MAX: usize = 64;
@@ -38,13 +38,22 @@ pub fn render_text(page: &Page<'_>) -> String {
         if page.shows_nodes() {
             out.push('\n');
         }
-        if page.long { render_services_long(&mut out, page) } else { render_services(&mut out, page) }
+        if page.long {
+            render_services_long(&mut out, page)
+        } else {
+            render_services(&mut out, page)
+        }
+        // Scripts read the last line of the short format for one service.
+        if page.long || page.only_service.is_none() {
+            super::databases::render(&mut out, page);
+        }
     }
     if page.shows_cluster() {
         if page.device_silent {
             render_silent_device(&mut out, page);
         }
         render_fencing(&mut out, page);
+        render_watchdogs(&mut out, page);
         render_connectivity(&mut out, page);
         render_failed_checks(&mut out, page);
         render_readiness(&mut out, page);
@@ -154,7 +163,7 @@ fn state_color(service: &ServiceStatus) -> Option<&'static str> {
 }
 
 /// Adds color if the output uses colors.
-fn tinted(page: &Page<'_>, text: &str, color: Option<&str>) -> String {
+pub(super) fn tinted(page: &Page<'_>, text: &str, color: Option<&str>) -> String {
     match color.filter(|_| page.color) {
         Some(color) => format!("\x1b[{color}m{text}\x1b[m"),
         None => text.to_owned(),
@@ -290,6 +299,22 @@ fn render_victim(out: &mut String, page: &Page<'_>, node: &NodeStatus, fencing: 
         None => "none yet".to_owned(),
     };
     line(out, &format!("  Last attempt : {last}"));
+    if let Some(at) = node.watchdog.as_ref().and_then(|watchdog| watchdog.reset_at) {
+        line(out, &format!("  Watchdog     : the wait ends {}", page.zone.ctime(at)));
+    }
+}
+
+/// The armed watchdogs, in the long format.
+fn render_watchdogs(out: &mut String, page: &Page<'_>) {
+    let armed = page.status.nodes.iter().filter_map(|node| Some((&node.name, node.watchdog.as_ref()?)));
+    for (index, (name, watchdog)) in armed.filter(|_| page.long).enumerate() {
+        if index == 0 {
+            out.push('\n');
+        }
+        let (device, driver) = (one_line(&watchdog.device), one_line(&watchdog.driver));
+        let (timeout, wait) = (watchdog.timeout_ms / 1000, watchdog.wait_ms.div_ceil(1000));
+        line(out, &format!("Watchdog of {name}: {device} ({driver}), timeout {timeout} s; the others wait {wait} s"));
+    }
 }
 
 /// Connectivity targets that nodes do not reach.
@@ -399,12 +424,12 @@ fn fit(text: &str, width: usize) -> String {
 }
 
 /// Removes line breaks and control characters from agent output.
-fn one_line(text: &str) -> String {
+pub(super) fn one_line(text: &str) -> String {
     let visible: String = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
     visible.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn line(out: &mut String, text: &str) {
+pub(super) fn line(out: &mut String, text: &str) {
     // Writing to a String cannot fail.
     let _ = writeln!(out, "{text}");
 }

@@ -33,6 +33,11 @@ usage: clusvcadm [action] [options]
     -Z SERVICE               freeze: suspend checks and failover
     -U SERVICE               unfreeze
     -c SERVICE               convalesce: restart failed non-critical resources
+    --rebuild SERVICE -m MEMBER
+                             make a new database copy; keep the old folder
+    --discard SERVICE -m MEMBER
+                             delete the data on MEMBER, and make a new copy
+    --accept-loss SERVICE    promote a copy although commits may be lost
     -l                       lock services: nothing starts or moves
     -u                       unlock services
     -S                       show whether services are locked
@@ -140,6 +145,9 @@ fn run(job: &Job) -> Result<u8, Failed> {
         let warning = if elsewhere { "Warning: " } else { "" };
         say(&format!("{warning}{} is now running on {owner}\n", job.service));
     }
+    if finished.code == ResultCode::Success && matches!(job.action, Action::Rebuild | Action::Discard) {
+        say("The new copy is made in the background; clustat shows the progress.\n");
+    }
     Ok(finished.code.exit_status())
 }
 
@@ -179,6 +187,9 @@ fn opening(job: &Job) -> String {
         Action::Freeze => format!("{who} freezing {service}..."),
         Action::Unfreeze => format!("{who} unfreezing {service}..."),
         Action::Convalesce => format!("{who} convalescing {service}..."),
+        Action::Rebuild => format!("{who} rebuilding its copy of {service}..."),
+        Action::Discard => format!("{who} discarding its data of {service}..."),
+        Action::AcceptLoss => format!("Accepting a loss of commits of {service}..."),
     }
 }
 
@@ -195,6 +206,9 @@ fn command(job: &Job, target: Option<&NodeName>) -> Command {
         Action::Freeze => Command::Freeze { service },
         Action::Unfreeze => Command::Unfreeze { service },
         Action::Convalesce => Command::Convalesce { service },
+        Action::Rebuild => Command::RebuildCopy { service, node: target.cloned().unwrap_or_default() },
+        Action::Discard => Command::DiscardData { service, node: target.cloned().unwrap_or_default() },
+        Action::AcceptLoss => Command::AcceptLoss { service },
     }
 }
 

@@ -23,6 +23,9 @@ pub const DEFINITION: Definition = Definition {
         value('Z', "SERVICE", SERVICE, "freeze SERVICE"),
         value('U', "SERVICE", SERVICE, "unfreeze SERVICE"),
         value('c', "SERVICE", SERVICE, "convalesce SERVICE"),
+        long_value("rebuild", "SERVICE", SERVICE, "make a new copy of the database on a member"),
+        long_value("discard", "SERVICE", SERVICE, "delete the data of a member, and make a new copy"),
+        long_value("accept-loss", "SERVICE", SERVICE, "promote a copy that may lack commits"),
         value('m', "MEMBER", MEMBER, "target member"),
         value('n', "MEMBER", MEMBER, "target member"),
         flag('F', "with -e: start on the preferred member"),
@@ -55,6 +58,9 @@ pub(super) enum Action {
     Freeze,
     Unfreeze,
     Convalesce,
+    Rebuild,
+    Discard,
+    AcceptLoss,
 }
 
 impl Action {
@@ -75,7 +81,7 @@ impl Action {
 
     /// Whether the target can be given without `-m`.
     fn takes_target(self) -> bool {
-        matches!(self, Self::Enable | Self::Relocate | Self::Migrate)
+        matches!(self, Self::Enable | Self::Relocate | Self::Migrate | Self::Rebuild | Self::Discard)
     }
 }
 
@@ -146,6 +152,9 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Long("help", _) => return Parsed::Help,
             Item::Long("standby", Some(node)) => return Parsed::Standby { node, standby: true, output },
             Item::Long("unstandby", Some(node)) => return Parsed::Standby { node, standby: false, output },
+            Item::Long("rebuild", Some(name)) => wanted = Some((Action::Rebuild, name)),
+            Item::Long("discard", Some(name)) => wanted = Some((Action::Discard, name)),
+            Item::Long("accept-loss", Some(name)) => wanted = Some((Action::AcceptLoss, name)),
             Item::Flag('q') => output = Output::Nothing,
             Item::Long("wait", _) => wait = true,
             Item::Long("no-wait", _) => wait = false,
@@ -181,6 +190,12 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     }
     if action == Action::Migrate && member.is_none() {
         return Parsed::Refused("Migration requires a target cluster member".into());
+    }
+    if matches!(action, Action::Rebuild | Action::Discard) && member.is_none() {
+        return Parsed::Refused("clusvcadm: name the node of the copy with -m MEMBER".into());
+    }
+    if action == Action::AcceptLoss && member.is_some() {
+        return Parsed::Refused("clusvcadm: --accept-loss takes no member; the most advanced copy is promoted".into());
     }
     Parsed::Do(Job { action, service: ServiceName::parse(&name), member, by_domain, wait, plan, output })
 }

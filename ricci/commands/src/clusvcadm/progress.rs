@@ -119,6 +119,7 @@ mod tests {
             failure: None,
             ready: Vec::new(),
             next_attempt: None,
+            database: None,
             checks: Vec::new(),
             copies: false,
             resources: vec![

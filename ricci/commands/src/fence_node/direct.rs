@@ -2,6 +2,7 @@
 //! one succeeds, without retries.
 
 use shared::conf::model::{FenceInstance, Node};
+use shared::conf::watchdog::AGENT;
 use shared::ids::NodeName;
 use shared::socket::FenceOperation;
 use shared::status::{FenceAttempt, FenceDeviceRun};
@@ -30,6 +31,9 @@ pub async fn run_agents(job: &Job, node: &Node, agents: &FenceAgents) -> Vec<Fen
     let methods: Vec<(&str, &[FenceInstance])> = match job.operation {
         FenceOperation::Unfence if node.unfence.is_empty() => Vec::new(),
         FenceOperation::Unfence => vec![("unfence", &node.unfence)],
+        FenceOperation::Watchdog => {
+            node.watchdog_method().into_iter().map(|it| (it.name.as_str(), it.devices.as_slice())).collect()
+        }
         FenceOperation::Fence | FenceOperation::Status => {
             let wanted = |number: usize| job.method.is_none_or(|one| one == number + 1);
             let methods = node.methods.iter().enumerate().filter(|(number, _)| wanted(*number));
@@ -38,7 +42,10 @@ pub async fn run_agents(job: &Job, node: &Node, agents: &FenceAgents) -> Vec<Fen
     };
     let mut attempts = Vec::new();
     for (method, devices) in methods {
-        let (runs, worked) = run_method(job.operation, devices, agents).await;
+        let (runs, worked) = match devices {
+            [only] if only.agent == AGENT && job.operation == FenceOperation::Status => ask_watchdog(&node.name, only),
+            _ => run_method(job.operation, devices, agents).await,
+        };
         attempts.push(FenceAttempt {
             at: clock::now(),
             by: NodeName(rustix::system::uname().nodename().to_string_lossy().into_owned()),
@@ -60,13 +67,31 @@ async fn run_method(
     agents: &FenceAgents,
 ) -> (Vec<FenceDeviceRun>, bool) {
     let action = match operation {
-        FenceOperation::Fence => FenceAction::Fence,
+        FenceOperation::Fence | FenceOperation::Watchdog => FenceAction::Fence,
         FenceOperation::Unfence => FenceAction::Unfence,
         FenceOperation::Status => return ask_devices(devices, agents).await,
     };
     let runs = agents.run(devices, action, CancellationToken::new()).await;
     let worked = succeeded(devices, &runs);
     (runs, worked)
+}
+
+/// A watchdog responds if its node is a member and has reported it armed.
+fn ask_watchdog(name: &NodeName, device: &FenceInstance) -> (Vec<FenceDeviceRun>, bool) {
+    let armed = crate::rgmanager_status::ask(super::QUICK).and_then(|status| {
+        let node = status.nodes.into_iter().find(|node| node.name == *name && node.fencing.is_none());
+        let unarmed = || format!("{name} has not reported an armed watchdog; see the reason with: clustat --problems");
+        node.and_then(|node| node.watchdog).ok_or_else(unarmed)
+    });
+    let worked = armed.is_ok();
+    let run = FenceDeviceRun {
+        device: device.device.clone(),
+        agent: device.agent.clone(),
+        code: Some(i32::from(!worked)),
+        output: armed.map_or_else(|why| why, |armed| format!("{} ({}) is armed", armed.device, armed.driver)),
+        duration_ms: 0,
+    };
+    (vec![run], worked)
 }
 
 /// Queries each device separately: the exit code for "off" would stop a run of several devices.

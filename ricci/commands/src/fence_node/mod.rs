@@ -38,6 +38,7 @@ usage: fence_node [options] NODE
     NODE            name of the node in cluster.conf
     -U              unfence NODE; default: this node
     -S              show whether NODE is on or off
+    -w              fence NODE with its watchdog only, to test the watchdog
     -v              show the result of each device; -vv also its arguments
     -e 0            run the agents on this node without informing the cluster
     -m N            with -S: check only method N (1 is the first)

@@ -12,6 +12,7 @@ pub const DEFINITION: Definition = Definition {
     options: &[
         flag('U', "unfence the node"),
         flag('S', "show whether the node is on or off"),
+        flag('w', "fence with the watchdog only, to test it"),
         flag('v', "show device results; -vv also their arguments"),
         value('e', "0|1", Completes::Words(&["0", "1"]), "0: run the agents without informing the cluster"),
         value('m', "NUMBER", Completes::Nothing, "with -S: check only this method"),
@@ -51,6 +52,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
         match item {
             Item::Flag('U') => job.operation = FenceOperation::Unfence,
             Item::Flag('S') => job.operation = FenceOperation::Status,
+            Item::Flag('w') => job.operation = FenceOperation::Watchdog,
             Item::Flag('v') => job.verbosity = job.verbosity.saturating_add(1),
             Item::Flag('V') | Item::Long("version", _) => return Parsed::Version,
             Item::Value('e', text) => match text.as_str() {

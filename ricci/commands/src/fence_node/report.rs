@@ -46,7 +46,7 @@ impl Report<'_> {
 
     fn verb(&self) -> &'static str {
         match self.operation {
-            FenceOperation::Fence => "fence",
+            FenceOperation::Fence | FenceOperation::Watchdog => "fence",
             FenceOperation::Unfence => "unfence",
             FenceOperation::Status => "status",
         }
@@ -95,7 +95,7 @@ impl Report<'_> {
         let node = self.conf?;
         match self.operation {
             FenceOperation::Unfence => node.unfence.get(device),
-            FenceOperation::Fence | FenceOperation::Status => {
+            FenceOperation::Fence | FenceOperation::Watchdog | FenceOperation::Status => {
                 let name = &self.attempts.get(method)?.method;
                 node.methods.iter().find(|method| method.name == *name)?.devices.get(device)
             }

@@ -10,6 +10,7 @@ mod actor;
 mod event;
 #[expect(unsafe_code, reason = "the corosync libraries are C; this is the only room that talks to them")]
 mod ffi;
+pub mod hurry;
 pub mod query;
 mod running;
 mod token;
@@ -20,7 +21,7 @@ pub use actor::{Corosync, Handle, MAX_MESSAGE_BYTES, MulticastError, Outcome, Sp
 pub use event::{Event, JoinReason, LeftReason, Member, RingId};
 pub use ffi::{CallError, Value};
 pub use running::{Listed, Running};
-pub use token::{TokenSeen, TokenWatch};
+pub use token::{Steady, TokenSeen, TokenWatch};
 
 /// Delay before a retry if corosync is busy. Flow control and ring changes last a few milliseconds.
 const RETRY: Duration = Duration::from_millis(3);

@@ -262,7 +262,7 @@ impl Drop for OpenQuestion {
 
 /// Runs `question` on a separate thread and waits for the result until the deadline. If one of its requests stalls, the
 /// question is repeated on a new thread with new connections.
-async fn ask<T: Send + 'static>(
+pub(super) async fn ask<T: Send + 'static>(
     what: &'static str,
     deadline: Duration,
     question: impl Fn() -> Result<T, CallError> + Send + Sync + 'static,

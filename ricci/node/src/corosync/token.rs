@@ -24,6 +24,16 @@ pub struct TokenWatch {
     formations: Option<(u64, u64)>,
     /// When the current change of the membership was noticed.
     changing_since: Option<Instant>,
+    steady: Option<Steady>,
+}
+
+/// The last time that the token went round a complete ring.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Steady {
+    /// As in [`TokenSeen`]. While it stays the same, no membership change is under way.
+    pub rings: u64,
+    /// The token arrived between the previous sample and this time.
+    pub token_at: Instant,
 }
 
 /// One sample.
@@ -42,7 +52,16 @@ impl TokenWatch {
         // A change can begin while a request is on its way. Other delays are the pauses that are to be measured.
         let changes = votes.changes()?;
         on_stall(move || is_readable(&changes));
-        Ok(Self { statistics, conf, votes, tokens: 0, since: Instant::now(), formations: None, changing_since: None })
+        Ok(Self {
+            statistics,
+            conf,
+            votes,
+            tokens: 0,
+            since: Instant::now(),
+            formations: None,
+            changing_since: None,
+            steady: None,
+        })
     }
 
     /// While this is true, the caller must not take samples.
@@ -59,17 +78,26 @@ impl TokenWatch {
         // Taken before the query, so that a delay of this thread is not mistaken for a late token.
         let mut away_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
         let tokens = number(&self.statistics, "stats.srp.orf_token_rx")?;
-        if tokens != self.tokens {
+        let has_token = tokens != self.tokens;
+        if has_token {
             (self.tokens, self.since, away_ms) = (tokens, Instant::now(), 0);
         }
         let begun = number(&self.statistics, "stats.srp.gather_entered")?;
         let finished = number(&self.statistics, "stats.srp.operational_entered")?;
+        if has_token && self.formations == Some((begun, finished)) {
+            self.steady = Some(Steady { rings: begun, token_at: self.since });
+        }
         if self.formations.replace((begun, finished)).is_some_and(|before| before.0 != begun && before.1 == finished) {
             self.changing_since = Some(Instant::now());
         }
         // How long an idle member holds the token. It changes with the token timeout while corosync runs.
         let hold_ms = number(&self.conf, "runtime.config.totem.hold")?;
         Ok(TokenSeen { late_ms: away_ms.saturating_sub(hold_ms), rings: begun })
+    }
+
+    /// As of the last sample.
+    pub fn steady(&self) -> Option<Steady> {
+        self.steady
     }
 
     /// The average latency of the slowest connected link.
@@ -86,6 +114,6 @@ impl TokenWatch {
     }
 }
 
-fn number(cmap: &Cmap, key: &str) -> Result<u64, CallError> {
+pub(super) fn number(cmap: &Cmap, key: &str) -> Result<u64, CallError> {
     Ok(cmap.value(key)?.as_ref().and_then(Value::as_u64).unwrap_or_default())
 }

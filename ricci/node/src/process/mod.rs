@@ -71,7 +71,17 @@ pub enum How {
 }
 
 /// Runs the program until it exits. Cancelling `abort` kills the whole process group; dropping the future does not.
-pub async fn run(program: Program, abort: CancellationToken) -> Finished {
+pub async fn run(mut program: Program, abort: CancellationToken) -> Finished {
+    let input = program.stdin.as_mut().map(std::mem::take);
+    run_with_input(program, std::future::ready(input.unwrap_or_default()), abort).await
+}
+
+/// Like [`run`], for a program that starts before its input is known. `input` replaces the content of `stdin`.
+pub async fn run_with_input(
+    program: Program,
+    input: impl Future<Output = Vec<u8>> + Send + 'static,
+    abort: CancellationToken,
+) -> Finished {
     let begun = Instant::now();
     let started = async {
         let (log, writer) = Collector::start(Keep::Log)?;
@@ -80,7 +90,12 @@ pub async fn run(program: Program, abort: CancellationToken) -> Finished {
         Ok((spawn(command).await?, log))
     };
     let (how, output) = match started.await {
-        Ok((mut child, log)) => (wait(&mut child, program, abort).await, log.finish().await),
+        Ok((mut child, log)) => {
+            if let Some(stdin) = child.stdin.take() {
+                tokio::spawn(async move { feed(stdin, input.await).await });
+            }
+            (wait(&mut child, program, abort).await, log.finish().await)
+        }
         Err(error) => (How::NotStarted(error), String::new()),
     };
     Finished { how, output, duration: begun.elapsed() }
@@ -111,9 +126,6 @@ async fn spawn(mut command: Command) -> std::io::Result<Child> {
 }
 
 async fn wait(child: &mut Child, program: Program, abort: CancellationToken) -> How {
-    if let (Some(stdin), Some(text)) = (child.stdin.take(), program.stdin) {
-        tokio::spawn(feed(stdin, text));
-    }
     let how = tokio::select! {
         status = child.wait() => return exit(status),
         () = deadline(program.timeout) => How::TimedOut,

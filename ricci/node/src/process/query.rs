@@ -11,7 +11,7 @@ use tokio::process::Child;
 use tokio_util::sync::CancellationToken;
 
 use super::output::{Collector, Keep};
-use super::{How, Program, command, pid_of, signal_group, spawn, wait};
+use super::{How, Program, command, feed, pid_of, signal_group, spawn, wait};
 
 /// What to run.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl Run<'_> {
             path: self.program.to_owned(),
             arguments: self.arguments.iter().map(Into::into).collect(),
             environment: vec![("PATH".into(), "/usr/sbin:/usr/bin:/sbin:/bin".into()), ("LC_ALL".into(), "C".into())],
-            stdin: Some(self.stdin.to_vec()),
+            stdin: Some(Vec::new()),
             timeout: Some(self.wait),
         };
         let (stdout, to_stdout) = Collector::start(Keep::Answer).map_err(failed)?;
@@ -63,6 +63,9 @@ impl Run<'_> {
         let mut command = command(&program);
         command.envs(self.environment.iter().map(|(name, value)| (name, value))).stdout(to_stdout).stderr(to_stderr);
         let mut group = Group(spawn(command).await.map_err(failed)?);
+        if let Some(stdin) = group.0.stdin.take() {
+            tokio::spawn(feed(stdin, self.stdin.to_vec()));
+        }
         let code = match wait(&mut group.0, program, CancellationToken::new()).await {
             How::Exited(code) => Some(code),
             How::Signalled(_) | How::Aborted => None,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use node::files::off_loop;
 use node::managers::{self, Manager};
+use shared::agents::sbd::SbdUse;
 use shared::conf::model::Conf;
 use shared::ids::Time;
 use shared::sentence;
@@ -35,6 +36,7 @@ pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Op
     loop {
         let now = context.clock.now();
         let active = conf.borrow().clone();
+        let of_sbd = check_sbd(node, active.as_deref(), now).await;
         // While corosync does not respond, the last result counts.
         if let (Some(conf), Ok((local, running))) = (active, admission::ask().await) {
             let difference = identity::difference(&conf, &running, local);
@@ -51,12 +53,25 @@ pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Op
             });
         }
         let manager = off_loop(managers::running).await.map(|manager| other_manager(node, manager, now));
-        let alarms = manager.into_iter().chain(of_corosync.iter().cloned()).collect();
+        let alarms = manager.into_iter().chain(of_corosync.iter().cloned()).chain(of_sbd).collect();
         if context.reports.send(Report::Found(Source::Checks, alarms)).await.is_err() {
             return;
         }
         tokio::time::sleep(EVERY).await;
     }
+}
+
+/// `fence_sbd` reports success even if no daemon reads the message.
+async fn check_sbd(node: &str, conf: Option<&Conf>, at: Time) -> Option<Alarm> {
+    SbdUse::of_node(conf?.nodes.iter().find(|one| one.name.as_str() == node)?)?;
+    let daemon = off_loop(node::sbd::daemon).await;
+    let cause = match (daemon.is_running, daemon.is_armed) {
+        (true, true) => return None,
+        (true, false) => sentence!("sbd on {node} has no watchdog: fencing would not reset a hung node", node),
+        (false, _) => sentence!("sbd is not running on {node}: fencing would not reset the node", node),
+    };
+    let remedy = sentence!("Check SBD on the Storage page, or run: ccs -h {node} --lsstorage", node);
+    Some(Alarm::new(AlarmKind::Other, cause, remedy, at))
 }
 
 async fn read(key: &Path) -> Option<Vec<u8>> {

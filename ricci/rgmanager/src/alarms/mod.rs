@@ -36,6 +36,7 @@ pub(super) enum Source {
     Checks,
     Disks,
     Duplicates,
+    Watchdog,
 }
 
 /// From a background task.

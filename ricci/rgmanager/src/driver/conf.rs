@@ -1,8 +1,6 @@
 //! How the driver validates, saves and activates configurations.
 
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
 
 use engine::{ConfText, Event};
 use shared::conf::model::Conf;
@@ -16,7 +14,6 @@ use super::connection::count_votes;
 use super::{Beside, Driver};
 use crate::disk::Done;
 use crate::waiting::Accepted;
-use crate::watchdog::WatchdogError;
 use crate::{qdevice, reload, systemd, vacancy};
 
 /// The active configuration; empty before the engine has booted.
@@ -25,6 +22,8 @@ pub(super) struct ActiveConf {
     pub(super) text: Option<ConfText>,
     pub(super) model: Option<Arc<Conf>>,
     units_prepared: Option<JoinHandle<()>>,
+    /// corosync-qdevice must end after the next reload of corosync.
+    qdevice_outdated: bool,
 }
 
 /// The result of validating a new configuration with the agents.
@@ -50,6 +49,7 @@ impl Driver {
             cgroups.tidy(conf.services.iter().map(|service| service.instance()));
         }
         crate::log::follow(conf.log_level());
+        self.conf.qdevice_outdated |= self.conf.model.as_ref().is_some_and(|old| qdevice::is_outdated(old, &conf));
         self.conf.model = Some(Arc::clone(&conf));
         let done = self.beside.clone();
         let mut answers = self.agents.times.ask(&conf, &self.options.places);
@@ -83,18 +83,9 @@ impl Driver {
         }));
     }
 
-    pub(super) fn arm_watchdog(&mut self) -> Result<(), WatchdogError> {
-        let wanted = self.conf.model.as_ref().and_then(|conf| conf.rm.watchdog.clone());
-        self.watchdog.follow(wanted.as_deref().map(Path::new), Instant::now())
-    }
-
     pub(super) fn switch_conf(&mut self, conf: ConfText, reload_corosync: bool) {
         self.use_conf(&conf);
-        if let Err(error) = self.arm_watchdog() {
-            // The configuration is already active. Services keep running, but rgmanager needs the device for its next
-            // start.
-            tracing::error!("{}", shared::chain(&error));
-        }
+        self.rearm_watchdog();
         let Some(model) = self.conf.model.clone() else { return };
         let version = conf.version;
         if let Err(why) = self.disk.switch(conf, model, reload_corosync) {
@@ -128,6 +119,7 @@ impl Driver {
     pub(super) fn reload_corosync(&mut self, asks: bool, accepted: Vec<Accepted>) {
         let corosync_conf = self.options.paths.corosync_conf.clone();
         let has_device = self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some());
+        let is_outdated = std::mem::take(&mut self.conf.qdevice_outdated);
         let ring_seq = self.connection.ring_seq();
         let beside = self.beside.clone();
         self.tasks.spawn(async move {
@@ -136,6 +128,9 @@ impl Driver {
                 tracing::error!("{why}");
             }
             accepted.into_iter().for_each(|accepted| accepted.answer(followed.as_ref().err().map(String::as_str)));
+            if is_outdated && followed.is_ok() {
+                qdevice::replace(has_device).await;
+            }
             qdevice::follow(has_device).await;
             // The votes may differ although the members are the same.
             if let Some(ring_seq) = ring_seq {

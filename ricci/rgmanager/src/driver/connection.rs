@@ -22,6 +22,8 @@ const OUTBOX_MAX: usize = 10_000;
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum attempts to join. corosync starts within a few seconds; if it does not, this start fails.
 const JOIN_ATTEMPTS: u32 = 30;
+/// Interval of queries for the votes of a cluster with a quorum device.
+const VOTES_EVERY: Duration = Duration::from_secs(5);
 
 /// The connection to corosync.
 pub(super) struct Connection {
@@ -32,13 +34,24 @@ pub(super) struct Connection {
     pub(super) outbox: VecDeque<Vec<u8>>,
     /// The last quorum report, to be repeated with votes.
     quorum: Option<corosync::Event>,
+    /// The present and the expected votes that were reported to the engine since then.
+    votes: Option<(u32, u32)>,
+    votes_asked: Instant,
     joins_failed: u32,
 }
 
 impl Connection {
     pub(super) fn new(node: NodeId) -> Self {
         let group = Group::of(corosync::Member { node, pid: std::process::id() });
-        Self { handle: None, group, outbox: VecDeque::new(), quorum: None, joins_failed: 0 }
+        Self {
+            handle: None,
+            group,
+            outbox: VecDeque::new(),
+            quorum: None,
+            votes: None,
+            votes_asked: Instant::now(),
+            joins_failed: 0,
+        }
     }
 
     /// The ring of the last quorum report.
@@ -96,6 +109,7 @@ impl Driver {
             corosync::Event::MembershipChanged { members, left, joined } => {
                 let joined: Vec<_> = joined.into_iter().map(|(new, _)| new).collect();
                 let group::Change { members, left, joined } = self.connection.group.change(&members, &left, &joined);
+                joined.iter().for_each(|member| self.forget_failure(member.node));
                 self.happen(Event::MembershipChanged { members, left, joined });
             }
             corosync::Event::RingChanged { ring, members } => {
@@ -104,6 +118,7 @@ impl Driver {
                     self.fencing.warm_up.cancel();
                 }
                 self.ask_service_link();
+                self.hurry.ring = Some((ring.seq, members.clone()));
                 self.happen(Event::RingChanged { ring_seq: ring.seq, members });
             }
             corosync::Event::Delivered { from, payload } => {
@@ -115,12 +130,13 @@ impl Driver {
             }
             corosync::Event::QuorumChanged { ring_seq, quorate, ref members } => {
                 let members = members.clone();
-                self.connection.quorum = Some(event);
+                (self.connection.quorum, self.connection.votes) = (Some(event), None);
                 self.happen(Event::QuorumChanged { ring_seq, quorate, votes: None, votes_expected: None, members });
-                self.ask_votes(ring_seq);
+                self.ask_votes();
             }
             corosync::Event::Lost { reason } => {
                 tracing::error!("lost the connection to corosync: {reason}");
+                self.hurry.corosync_lost();
                 self.connection.handle = None;
                 self.connection.outbox.clear();
                 self.happen(Event::CorosyncLost);
@@ -139,8 +155,17 @@ impl Driver {
     }
 
     /// Quorum events contain no vote counts. These are only displayed, so they are fetched afterwards.
-    fn ask_votes(&mut self, ring_seq: u64) {
-        self.tasks.spawn(count_votes(ring_seq, self.beside.clone()));
+    pub(super) fn ask_votes(&mut self) {
+        self.connection.votes_asked = Instant::now();
+        if let Some(ring_seq) = self.connection.ring_seq() {
+            self.tasks.spawn(count_votes(ring_seq, self.beside.clone()));
+        }
+    }
+
+    /// corosync sends no quorum event when the vote of a quorum device comes or goes while the quorum holds.
+    pub(super) fn votes_due(&self) -> Option<Instant> {
+        let has_device = self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some());
+        (has_device && self.connection.handle.is_some()).then(|| self.connection.votes_asked + VOTES_EVERY)
     }
 
     pub(super) fn take_votes(&mut self, ring_seq: u64, votes: u32, votes_expected: u32) {
@@ -148,9 +173,10 @@ impl Driver {
         else {
             return;
         };
-        if *newest != ring_seq {
+        if *newest != ring_seq || self.connection.votes == Some((votes, votes_expected)) {
             return;
         }
+        self.connection.votes = Some((votes, votes_expected));
         let (quorate, members) = (*quorate, members.clone());
         let (votes, votes_expected) = (Some(votes), Some(votes_expected));
         self.happen(Event::QuorumChanged { ring_seq, quorate, votes, votes_expected, members });

@@ -9,8 +9,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::{Beside, Driver};
-use crate::fence::{self, FenceAction};
-use crate::warm_up::{Silence, WarmUp};
+use crate::fence::{self, FenceAction, FenceAgents};
+use crate::power_on::{self, Steps};
+use crate::warm_up::{self, Silence, WarmUp};
 
 /// The runs of fence agents.
 pub(super) struct Fencing {
@@ -27,6 +28,9 @@ pub(super) struct FenceEnded {
 
 impl Driver {
     pub(super) fn prepare_fencing(&mut self, late_ms: u64) {
+        if self.is_detecting() {
+            return;
+        }
         // A fencing in progress may be using the same device.
         let state = self.engine.replicated().filter(|state| state.lost.is_empty() && state.by_hand.is_empty());
         if let (Some(conf), Some(state), Some(corosync)) = (self.conf.model.clone(), state, &self.connection.handle) {
@@ -40,16 +44,25 @@ impl Driver {
 
     pub(super) fn run_fence(&mut self, id: FenceId, victim: &NodeName, method: FenceMethod) {
         self.fencing.warm_up.cancel();
+        self.hurry.cancel_query();
         tracing::info!("fencing node {victim}, method {}, attempt {}", method.name, id.attempt);
         let (agents, ended, victim) = (self.options.fence_agents.clone(), self.fencing.ended.clone(), victim.clone());
+        let Steps { mut fence, power_on } = power_on::split(&method.devices, |agent| agents.uses_library(agent));
+        let node = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(id.victim));
+        if self.is_found_off(id.victim) && node.is_some_and(|node| warm_up::first_devices(node) == method.devices) {
+            power_on::without_delay(&mut fence);
+        }
         self.tasks.spawn(async move {
-            let devices = agents.run(&method.devices, FenceAction::Fence, CancellationToken::new()).await;
-            let succeeded = fence::succeeded(&method.devices, &devices);
+            let devices = agents.run(&fence, FenceAction::Fence, CancellationToken::new()).await;
+            let succeeded = fence::succeeded(&fence, &devices);
             log_devices(&victim, &devices);
             let word = if succeeded { "success" } else { "failed" };
             let took_ms: u64 = devices.iter().map(|device| device.duration_ms).sum();
             tracing::info!("fence {victim} {word}, method {}, {took_ms} ms", method.name);
             let _ = ended.send(FenceEnded { id, succeeded, devices }).await;
+            if succeeded {
+                switch_on(&agents, &victim, &power_on).await;
+            }
         });
     }
 
@@ -70,18 +83,26 @@ impl Driver {
         };
         let (agents, clock, by) = (self.options.fence_agents.clone(), self.clock, self.local_name());
         let (victim, done) = (target.id, self.beside.clone());
-        if operation == FenceOperation::Fence {
+        let (fences, watchdog) =
+            (matches!(operation, FenceOperation::Fence | FenceOperation::Watchdog), self.watchdog_of(&node));
+        if fences {
             self.happen(Event::FencingByHand { victim });
         }
         self.tasks.spawn(async move {
             let (action, methods) = match operation {
                 FenceOperation::Fence => (FenceAction::Fence, target.methods),
+                FenceOperation::Watchdog => {
+                    (FenceAction::Fence, target.watchdog_method().cloned().into_iter().collect())
+                }
                 FenceOperation::Status => (FenceAction::Status, target.methods),
                 FenceOperation::Unfence => (FenceAction::Unfence, unfence_method(target.unfence)),
             };
             let mut attempts: Vec<FenceAttempt> = Vec::new();
             for (attempt, method) in (1..).zip(methods) {
-                let devices = agents.run(&method.devices, action, CancellationToken::new()).await;
+                let devices = match method.is_watchdog() {
+                    true => watchdog.run(&method, fences).await,
+                    false => agents.run(&method.devices, action, CancellationToken::new()).await,
+                };
                 let succeeded = fence::succeeded(&method.devices, &devices);
                 let (at, by) = (clock.now(), by.clone());
                 attempts.push(FenceAttempt { at, by, method: method.name, attempt, succeeded, devices });
@@ -90,7 +111,7 @@ impl Driver {
                     break;
                 }
             }
-            if operation == FenceOperation::Fence {
+            if fences {
                 let tried =
                     attempts.iter().map(|it| MethodTried { method: it.method.clone(), succeeded: it.succeeded });
                 let _ = done.send(Beside::FencedByHand { victim, tried: tried.collect() }).await;
@@ -103,6 +124,22 @@ impl Driver {
         let status = self.clients.feed.status();
         let local = status.nodes.iter().find(|node| node.local);
         local.map_or_else(|| NodeName(format!("node ID {}", status.local)), |node| node.name.clone())
+    }
+}
+
+/// Tries every device: one power supply is enough to start the node.
+async fn switch_on(agents: &FenceAgents, victim: &NodeName, devices: &[FenceInstance]) {
+    for device in devices.chunks(1) {
+        let Some(run) = agents.run(device, FenceAction::Fence, CancellationToken::new()).await.pop() else { continue };
+        if run.code == Some(0) {
+            tracing::info!("{victim} is switched on again by {}", run.device);
+        } else {
+            let said = run.output.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no output");
+            tracing::error!(
+                "{victim} is fenced, but {} cannot switch it on ({said}). Switch it on manually",
+                run.device
+            );
+        }
     }
 }
 

@@ -10,7 +10,9 @@ mod conf;
 mod connection;
 mod drill;
 mod fencing;
+mod hurry;
 mod shutdown;
+mod watchdog;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -30,14 +32,18 @@ use self::conf::{ActiveConf, Validated};
 use self::connection::Connection;
 pub(super) use self::fencing::log_devices;
 use self::fencing::{FenceEnded, Fencing};
+use self::hurry::Hurrying;
 use self::shutdown::{Shutdown, leaves_nothing_running};
+use self::watchdog::Reported;
 use crate::agents::{RunFinished, Runs};
 use crate::alarms::{self, Alarms, Evacuation};
 use crate::client_checks::{self, ClientChecks};
 use crate::clock::Clock;
 use crate::control::Question;
+use crate::databases::Databases;
 use crate::disk::{Disk, Done};
 use crate::files::Files;
+use crate::hurry::Heartbeats;
 use crate::leaving::Leaving;
 use crate::notice::{self, Appeared, Notice, Noticed, Watched};
 use crate::options::{Options, StartError};
@@ -115,6 +121,11 @@ enum Beside {
     },
     /// The fence devices of a silent member report that it is off.
     FoundOff(NodeId),
+    Hurry(crate::hurry::Output),
+    /// A watchdog that could not be armed is tried again.
+    WatchdogDue,
+    /// A request of `fence_node`.
+    Asked(Question),
     /// `fence_node` has ended.
     FencedByHand {
         victim: NodeId,
@@ -136,6 +147,7 @@ enum Woken {
     Disk(Done),
     Question(Question),
     Notice(Noticed),
+    Databases,
     Targets(Seen),
     Alarms(alarms::Report),
     ClientChecks(client_checks::Update),
@@ -147,6 +159,7 @@ enum Woken {
     LeaveReportDue,
     BusChanged,
     OutboxDue,
+    VotesDue,
     LeaveWanted(&'static str),
     RestartWanted,
     Ignored,
@@ -161,10 +174,13 @@ pub(super) struct Driver {
     connection: Connection,
     conf: ActiveConf,
     fencing: Fencing,
+    hurry: Hurrying,
     clients: Clients,
     shutdown: Shutdown,
     disk: Disk,
+    databases: Databases,
     watchdog: Watchdog,
+    reported: Reported,
     watched: Watched,
     targets: Targets,
     alarms: Alarms,
@@ -191,6 +207,8 @@ impl Driver {
         let (targets, seen) = Targets::new(clock);
         let (alarms, alarm_reports) = Alarms::new(clock, &options);
         let (client_checks, check_updates) = ClientChecks::new(clock, options.places.secrets.clone());
+        let detected = done_beside.clone();
+        let heartbeats = Heartbeats::start(clock, move |output| drop(detected.blocking_send(Beside::Hurry(output))))?;
         let reports = Reports {
             runs,
             fences,
@@ -214,14 +232,17 @@ impl Driver {
             engine,
             clock,
             agents: Agents::new(runs, Started::new(options.places.started.clone())),
+            databases: Databases::new(&options),
             options,
             connection: Connection::new(NodeId(0)),
             conf: ActiveConf::default(),
             fencing: Fencing { warm_up: WarmUp::default(), ended: fence_ended },
+            hurry: Hurrying::new(heartbeats),
             clients: Clients::serve(listener, feed, ask),
             shutdown: Shutdown::default(),
             disk: Disk::start(files, written)?,
             watchdog: Watchdog::default(),
+            reported: Reported::default(),
             watched,
             targets,
             alarms,
@@ -235,12 +256,19 @@ impl Driver {
     }
 
     /// Runs until the engine exits.
-    pub(super) async fn drive(mut self, mut reports: Reports, booted: Booted) -> Result<End, StartError> {
+    pub(super) async fn drive(
+        mut self,
+        mut reports: Reports,
+        watchdog: Watchdog,
+        booted: Booted,
+    ) -> Result<End, StartError> {
         let Booted { node, incarnation, boot, conf, intents, started } = booted;
         self.connection = Connection::new(node);
+        (self.watchdog, self.reported.node) = (watchdog, Some(node));
         self.use_conf(&conf);
         let late = self.beside.clone();
-        pauses::record(self.options.paths.pauses.clone(), move |late_ms| {
+        self.restore_consensus();
+        pauses::record(self.options.paths.pauses.clone(), self.hurry.steady.clone(), move |late_ms| {
             drop(late.try_send(Beside::TokenLate { late_ms }))
         });
         // If a watchdog is configured, no service may run without it.
@@ -259,9 +287,14 @@ impl Driver {
         {
             tracing::warn!("cannot save configuration {} in the list of versions: {why}", conf.version);
         }
+        self.events.extend(self.databases.load());
         self.happen(Event::Booted { node, incarnation, boot, conf, intents, started });
+        self.inherit_lease();
         let reason = loop {
             self.settle();
+            self.report_watchdog();
+            self.settle();
+            self.follow_view();
             // Only here: the watchdog must be updated only while the loop runs.
             if !self.shutdown.starving {
                 self.watchdog.feed(Instant::now());
@@ -272,14 +305,17 @@ impl Driver {
             let woken = self.wait(&mut reports).await;
             self.take(woken, &mut reports);
         };
-        if !self.shutdown.starving && leaves_nothing_running(&reason) {
+        let is_of_rm = self.conf.model.as_ref().is_some_and(|conf| conf.rm.watchdog.is_some());
+        if !self.shutdown.starving && (leaves_nothing_running(&reason) || !is_of_rm) {
             self.watchdog.disarm();
         }
         if matches!(reason, End::Stuck(_)) {
             // This node did not leave the group, so no confirmation will arrive.
             reports.corosync = None;
         }
-        self.end(reports).await;
+        let mut watchdog =
+            if self.shutdown.starving { Watchdog::default() } else { std::mem::take(&mut self.watchdog) };
+        watchdog.feed_during(Box::pin(self.end(reports))).await;
         Ok(reason)
     }
 
@@ -293,6 +329,7 @@ impl Driver {
             Some(finished) = reports.runs.recv() => Woken::Run(finished),
             Some(ended) = reports.fences.recv() => Woken::Fence(ended),
             Some(done) = reports.disk.recv() => Woken::Disk(done),
+            () = self.databases.changed() => Woken::Databases,
             Some(question) = reports.questions.recv() => Woken::Question(question),
             Some(notice) = reports.notices.recv() => Woken::Notice(notice),
             Some(seen) = reports.targets.recv() => Woken::Targets(seen),
@@ -306,6 +343,7 @@ impl Driver {
             () = at(self.clients.status_due) => Woken::StatusDue,
             () = at(self.shutdown.leaving.as_ref().map(Leaving::due)) => Woken::LeaveReportDue,
             () = at(retry) => Woken::OutboxDue,
+            () = at(self.votes_due()) => Woken::VotesDue,
             () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => Woken::Ignored,
             _ = reports.terminate.recv() => Woken::LeaveWanted("SIGTERM"),
             _ = reports.interrupt.recv() => Woken::LeaveWanted("SIGINT"),
@@ -321,8 +359,9 @@ impl Driver {
             Woken::Fence(FenceEnded { id, succeeded, devices }) => {
                 self.happen(Event::FenceFinished { id, succeeded, devices });
             }
+            Woken::Databases => self.events.extend(self.databases.events()),
             Woken::Disk(done) => self.take_disk(done),
-            Woken::Question(question) => self.take_question(question),
+            Woken::Question(question) | Woken::Beside(Beside::Asked(question)) => self.take_question(question),
             Woken::Notice((Notice { service, resource }, evidence)) => {
                 tracing::debug!("{resource} of {service} changed, as reported by the kernel; checking it");
                 let evidence = evidence.map(|cause| shared::status::with_cause("", &cause));
@@ -347,6 +386,7 @@ impl Driver {
             }
             Woken::Beside(Beside::Joined(joined)) => self.take_joined(joined, reports),
             Woken::Beside(Beside::Votes { ring_seq, votes, votes_expected }) => {
+                self.follow_links();
                 self.take_votes(ring_seq, votes, votes_expected);
             }
             Woken::Beside(Beside::Times(answer)) => {
@@ -360,7 +400,9 @@ impl Driver {
                 self.client_checks.token_is_late(late_ms, self.clock.now());
                 self.prepare_fencing(late_ms);
             }
+            Woken::Beside(Beside::WatchdogDue) => self.retry_watchdog(),
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
+            Woken::Beside(Beside::Hurry(output)) => self.take_hurry(output),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Validated(validated)) => self.take_validated(validated),
             Woken::Beside(Beside::Counted { ring_seq, counted, forecast }) => {
@@ -374,6 +416,7 @@ impl Driver {
             Woken::StatusDue => self.publish(),
             Woken::BusChanged => self.status_changes(),
             Woken::OutboxDue => self.send_outbox(),
+            Woken::VotesDue => self.ask_votes(),
             Woken::LeaveReportDue => self.report_leaving(),
             Woken::LeaveWanted(why) => {
                 tracing::info!("leaving the cluster: {why}");
@@ -416,6 +459,7 @@ impl Driver {
             Action::RunAgent { id, run } => self.run_agent(id, run),
             Action::AbortRun { id } => self.abort_run(id),
             Action::RunFence { id, victim, method } => self.run_fence(id, &victim, method),
+            Action::FeedWatchdog { until } => self.lease_watchdog(until),
             Action::Reboot { services, reason } => {
                 // If the reboot fails, the watchdog resets the node.
                 self.shutdown.starving = true;
@@ -438,6 +482,9 @@ impl Driver {
                     );
                 }
             }
+            Action::SaveRoster { database, saved } => self.databases.save(database, saved),
+            Action::RunDatabase { id, job } => self.databases.run(id, job),
+            Action::ReleaseDatabase { database, was_primary } => self.databases.release(&database, was_primary),
             Action::SaveIntents(intents) => match serde_json::to_vec(&intents) {
                 Ok(content) => self.disk.save_intents(content),
                 Err(error) => tracing::error!("cannot save disabled and frozen services: {error}"),
@@ -457,7 +504,8 @@ impl Driver {
                 self.publish();
                 self.clients.waiting.answer_offer(offer, result);
             }
-            Action::Publish(fact) => {
+            Action::Publish(mut fact) => {
+                self.explain_loss(&mut fact);
                 self.client_checks.note(&fact);
                 self.clients.feed.tell(fact);
                 self.status_changes();

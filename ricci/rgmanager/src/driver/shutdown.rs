@@ -54,6 +54,10 @@ impl Driver {
             tracing::warn!("corosync did not confirm that this node left the group");
         }
         drop(self.connection.handle.take());
+        if let Some(report) = self.hurry.last_report.take() {
+            // The thread completes it by dropping the sender.
+            let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, report).await;
+        }
         for leaver in self.shutdown.waiters.drain(..) {
             // The client may have disconnected.
             let _ = leaver.send(());

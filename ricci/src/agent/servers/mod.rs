@@ -3,6 +3,7 @@
 //! only a unit, a device and a mount point. Each step can be repeated.
 
 mod config;
+mod copies;
 mod disk;
 mod mariadb;
 mod postgresql;
@@ -30,6 +31,7 @@ use super::request_body::JsonBody;
 use super::routes::Manager;
 
 pub use config::read_server_config;
+pub(super) use copies::{inspect_copy, set_copy_aside};
 
 /// The units of a server on Debian and on Enterprise Linux, and its package on each.
 fn packaging(server: Server) -> (&'static [&'static str], [&'static str; 2]) {

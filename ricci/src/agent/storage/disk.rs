@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 
 use management::api::ProblemCode;
-use management::storage::FileSystem;
+use management::storage::{FileSystem, sbd};
 use rustix::fs::OFlags;
 use shared::sentence;
 use tokio::io::AsyncReadExt as _;
@@ -101,9 +101,9 @@ pub(super) async fn make_protected_ext4(device: &str) -> Result<(), ApiError> {
 /// overwritten.
 pub(in crate::agent) async fn is_empty(device: &str) -> Result<bool, ApiError> {
     // blkid reports an unreadable device as empty.
-    let mut start = vec![0; SIGNATURES_BYTES];
-    let mut file = tokio::fs::File::open(device).await.map_err(|error| unreadable(device, &error))?;
-    file.read_exact(&mut start).await.map_err(|error| unreadable(device, &error))?;
+    if read_start(device).await?.starts_with(sbd::MAGIC.as_bytes()) {
+        return Ok(false);
+    }
     let arguments = ["--probe", device];
     let ended = end_of("blkid", &arguments).await?;
     match ended.code {
@@ -112,6 +112,17 @@ pub(in crate::agent) async fn is_empty(device: &str) -> Result<bool, ApiError> {
         // 8: signatures of several file systems.
         _ => Err(failure("blkid", &arguments, &ended)),
     }
+}
+
+pub(super) async fn begins_with_zeros(device: &str) -> Result<bool, ApiError> {
+    Ok(read_start(device).await?.iter().all(|byte| *byte == 0))
+}
+
+async fn read_start(device: &str) -> Result<Vec<u8>, ApiError> {
+    let mut start = vec![0; SIGNATURES_BYTES];
+    let mut file = tokio::fs::File::open(device).await.map_err(|error| unreadable(device, &error))?;
+    file.read_exact(&mut start).await.map_err(|error| unreadable(device, &error))?;
+    Ok(start)
 }
 
 pub(super) fn unreadable(device: &str, error: &std::io::Error) -> ApiError {
@@ -130,6 +141,8 @@ mod tests {
         volume.as_file().set_len(8 << 20).expect("size");
         let path = volume.path().to_str().expect("path");
         assert!(is_empty(path).await.expect("readable"));
+        volume.as_file().write_all_at(sbd::MAGIC.as_bytes(), 0).expect("written");
+        assert!(!is_empty(path).await.expect("readable") && !begins_with_zeros(path).await.expect("readable"));
         run("mkfs.ext4", &["-q", path]).await.expect("file system");
         assert!(!is_empty(path).await.expect("readable"));
         // Add a squashfs signature too, which makes the result of blkid ambiguous.

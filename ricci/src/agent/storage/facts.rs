@@ -8,17 +8,28 @@ use std::time::Duration;
 use management::storage::{Disk, NodeStorage, Session, Volume, VolumeGroup};
 use serde::{Deserialize, Deserializer};
 
-use super::{INITIATOR, devices_file, drbd, end_of, is_installed, multipath, run};
+use super::{INITIATOR, devices_file, drbd, end_of, is_installed, multipath, run, sbd};
 use crate::agent::problem::ApiError;
 use node::corosync::query;
 use node::files::{self, off_loop};
 use node::lock_managers;
 
 /// Programs that storage needs.
-const PROGRAMS: [&str; 9] =
-    ["drbdadm", "iscsiadm", "lvm", "mkfs.ext4", "mkfs.xfs", "mkfs.gfs2", "dlm_controld", "lvmlockd", "multipathd"];
+const PROGRAMS: [&str; 11] = [
+    "drbdadm",
+    "iscsiadm",
+    "lvm",
+    "mkfs.ext4",
+    "mkfs.xfs",
+    "mkfs.gfs2",
+    "dlm_controld",
+    "lvmlockd",
+    "multipathd",
+    "sbd",
+    "fence_sbd",
+];
 /// Kernel modules that not every kernel has. gfs2 depends on dlm.
-const MODULES: [&str; 2] = ["drbd", "gfs2"];
+const MODULES: [&str; 3] = ["drbd", "gfs2", "softdog"];
 const COROSYNC_WAIT: Duration = Duration::from_secs(5);
 /// Without NAME, lsblk prints a flat list, in which no disk has users.
 const COLUMNS: &str = "NAME,PATH,TYPE,SIZE,WWN,SERIAL,MODEL,FSTYPE,LABEL,PTTYPE,MOUNTPOINTS";
@@ -63,11 +74,12 @@ pub(super) async fn read() -> Result<NodeStorage, ApiError> {
     });
     let (disks, groups, sessions, (initiator, fstab)) = tokio::join!(disks(), groups(), sessions(), files);
     let (drbd, addresses, missing_modules) = tokio::join!(drbd::read(), addresses(), missing_modules());
-    let groups = groups?;
+    let (groups, disks) = (groups?, disks?);
     Ok(NodeStorage {
         initiator,
         sessions: sessions?,
-        disks: disks?.into_iter().map(|found| found.disk).collect(),
+        sbd: Some(sbd::read(&disks).await),
+        disks: disks.into_iter().map(|found| found.disk).collect(),
         groups: groups.usable,
         fstab,
         missing: PROGRAMS.into_iter().filter(|program| !is_installed(program)).map(str::to_owned).collect(),
@@ -163,6 +175,11 @@ struct Device {
 pub(super) async fn disks() -> Result<Vec<Found>, ApiError> {
     let ended = run("lsblk", &["--json", "--bytes", "--output", COLUMNS]).await?;
     let mut disks = read_disks(&ended.stdout)?;
+    for found in disks.iter_mut().filter(|found| found.disk.content.is_empty() && found.disk.users.is_empty()) {
+        if sbd::has_header(&found.device).await {
+            found.disk.content.push(management::storage::sbd::CONTENT.to_owned());
+        }
+    }
     Ok(off_loop(move || {
         let links = stable_links();
         for found in &mut disks {

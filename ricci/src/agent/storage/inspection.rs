@@ -50,6 +50,16 @@ pub(in crate::agent) async fn inspect(app: &App, subjects: Inspect) -> Result<In
     Ok(inspection)
 }
 
+/// Everything that uses a disk now or at the next boot, as far as this node can see.
+pub(super) async fn all_users(found: Found) -> Vec<String> {
+    let mut users = found.disk.users.clone();
+    users.extend(claims::users(&found.claimable()).await);
+    users.extend(marked_mounted(&found).await.map(|device| format!("{device} (marked as mounted)")));
+    users
+        .extend(off_loop(move || read_files(&found)).await.fstab_source.map(|source| format!("/etc/fstab ({source})")));
+    users
+}
+
 fn read_files(found: &Found) -> Inspection {
     let devices: Vec<PathBuf> = found.devices().filter_map(|device| device.canonicalize().ok()).collect();
     let block = found

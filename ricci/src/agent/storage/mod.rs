@@ -13,6 +13,7 @@ mod locks;
 mod lvm;
 mod multipath;
 mod portals;
+mod sbd;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -74,6 +75,9 @@ pub(super) async fn perform(app: &App, who: &str, request: StepRequest) -> Resul
         Step::CreateDrbd { definition, disk, erase } => drbd::create(&definition, &disk, erase).await?,
         Step::FormatDrbd { resource, file_system } => drbd::format(&resource, file_system).await?,
         Step::ConnectDrbd { resource, discard } => drbd::connect(&resource, discard).await?,
+        Step::PrepareSbd { new_disks } => sbd::prepare(&new_disks).await?,
+        Step::FormatSbd { disks, timeout_s, erase } => sbd::format(&disks, timeout_s, &erase).await?,
+        Step::StartSbd { disks, slot } => sbd::start(&disks, &slot).await?,
     };
     Ok(StepDone { text: text.into() })
 }

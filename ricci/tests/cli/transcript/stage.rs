@@ -525,7 +525,29 @@ fn survival(pairs: bool) -> shared::survival::Survival {
         cause: Weakness::NoQuorum { offline: vec!["node3".into()] },
     };
     let survived = vec![Fault::Node { node: "node1".into() }, Fault::Link { number: 0 }];
-    Survival { refused: None, services: 2, survived, weak_points: pairs.then_some(both).into_iter().collect() }
+    let weak_points = pairs.then_some(both).into_iter().collect();
+    let forecast = |failure, fenced_ms: Option<u64>| shared::forecast::Forecast {
+        node: "node1".into(),
+        failure,
+        runs_services: true,
+        recovery: fenced_ms.map(|fenced_ms| shared::forecast::FencedAfter {
+            detected_ms: 6_330,
+            is_detected_early: false,
+            fenced_ms,
+            method: "power".into(),
+        }),
+    };
+    let forecasts = vec![
+        forecast(shared::forecast::NodeFailure::Hang, Some(8_480)),
+        forecast(shared::forecast::NodeFailure::PlugPulled, None),
+    ];
+    Survival {
+        refused: None,
+        services: 2,
+        survived,
+        weak_points,
+        forecasts: if pairs { forecasts } else { Vec::new() },
+    }
 }
 
 fn prediction(status: &ClusterStatus, assumption: &shared::why::Assumption) -> Prediction {

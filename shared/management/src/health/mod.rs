@@ -4,6 +4,7 @@
 //! Problems with one cause are one problem: ten services that wait for the fencing of a node belong to that node.
 
 mod client_checks;
+mod databases;
 mod latent;
 mod nodes;
 mod problem;
@@ -111,6 +112,7 @@ fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Vec<Problem> {
     let mut problems = nodes::problems(status, riccis);
     services::add_problems(status, &mut problems);
     problems.extend(client_checks::problems(status));
+    databases::add_problems(status, &mut problems);
     problems
 }
 

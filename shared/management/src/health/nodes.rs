@@ -81,6 +81,9 @@ fn membership(node: &NodeStatus, riccis: &[Ricci<'_>]) -> Option<Problem> {
 fn failed(node: &NodeStatus, fencing: &FencingStatus) -> Problem {
     let name = &node.name;
     let problem = |summary| Problem::of_node(Kind::NodeFailed, name, summary).since(fencing.since);
+    if let Some(next) = node.watchdog.as_ref().and_then(|watchdog| watchdog.advice(name, fencing.step)) {
+        return problem(sentence!("{name} stopped responding", name)).next(next);
+    }
     let advice = fencing_advice(name, node.member, fencing.step, fencing.last.as_ref());
     let blocked = match (fencing.step, fencing.last.as_ref().filter(|last| !last.succeeded)) {
         (FencingStep::NoMethod, _) => problem(sentence!("{name} stopped responding and has no fence method", name))

@@ -44,6 +44,8 @@ pub enum Kind {
     ServiceDown,
     /// A service runs, but fails a client check.
     ClientCheck,
+    /// The commits of a replicated database are on one node only, or wait for a standby.
+    Replication,
     /// A service runs without some of its resources, or another node is not ready to take it over.
     ServiceDegraded,
     NodeAbsent,
@@ -66,13 +68,14 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Unknown,
         Self::Stopped,
         Self::NoQuorum,
         Self::NodeFailed,
         Self::ServiceDown,
         Self::ClientCheck,
+        Self::Replication,
         Self::ServiceDegraded,
         Self::NodeAbsent,
         Self::Connectivity,
@@ -96,6 +99,7 @@ impl Kind {
             Self::NodeFailed => "node-failed",
             Self::ServiceDown => "service-down",
             Self::ClientCheck => "client-check",
+            Self::Replication => "replication",
             Self::ServiceDegraded => "service-degraded",
             Self::NodeAbsent => "node-absent",
             Self::Connectivity => "connectivity",
@@ -147,6 +151,9 @@ pub enum Remedy {
     Join { node: NodeName },
     Disable { service: ServiceName },
     Start { service: ServiceName },
+    AcceptLoss { service: ServiceName },
+    RebuildCopy { service: ServiceName, node: NodeName },
+    DiscardData { service: ServiceName, node: NodeName },
     ShowChecks,
     ShowNotifications,
 }
@@ -162,6 +169,9 @@ impl Remedy {
             Self::Join { node } => sentence!("Join {name}", name = node),
             Self::Disable { service } => sentence!("Disable {name}", name = service.bare()),
             Self::Start { .. } => sentence!("Retry now"),
+            Self::AcceptLoss { .. } => sentence!("Accept a loss…"),
+            Self::RebuildCopy { node, .. } => sentence!("Rebuild the copy on {node}…", node),
+            Self::DiscardData { node, .. } => sentence!("Discard the data on {node}…", node),
             Self::ShowChecks => sentence!("Show checks"),
             Self::ShowNotifications => sentence!("Show notifications"),
         }

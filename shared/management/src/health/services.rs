@@ -42,6 +42,9 @@ fn is_planned(reason: &Reason) -> bool {
         | Reason::BetterNode { targets: None, .. }
         | Reason::ConfChanged { .. }
         | Reason::Removed
+        | Reason::Database {
+            why: shared::status::DatabaseReason::Settings | shared::status::DatabaseReason::StandbyReady { .. },
+        }
         | Reason::Evicted { .. }
         | Reason::TakenOver { .. } => true,
         _ => false,

@@ -1,17 +1,24 @@
 //! What a plan changes in the configuration once its steps are done.
 
-use super::{FileSystem, NewDrbd, Plan, drbd};
-use shared::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
+use super::sbd::{self, NewSbd};
+use super::{FileSystem, NewDrbd, NodeFacts, Plan, drbd};
+use shared::agents::sbd::{AGENT, SbdUse};
+use shared::conf::edit::{
+    AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, InstanceSpec, MethodSpec, ResourceSpec, ServiceSpec,
+};
 use shared::conf::model::{Conf, Domain};
 use shared::conf::{Document, EditError, view};
 use shared::ids::{DomainName, NodeName, ServiceName};
 use shared::tree::start_level;
 
 const CLUSTER_FILE_SYSTEM: &str = "clusterfs";
+/// In a split of two nodes, the first one has this much time to reset the second. sbd reads its slot once a second.
+const SBD_DELAY_S: &str = "5";
 
-/// The resources and services that a plan adds; empty if they exist already.
-pub fn edits(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> {
+/// The resources, services and fence methods that a plan adds; empty if they exist already.
+pub fn edits(plan: &Plan, document: &Document, facts: &[NodeFacts]) -> Result<Vec<Edit>, EditError> {
     match plan {
+        Plan::SetUpSbd(new) => add_sbd(new, document, facts),
         Plan::CreateVolume { .. } => add_volume(plan, document),
         Plan::CreateDrbd(new) => add_drbd(new, document),
         Plan::AddNodes { group, volume } => {
@@ -42,10 +49,43 @@ pub fn nodes_without_mount(conf: &Conf, group: &str, volume: &str) -> Vec<NodeNa
     if with.is_empty() { Vec::new() } else { without }
 }
 
+fn add_sbd(new: &NewSbd, document: &Document, facts: &[NodeFacts]) -> Result<Vec<Edit>, EditError> {
+    let conf = view::read(document).0.ok_or(EditError::NotEditable)?;
+    let known: Vec<_> = facts.iter().filter_map(NodeFacts::known).collect();
+    let paths = new.paths(&known);
+    if paths.len() != new.disks.len() {
+        return Err(EditError::AttributeMissing { what: "fence device".into(), attribute: "devices" });
+    }
+    let present = conf.nodes.iter().find_map(SbdUse::of_node).map(|used| used.device);
+    let mut edits = Vec::new();
+    if present.is_none() {
+        let (disks, limit) = (paths.join(","), new.power_timeout_s().to_string());
+        let attributes = attributes(&[("devices", &disks), ("power_timeout", &limit)]);
+        edits.push(Edit::AddFenceDevice { name: sbd::NAME.into(), agent: AGENT.into(), attributes });
+    }
+    let is_ready = |name: &NodeName| known.iter().any(|(node, _)| *node == name);
+    for (place, node) in conf.nodes.iter().enumerate() {
+        if SbdUse::of_node(node).is_some() || !is_ready(&node.name) {
+            continue;
+        }
+        let mut own = attributes(&[("plug", node.name.as_str())]);
+        // A delay replaces the head start that rgmanager gives, and other methods need that.
+        if place == 0 && conf.cman.two_node && conf.nodes.iter().all(|node| node.methods.is_empty()) {
+            own.insert("delay".into(), SBD_DELAY_S.into());
+        }
+        let devices = vec![InstanceSpec { device: present.unwrap_or(sbd::NAME).to_owned(), attributes: own }];
+        let mut methods = MethodSpec::read(document, &node.name).unwrap_or_default();
+        methods.push(MethodSpec { name: sbd::NAME.into(), devices });
+        edits.push(Edit::SetFenceMethods { node: node.name.clone(), methods });
+    }
+    Ok(edits)
+}
+
 fn add_drbd(new: &NewDrbd, document: &Document) -> Result<Vec<Edit>, EditError> {
     let NewDrbd { resource: name, service, mountpoint, file_system, .. } = new;
-    let (checks, mut present): (Vec<_>, Vec<_>) =
-        read(document, service)?.resources.into_iter().partition(|one| one.kind == shared::conf::client_check::ELEMENT);
+    let (checks, mut present): (Vec<_>, Vec<_>) = read(document, service)?.resources.into_iter().partition(|one| {
+        matches!(one.kind.as_str(), shared::conf::client_check::ELEMENT | shared::conf::database::ELEMENT)
+    });
     if present.iter().any(|one| one.kind == "drbd" && one.attributes.get("resource") == Some(name)) {
         return Ok(Vec::new());
     }

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::drbd;
+use super::sbd::{NodeSbd, SbdDisk};
 use shared::agents::programs::Platform;
 use shared::ids::NodeName;
 
@@ -55,6 +56,9 @@ pub struct NodeStorage {
     /// The node's release cannot run a service on every node. Such a release does not send this field.
     #[serde(default = "is_older_release")]
     pub lacks_copies: bool,
+    /// `None` from a ricci that does not support SBD.
+    #[serde(default)]
+    pub sbd: Option<NodeSbd>,
 }
 
 fn is_older_release() -> bool {
@@ -164,6 +168,11 @@ impl NodeStorage {
 
     pub fn drbd(&self, name: &str) -> Option<&drbd::Resource> {
         self.drbd.iter().find(|resource| resource.name == name)
+    }
+
+    /// The SBD header of a disk.
+    pub fn sbd_disk(&self, id: &str) -> Option<&SbdDisk> {
+        self.sbd.as_ref()?.disk(self.disk(id)?.link.as_ref()?)
     }
 
     /// A volume that this node has activated.

@@ -32,6 +32,7 @@ impl Inspect {
             | Plan::GrowVolume { .. }
             | Plan::AddNodes { .. }
             | Plan::ConvertGroup { .. }
+            | Plan::SetUpSbd(_)
             | Plan::ResolveSplitBrain { .. } => return None,
         };
         let resources = service.and_then(|service| conf.service(service)).into_iter().flat_map(start_order);

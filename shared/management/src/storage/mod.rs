@@ -11,6 +11,7 @@ mod edits;
 mod facts;
 mod inspection;
 mod paths;
+pub mod sbd;
 mod steps;
 
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use shared::ids::{NodeName, ServiceName};
 
-pub use checks::{Finding, check, check_edits, check_inspections, compare};
+pub use checks::{Finding, check, check_edits, check_inspections, check_sbd, compare};
 pub use edits::{edits, nodes_without_mount};
 pub use facts::{Disk, LockManagers, Lockspace, NodeFacts, NodeStorage, Session, Volume, VolumeGroup};
 pub use inspection::{Inspect, Inspected, Inspection, MountPoint};
@@ -100,6 +101,8 @@ pub enum Plan {
     },
     /// Create a DRBD resource with a file system from two local disks, and add it to a service.
     CreateDrbd(NewDrbd),
+    /// Fence through shared disks: write their headers, start sbd on all nodes, and add the fence methods.
+    SetUpSbd(sbd::NewSbd),
     /// Reconnect a DRBD resource after a split brain.
     ResolveSplitBrain {
         resource: String,

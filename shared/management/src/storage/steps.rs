@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::facts::Known;
+use super::sbd::NewSbd;
 use super::{FileSystem, NewDrbd, NodeFacts, NodeStorage, Plan, Volume, drbd};
 use shared::ids::NodeName;
 use shared::sentence::Text;
@@ -76,6 +77,20 @@ pub enum Step {
         /// After a split brain, the changes of this node are lost.
         discard: bool,
     },
+    /// Check that the node can give sbd a watchdog, and does not use the disks that get a new header.
+    PrepareSbd {
+        new_disks: Vec<String>,
+    },
+    FormatSbd {
+        disks: Vec<String>,
+        timeout_s: u64,
+        erase: Vec<String>,
+    },
+    /// Take a slot, and start sbd now and with corosync.
+    StartSbd {
+        disks: Vec<String>,
+        slot: String,
+    },
 }
 
 /// The body that hands a step to ricci.
@@ -102,7 +117,11 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
     let known: Vec<_> = nodes.iter().filter_map(NodeFacts::known).collect();
     let group = match plan {
         Plan::GrowVolume { group, .. } | Plan::AddNodes { group, .. } | Plan::ConvertGroup { group, .. } => Some(group),
-        Plan::CreateVolume { .. } | Plan::LogIn { .. } | Plan::CreateDrbd(_) | Plan::ResolveSplitBrain { .. } => None,
+        Plan::CreateVolume { .. }
+        | Plan::LogIn { .. }
+        | Plan::CreateDrbd(_)
+        | Plan::SetUpSbd(_)
+        | Plan::ResolveSplitBrain { .. } => None,
     };
     let rescan = |except: Option<&NodeName>| -> Stage {
         let others = known.iter().filter(|(name, _)| Some(*name) != except);
@@ -153,8 +172,25 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
             vec![rescan(None), on(first, Step::ConvertGroup { group: group.clone(), shared: *shared }), rescan(None)]
         }
         Plan::CreateDrbd(new) => create_drbd(new, &known),
+        Plan::SetUpSbd(new) => set_up_sbd(new, &known),
         Plan::ResolveSplitBrain { resource, discard, .. } => resolve_split_brain(resource, discard, &known),
     }
+}
+
+/// The checks have refused a header of another cluster. Nodes take their slots in turn, so that none is taken twice.
+fn set_up_sbd(new: &NewSbd, known: &Known<'_>) -> Vec<Stage> {
+    let is_new = |id: &&String| new.erase.contains(id) || known.iter().all(|(_, it)| it.sbd_disk(id).is_none());
+    let disks: Vec<String> = new.disks.iter().filter(is_new).cloned().collect();
+    let nodes = || known.iter().map(|(node, _)| *node);
+    let prepare = nodes().map(|node| (node.clone(), Step::PrepareSbd { new_disks: disks.clone() }));
+    let mut stages: Vec<Stage> = vec![prepare.collect()];
+    if !disks.is_empty() {
+        stages.push(on(nodes().next(), Step::FormatSbd { disks, timeout_s: new.timeout_s, erase: new.erase.clone() }));
+    }
+    stages.extend(
+        nodes().map(|node| on(Some(node), Step::StartSbd { disks: new.disks.clone(), slot: node.to_string() })),
+    );
+    stages
 }
 
 fn create_drbd(new: &NewDrbd, known: &Known<'_>) -> Vec<Stage> {

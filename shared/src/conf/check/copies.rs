@@ -57,7 +57,11 @@ fn check_resources(ctx: &mut Context<'_>) {
 fn check_needs(ctx: &mut Context<'_>) {
     let Some(conf) = &ctx.reading.conf else { return };
     for (element, service) in located(ctx) {
-        for needed in service.needs.iter().filter(|needed| !conf.services_with_copies().contains(needed)) {
+        let has_copies = |needed: &ServiceName| {
+            conf.services_with_copies().contains(needed)
+                || (conf.services_with_database().contains(needed) && *needed != service.name)
+        };
+        for needed in service.needs.iter().filter(|needed| !has_copies(needed)) {
             let place = ctx.document.attribute_place(element, "needs");
             let text = sentence!(
                 "{name} needs {needed}, which is not a service with copies=\"all\"",

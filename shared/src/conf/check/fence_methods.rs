@@ -18,6 +18,7 @@ pub(super) const RULES: &[Rule] = &[
     check_nodes_have_own_targets,
     check_registrations,
     check_unfencing_switches_on,
+    check_sbd,
 ];
 
 /// A node's `<device>` with the arguments for its agent, under their current names.
@@ -298,6 +299,39 @@ fn check_unfencing_switches_on(ctx: &mut Context<'_>) {
     }
 }
 
+/// sbd needs the disks, a slot for each node, and the watchdog for itself.
+fn check_sbd(ctx: &mut Context<'_>) {
+    let devices = devices(ctx);
+    let (mut slots, mut first) = (BTreeMap::new(), None);
+    for (node, method) in methods(ctx) {
+        for one in uses(ctx, &devices, method).into_iter().filter(|one| one.agent == crate::agents::sbd::AGENT) {
+            let place = ctx.document.place(one.element);
+            first.get_or_insert(one.element);
+            let (Some(disks), Some(plug)) = (one.argument("devices"), one.argument("plug")) else {
+                let text = sentence!("fence_sbd cannot fence {node} without devices and plug", node);
+                ctx.warning("sbd-incomplete", place, text, "set up SBD on the Storage page, or with ccs --addsbd");
+                continue;
+            };
+            let other = *slots.entry((disks.to_owned(), plug.to_ascii_lowercase())).or_insert(node);
+            if other != node {
+                let text = sentence!("fencing {node} resets {other}: both use the SBD slot {plug}", node, other, plug);
+                ctx.error("fence-target-shared", place, text, "enter the port of each node");
+            }
+        }
+    }
+    let Some(first) = first else { return };
+    let document = ctx.document;
+    let hint = "remove one of them; sbd also resets a node that hangs";
+    let text = || sentence!("sbd and rgmanager cannot use the same watchdog");
+    let used: Vec<Use<'_>> = methods(ctx).into_iter().flat_map(|(_, method)| uses(ctx, &devices, method)).collect();
+    if used.iter().any(|one| one.agent == crate::conf::watchdog::AGENT) {
+        ctx.error("sbd-watchdog", document.place(first), text(), hint);
+    } else if document.select("/cluster/rm").into_iter().any(|rm| ctx.text(rm, "watchdog").is_some()) {
+        // A node can have a second watchdog for sbd.
+        ctx.warning("sbd-watchdog", document.place(first), text(), hint);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     /// The findings (rule and text) for the fence methods of nodes a and b.
@@ -315,6 +349,7 @@ mod tests {
             "unfence-off",
             "fence-address-missing",
             "fence-number-invalid",
+            "sbd-incomplete",
         ];
         let findings = crate::conf::load(&text).findings.into_iter();
         let told = findings.filter(|one| rules.contains(&one.rule.as_str()));
@@ -344,6 +379,21 @@ mod tests {
         assert_eq!(said(APC, &outlet("1"), &outlet("1")), told);
         assert!(said(APC, &outlet("1"), &outlet("2")).is_empty());
         assert!(said(APC, &outlet("1"), &method("<device name='apc' port='1' switch='2'/>")).is_empty());
+    }
+
+    #[test]
+    fn sbd_needs_disks_a_slot_for_each_node_and_the_watchdog() {
+        let sbd = "<fencedevice name='sbd' agent='fence_sbd' devices='/dev/sdb'/>";
+        let slot = |name: &str| method(&format!("<device name='sbd' plug='{name}'/>"));
+        assert!(said(sbd, &slot("a"), &slot("b")).is_empty());
+        assert_eq!(said(sbd, &slot("a"), &slot("A")), ["Error: fencing b resets a: both use the SBD slot A"]);
+        assert_eq!(said(sbd, &slot(""), ""), ["Warning: fence_sbd cannot fence a without devices and plug"]);
+        let text = format!(
+            "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'>{}</clusternode>\
+             </clusternodes><fencedevices>{sbd}</fencedevices><rm watchdog='/dev/watchdog'/></cluster>",
+            slot("a")
+        );
+        assert!(crate::conf::load(&text).findings.iter().any(|one| one.rule == "sbd-watchdog"));
     }
 
     #[test]

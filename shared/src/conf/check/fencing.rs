@@ -68,6 +68,7 @@ fn check_device_agents(ctx: &mut Context<'_>) {
                 let hint = "use another fence agent; otherwise run fence_ack_manual each time a node fails";
                 ctx.warning("agent-gone", ctx.document.attribute_place(device, "agent"), text, hint);
             }
+            Some(crate::conf::watchdog::AGENT) => {}
             Some(agent) if !Distribution::has_fence_agent(agent) => {
                 let known: Vec<String> = fence_agents().collect();
                 let text = sentence!("fence device {name} uses {agent}, which no distribution provides", name, agent);

@@ -7,6 +7,7 @@ mod client_checks;
 mod cluster;
 mod connectivity;
 mod copies;
+mod databases;
 mod drbd;
 mod fence_methods;
 mod fencing;
@@ -18,6 +19,7 @@ mod resources;
 mod secrets;
 mod services;
 mod spelling;
+mod watchdog;
 
 use std::collections::BTreeMap;
 
@@ -50,6 +52,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         logging::RULES,
         fencing::RULES,
         fence_methods::RULES,
+        watchdog::RULES,
         services::RULES,
         connectivity::RULES,
         client_checks::RULES,
@@ -58,6 +61,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         drbd::RULES,
         overlap::RULES,
         copies::RULES,
+        databases::RULES,
         secrets::RULES,
         spelling::RULES,
     ];

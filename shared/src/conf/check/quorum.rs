@@ -40,6 +40,10 @@ fn check_qdevice(ctx: &mut Context<'_>) {
         let text = sentence!("the quorum device runs on {host}, a node of this cluster", host = device.host);
         let hint = "run corosync-qnetd on a host outside the cluster";
         ctx.error("qdevice-on-node", ctx.document.attribute_place(element, "host"), text, hint);
+    } else if let Some(service) = conf.machine_named(&device.host) {
+        let text = sentence!("the quorum device runs in {service}, a guest of this cluster", service);
+        let hint = "run corosync-qnetd on a host outside the cluster";
+        ctx.warning("qdevice-on-guest", ctx.document.attribute_place(element, "host"), text, hint);
     }
     if conf.cman.two_node
         && let Some(cman) = ctx.document.select("/cluster/cman").first().copied()

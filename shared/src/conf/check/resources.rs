@@ -10,6 +10,7 @@ use crate::agents::footprint::{Thing, collisions, is_known_file_system, is_on_de
 use crate::agents::kinds::{Becomes, Kind, Runs};
 use crate::agents::mapping::{self, MappingError};
 use crate::conf::client_check;
+use crate::conf::database;
 use crate::conf::document::ElementId;
 use crate::conf::elements::OF_RESOURCES;
 use crate::conf::ldirectord::{self, Fault};
@@ -52,14 +53,16 @@ fn is_service(kind: &str) -> bool {
 fn definitions(ctx: &Context<'_>) -> Vec<ElementId> {
     let parents = ctx.document.select("/cluster/rm/resources");
     let children = parents.into_iter().flat_map(|parent| ctx.document.children(parent));
-    let is_resource = |name: &str| !is_service(name) && name != client_check::ELEMENT;
+    let is_resource = |name: &str| !is_service(name) && !matches!(name, client_check::ELEMENT | database::ELEMENT);
     children.filter(|child| is_resource(ctx.document.name(*child))).collect()
 }
 
 /// Resource elements of all services' trees.
 fn tree_elements(ctx: &Context<'_>) -> Vec<ElementId> {
     let elements = services(ctx).into_iter().flat_map(|service| ctx.document.descendants(service));
-    elements.filter(|element| !matches!(ctx.document.name(*element), "action" | client_check::ELEMENT)).collect()
+    let is_other =
+        |name: &str| matches!(name, "action" | client_check::ELEMENT | database::ELEMENT | database::SETTING);
+    elements.filter(|element| !is_other(ctx.document.name(*element))).collect()
 }
 
 /// Elements that define a resource: those in `<resources>` and those defined inline in a service.

@@ -58,7 +58,8 @@ fn explain(suite: &Suite, hosts: usize) {
 luci      {}   (its certificate is its own; accept it)
 log in    {USER} / {PASSWORD}
 cluster   demo, {hosts} nodes
-services  web (Apache), api (nginx), cache (Redis), files (Samba), reports (PostgreSQL), each with a client check
+services  web (Apache), api (nginx), cache (Redis), files (Samba), each with a client check
+database  reports (PostgreSQL, with a copy on each node; needs two nodes)
 
 Try, in another terminal (programs are in target/debug):
   who serves:                 lab --name {name} exec client curl -s http://{SERVICE_ADDRESS}/
@@ -68,6 +69,7 @@ Try, in another terminal (programs are in target/debug):
   cut its network instead:    lab --name {name} cut node1      (it is fenced, then its service moves)
   hang Redis on its node:     lab --name {name} exec NODE pkill -STOP redis-server     (its client check notices)
   move the service:           lab --name {name} exec node1 clusvcadm -r web -m node2
+  switch the primary:         lab --name {name} exec node1 clusvcadm -r reports -m node3
 
 Ctrl-C ends it.",
         suite.url()

@@ -32,7 +32,9 @@ enum Trouble {
     DeadWitness,
 }
 
-const WITNESS: &str = "systemctl start corosync-qnetd";
+/// The nodes of this test have no certificates.
+const WITNESS: &str =
+    "echo 'COROSYNC_QNETD_OPTIONS=\"-s on\"' >/etc/default/corosync-qnetd; systemctl start corosync-qnetd";
 
 /// An empty file system on a loop device; detached when dropped.
 struct Disk {
@@ -249,6 +251,8 @@ async fn go_through_all(troubles: &[Trouble]) -> Result<()> {
         let all = Observers::new(stage).await?;
         // What the checks find in the lab itself, such as a small disk, is not a trouble of this test.
         check_now(&all).await?;
+        let found = all.api("").await?["problems"].to_string();
+        ensure!(!found.contains("check/fencing/"), "the fence devices must work: {found}");
         all.accept(&["check"]).await?;
         let mut wrong = Vec::new();
         for &trouble in troubles {

@@ -1,6 +1,7 @@
 //! luci in Chromium, with a cluster on hosts in namespaces.
 
 mod agreement;
+mod databases;
 mod everyday;
 mod fencing;
 mod fencing_xvm;
@@ -8,6 +9,7 @@ mod maintenance;
 mod monitoring;
 mod observers;
 mod outages;
+mod quorum_device;
 mod story;
 mod support;
 mod survival;

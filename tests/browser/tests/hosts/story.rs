@@ -36,7 +36,7 @@ async fn from_the_one_time_link_to_a_service_that_survives_its_node() -> Result<
     .await
 }
 
-async fn set_the_administrator(stage: &Stage) -> Result<()> {
+pub(crate) async fn set_the_administrator(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.visit(&stage.suite.setup_link).await?;
     window.pictures("01-first-administrator").await?;
@@ -48,7 +48,7 @@ async fn set_the_administrator(stage: &Stage) -> Result<()> {
     window.pictures("02-manage-clusters").await
 }
 
-async fn create_the_cluster(stage: &Stage) -> Result<()> {
+pub(crate) async fn create_the_cluster(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.go("[data-test=create-cluster]").await?;
     window.fill("#name", CLUSTER).await?;
@@ -91,7 +91,7 @@ async fn shorten_the_token(stage: &Stage) -> Result<()> {
     window.go_well("[data-test=apply-totem]").await
 }
 
-async fn add_fencing(stage: &Stage) -> Result<()> {
+pub(crate) async fn add_fencing(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     for host in 1..=3 {
         stage.fill_fence_device(host).await?;

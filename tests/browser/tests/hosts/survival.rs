@@ -24,11 +24,15 @@ fn on_one_node(options: &mut ClusterOptions) {
     options.two_links = true;
 }
 
-/// Gives each node a second fence method. The lab has only one device per host, so it gets a second name.
+/// Gives each node a second fence method. The lab has only one device per host, so it gets a second name, and
+/// its agent a name that is not that of a management board.
 fn with_second_methods(conf: &str) -> String {
     let mut text = conf.to_owned();
     for line in conf.lines().filter(|line| line.contains("<fencedevice ")) {
-        text = text.replace(line, &format!("{line}\n{}", line.replace("\"bmc-", "\"spare-")));
+        text = text.replace(
+            line,
+            &format!("{line}\n{}", line.replace("\"bmc-", "\"spare-").replace("fence_ipmilan", "fence_spare")),
+        );
     }
     (1..=3).map(host_name).fold(text, |text, name| {
         let first = format!("<device name=\"bmc-{name}\"/></method>");
@@ -41,11 +45,14 @@ async fn remove_weak_points(stage: &Stage) -> Result<()> {
     window.wait_text("If node1 fails, web stays down (and 1 more)").await?;
     window.pictures("weak-point-overview").await?;
     window.go("[data-test=open-survival]").await?;
-    window.wait_text("If node1 fails together with its fence device bmc-node1").await?;
+    window.wait_text("If the plug of node1 is pulled").await?;
     window.pictures("weak-points").await?;
     let told = stage.suite.lab.sh_ok(Place::Host(2), "clustat --survival; echo exit $?")?;
     ensure!(told.contains("Add a node to failover domain east") && told.contains("exit 1"), "{told}");
 
+    for host in 1..=3 {
+        stage.suite.lab.sh_ok(Place::Host(host), "ln -s fence_ipmilan /usr/sbin/fence_spare")?;
+    }
     let console = stage.console()?;
     console.log_in(USER, PASSWORD).await?;
     console.change_conf(CLUSTER, "second fence methods", with_second_methods).await?;

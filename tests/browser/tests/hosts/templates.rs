@@ -20,6 +20,8 @@ const SOON: Duration = Duration::from_secs(180);
 /// A template and its client. In the commands, `$A` is the address, `$U` and `$P` are the login, and `$V` is a value.
 struct Server {
     template: &'static str,
+    /// Further fields of the form, for a program that the nodes cannot inspect.
+    entries: &'static [(&'static str, &'static str)],
     /// The unit that the package enables and starts.
     unit: &'static str,
     /// Run on node2 before the template: data that must get onto the disk, with the value `old`.
@@ -34,6 +36,7 @@ struct Server {
 
 const REDIS: Server = Server {
     template: "redis",
+    entries: &[],
     unit: "redis-server",
     existing: "redis-cli rpush rows old",
     write: "REDISCLI_AUTH=$P redis-cli -e -h $A rpush rows $V",
@@ -43,6 +46,7 @@ const REDIS: Server = Server {
 
 const POSTGRESQL: Server = Server {
     template: "postgresql",
+    entries: &[],
     unit: "postgresql",
     existing: "runuser -u postgres -- psql template1 -c \"create table t (v text); grant all on t to public; \
         insert into t values ('old')\"",
@@ -53,6 +57,7 @@ const POSTGRESQL: Server = Server {
 
 const MARIADB: Server = Server {
     template: "mariadb",
+    entries: &[],
     unit: "mariadb",
     existing: "mariadb -e \"create database shop_app; create table shop_app.t (v text); \
         insert into shop_app.t values ('old')\"",
@@ -64,6 +69,7 @@ const MARIADB: Server = Server {
 /// A web server takes no uploads, so its pages are written on the owner.
 const NGINX: Server = Server {
     template: "nginx",
+    entries: &[],
     unit: "nginx",
     existing: "echo old >/var/www/html/rows",
     write: "echo $V | dd of=/var/www/html/rows oflag=append conv=notrunc,fsync",
@@ -73,8 +79,22 @@ const NGINX: Server = Server {
 
 const APACHE: Server = Server { template: "apache", unit: "apache2", ..NGINX };
 
+const SYSTEMD: Server = Server {
+    template: "systemd",
+    entries: &[("#a-program-unit", "nginx.service"), ("#a-program-port", "80"), ("#a-fs-mountpoint", "/var/www")],
+    existing: "",
+    ..NGINX
+};
+
+const SCRIPT: Server = Server {
+    template: "script",
+    entries: &[("#a-program-file", "/etc/init.d/nginx"), ("#a-program-port", "80"), ("#a-fs-mountpoint", "/var/www")],
+    ..SYSTEMD
+};
+
 const SAMBA: Server = Server {
     template: "samba",
+    entries: &[],
     unit: "smbd",
     existing: "",
     // A file in a new folder is replaced, too.
@@ -87,6 +107,7 @@ const SAMBA: Server = Server {
 /// NFSv3, because the kernel cannot export the root of these hosts, which NFSv4 needs.
 const NFS: Server = Server {
     template: "nfs",
+    entries: &[],
     unit: "nfs-server",
     existing: "",
     write: "mount -o vers=3,nolock $A:/srv/shop /mnt && echo $V >>/mnt/rows && umount /mnt",
@@ -138,6 +159,9 @@ async fn create(stage: &Stage, server: &Server) -> Result<String> {
     window.fill("#name", "shop").await?;
     window.fill("#a-ip-address", ADDRESS).await?;
     window.fill("#a-fs-device", DISK).await?;
+    for &(field, value) in server.entries {
+        window.fill(field, value).await?;
+    }
     window.go(&test("submit-service")).await?;
     if !server.existing.is_empty() && !window.read(&test("corrections")).await?.contains("from node2") {
         window.choose("#source", "node2").await?;
@@ -254,4 +278,16 @@ async fn samba_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
 #[ignore = "`cargo xtask test --all` runs it"]
 async fn nfs_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(NFS, LabOptions::hosts(2).disk("data", 200).with_kernels()?)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn systemd_unit_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(SYSTEMD, LabOptions::hosts(2))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn init_script_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
+    Box::pin(show(SCRIPT, LabOptions::hosts(2))).await
 }

@@ -5,7 +5,7 @@ use shared::socket::Ask;
 
 use super::Chance;
 use super::surroundings::{FILL, MAKE_READ_ONLY, Surroundings};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Fencing};
 use crate::{BmcMode, Cut, Nic, Place, Running, host_name};
 
 /// An injected fault.
@@ -35,6 +35,9 @@ enum Fault {
     ReadOnlyDisk,
     OldDisk,
     Change,
+    Plug,
+    HangWithoutBmc,
+    ApartWithoutBmc,
 }
 
 const FAULTS: [Fault; 25] = [
@@ -65,6 +68,9 @@ const FAULTS: [Fault; 25] = [
     Fault::Change,
 ];
 
+/// Only a watchdog ends these. With watchdogs, they are a third of the faults.
+const WITHOUT_BMC: [Fault; 4] = [Fault::Plug, Fault::Plug, Fault::HangWithoutBmc, Fault::ApartWithoutBmc];
+
 const DAEMONS: [&str; 3] = ["rgmanager", "corosync", "ricci"];
 const SERVICES: [&str; 3] = ["web", "data", "queue"];
 
@@ -75,6 +81,8 @@ pub(super) struct Damage {
     commands: Vec<Running>,
     /// Hosts with a fault of their own. No other host may be fenced.
     pub faulty: Vec<usize>,
+    /// A host that has failed together with its BMC.
+    pub without_bmc: Option<usize>,
 }
 
 /// Injects one fault.
@@ -85,7 +93,9 @@ pub(super) fn strike(
     damage: &mut Damage,
 ) -> Result<Struck> {
     let lab = &cluster.lab;
-    let fault = FAULTS[chance.below(FAULTS.len())];
+    let is_without_bmc = cluster.options.fencing != Fencing::Device && chance.below(3) == 0;
+    let faults: &[Fault] = if is_without_bmc { &WITHOUT_BMC } else { &FAULTS };
+    let fault = faults[chance.below(faults.len())];
     let (host, choice) = (chance.host(), chance.below(usize::MAX));
     let (name, other) = (host_name(host), 1 + host % lab.hosts());
     ensure!(lab.is_up(host), "{name} has no power");
@@ -93,6 +103,10 @@ pub(super) fn strike(
         Fault::Move | Fault::Change | Fault::DnsDown | Fault::DnsSilent | Fault::SwitchReboot | Fault::SilentBmc => {}
         Fault::PowerOfTwo => damage.faulty.extend([host, other]),
         _ => damage.faulty.push(host),
+    }
+    if is_without_bmc {
+        lab.set_bmc(host, BmcMode::Silent)?;
+        damage.without_bmc = Some(host);
     }
     // Do not wait for the command, because the host may hang.
     let mut run = |words: &[&str]| -> Result<()> {
@@ -108,6 +122,18 @@ pub(super) fn strike(
             lab.power_off(host)?;
             lab.power_off(other)?;
             ("power of two cut", format!("{name} and {} lose power", host_name(other)))
+        }
+        Fault::Plug => {
+            lab.pull_plug(host)?;
+            ("plug pulled", format!("the plug of {name} is pulled"))
+        }
+        Fault::HangWithoutBmc => {
+            lab.hang(host)?;
+            ("hang without BMC", format!("{name} hangs, and its BMC is silent"))
+        }
+        Fault::ApartWithoutBmc => {
+            lab.partition(&[&[host], &cluster.others(host)], &[Nic::Ring0, Nic::Ring1])?;
+            ("partition without BMC", format!("{name} is cut off, and its BMC is silent"))
         }
         Fault::Hang => {
             lab.hang(host)?;

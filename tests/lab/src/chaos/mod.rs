@@ -4,6 +4,7 @@
 //! hosts ever held the same resource, when a healthy host is fenced, or when a service does not recover in time without
 //! a command. Used by `cargo xtask chaos` and a short test.
 
+pub mod database;
 mod fault;
 mod surroundings;
 
@@ -15,7 +16,7 @@ use anyhow::{Context, Result, bail};
 
 use self::fault::Damage;
 use self::surroundings::Surroundings;
-use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
+use crate::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS, web_service};
 use crate::{HolderWatch, Holding, LabOptions, host_name, wait_for};
 
 const HOSTS: usize = 3;
@@ -24,6 +25,10 @@ const FORMING: Duration = Duration::from_secs(120);
 const RECOVERED: Duration = Duration::from_secs(60);
 /// A fault that ends after the token has timed out still costs the node its membership, and its fencing takes until then.
 const FENCED_AFTER_REPAIR: Duration = Duration::from_secs(10);
+/// A fault of an earlier round can delay it by a minute.
+const WATCHED: Duration = Duration::from_secs(3);
+/// A host that has failed with its BMC is not repaired before the others have waited for its watchdog, or this long.
+const WATCHDOG_WAIT: Duration = Duration::from_secs(25);
 /// Faults of a round are at most this far apart, and the repair comes at most this long after them.
 const PAUSE_MS: u64 = 6000;
 
@@ -60,6 +65,8 @@ pub struct Report {
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u32>,
     pub rounds: u32,
+    /// Failures for which corosync skipped its timeouts.
+    pub hurries: usize,
     /// From the last repair until everything ran again, in seconds.
     pub recoveries: Vec<f64>,
 }
@@ -90,11 +97,11 @@ fn services() -> (String, Vec<(&'static str, Holding)>) {
 }
 
 /// Injects faults for the given time. `say` receives one line per round.
-pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Report> {
+pub fn run(seed: u64, time: Duration, fencing: Fencing, mut say: impl FnMut(&str)) -> Result<Report> {
     let began = Instant::now();
     let (rm, held) = services();
     let files = vec![(format!("{SOURCE}/file"), String::new(), 0o644), (format!("{DATA}/empty"), String::new(), 0o644)];
-    let options = ClusterOptions { two_links: true, rm, files, ..ClusterOptions::web(HOSTS) };
+    let options = ClusterOptions { fencing, two_links: true, rm, files, ..ClusterOptions::web(HOSTS) };
     let cluster = Cluster::prepare(options, LabOptions::hosts)?;
     let dns = cluster.lab.serve_dns()?;
     (1..=HOSTS).try_for_each(|host| cluster.lab.use_dns(host))?;
@@ -107,7 +114,9 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
     let mut suspect_until: BTreeMap<usize, SystemTime> = BTreeMap::new();
     while began.elapsed() < time {
         report.rounds += 1;
-        let fenced_before = cluster.fencings()?.len();
+        // Otherwise most faults would come before fast failure detection is ready.
+        (1..=HOSTS).try_for_each(|host| cluster.wait_watched(host, WATCHED)).ok();
+        let (fenced_before, resets_before) = (cluster.fencings()?.len(), cluster.resets()?.len());
         let (story, faulty) = round(&cluster, &mut surroundings, &mut chance, &mut report)?;
         let repaired = Instant::now();
         suspect_until.extend(faulty.iter().map(|host| (*host, SystemTime::now() + FENCED_AFTER_REPAIR)));
@@ -118,7 +127,8 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
         let twice = watches.iter().filter(|(_, watch)| !watch.overlaps().is_empty());
         let mut wrong: Vec<_> =
             twice.map(|(_, watch)| format!("{}: {:?}", watch.holding(), watch.overlaps())).collect();
-        let fenced = cluster.fencings()?.split_off(fenced_before).into_iter();
+        let fenced =
+            cluster.fencings()?.split_off(fenced_before).into_iter().chain(cluster.resets()?.split_off(resets_before));
         let had_fault = |line: &str| {
             suspect_until.iter().any(|(host, until)| {
                 line.contains(&host_name(*host))
@@ -137,6 +147,8 @@ pub fn run(seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Repor
             );
         }
     }
+    report.hurries = cluster.hurries();
+    say(&format!("corosync skipped its timeouts {} times", report.hurries));
     Ok(report)
 }
 
@@ -161,6 +173,18 @@ fn round(
             story.push(struck.told);
         }
         chance.pause();
+    }
+    if let Some(host) = damage.without_bmc {
+        let witness = (1..=HOSTS).find(|other| !damage.faulty.contains(other));
+        // With further faults, the others may have no quorum.
+        let _ = wait_for("the watchdog to fence", WATCHDOG_WAIT, || {
+            let node = cluster.status(witness?)?.nodes.into_iter().nth(host - 1)?;
+            (node.member == shared::status::Membership::Absent).then_some(())
+        });
+    }
+    // A node that loses quorum is reset by its watchdog.
+    if cluster.options.fencing != Fencing::Device && damage.faulty.iter().any(|host| *host != damage.faulty[0]) {
+        damage.faulty = (1..=HOSTS).collect();
     }
     // A host that is being fenced at this moment is restored a little later.
     wait_for("the repair", FORMING, || {

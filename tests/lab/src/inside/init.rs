@@ -41,6 +41,7 @@ pub(super) fn main(folder: &Path, host: usize) -> Result<i32> {
     mount_volatile(&root)?;
     make_devices(&root)?;
     mount_kernel(&root)?;
+    super::watchdog::show(&base, &root)?;
     fs::create_dir_all(root.join("run/host"))?;
     File::create(root.join(NOTIFY))?;
     bind(&base.join(NOTIFY_OUTSIDE), &root.join(NOTIFY), false)?;
@@ -68,7 +69,13 @@ fn bind(from: &Path, at: &Path, read_only: bool) -> Result<()> {
 pub(super) fn mount_disk(options: &LabOptions, base: &Path, root: &Path) -> Result<()> {
     let layers: Vec<String> = options.image.iter().map(|layer| layer.display().to_string()).collect();
     let (upper, work) = (base.join("disk"), base.join("work"));
-    let data = format!("lowerdir={},upperdir={},workdir={}", layers.join(":"), upper.display(), work.display());
+    // Without `redirect_dir`, a folder of the image cannot be renamed, as a database does with its empty server.
+    let data = format!(
+        "lowerdir={},upperdir={},workdir={},redirect_dir=on",
+        layers.join(":"),
+        upper.display(),
+        work.display()
+    );
     mount("overlay", root, "overlay", MountFlags::empty(), &data)
 }
 
@@ -82,7 +89,7 @@ fn mount_volatile(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Creates a private /dev with terminals, shared memory and message queues, but no disks, watchdog or kvm.
+/// Creates a private /dev with terminals, shared memory and message queues, but no device of the machine.
 fn make_devices(root: &Path) -> Result<()> {
     let dev = root.join("dev");
     for (name, major, minor) in

@@ -112,6 +112,7 @@ fn set_up(folder: &Path) -> Result<(Arc<Keeper>, UnixListener, Vec<std::process:
         }
     }
     let hosts = options.machines().map(|host| Power::new(host, &shared).map(Arc::new)).collect::<Result<Vec<_>>>()?;
+    hosts.iter().try_for_each(|power| super::watchdog::start(power, &shared))?;
     let keeper = Arc::new(Keeper {
         name,
         boot_delay: options.boot_delay,

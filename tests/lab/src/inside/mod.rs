@@ -12,6 +12,7 @@ mod machine;
 mod power;
 mod stage;
 mod switch;
+mod watchdog;
 
 use std::io::Write;
 use std::path::Path;

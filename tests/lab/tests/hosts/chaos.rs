@@ -4,10 +4,19 @@
 
 use std::time::Duration;
 
+use lab::cluster::Fencing;
+
 const SEED: u64 = 1;
 
 #[test]
 fn random_faults_cause_no_double_holder_and_services_recover() {
-    let report = lab::chaos::run(SEED, Duration::from_secs(120), |line| eprintln!("{line}")).unwrap();
+    let report = lab::chaos::run(SEED, Duration::from_secs(120), Fencing::Device, |line| eprintln!("{line}")).unwrap();
     assert!(report.total() > 0, "{report:?}");
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn pulled_plugs_cause_no_double_holder_with_watchdogs() {
+    let report = lab::chaos::run(SEED, Duration::from_secs(180), Fencing::Both, |line| eprintln!("{line}")).unwrap();
+    assert!(report.faults.keys().any(|kind| kind.contains("plug") || kind.contains("BMC")), "{report:?}");
 }

@@ -129,8 +129,10 @@ fn two_thousand_checks_cost_little() {
         cluster.put_conf(1, version).unwrap();
         let passing = wait_for("all checks to pass", Duration::from_secs(150), || {
             let status = cluster.status(1).filter(|status| status.services.len() > services)?;
-            let mut checks = status.services.into_iter().flat_map(|service| service.checks);
-            checks.all(|check| check.state == ClientCheckState::Passed && check.probes.len() == 2).then_some(())
+            // A new service is listed a moment before its checks.
+            let all = status.services.into_iter().flat_map(|service| service.checks);
+            let passed = all.filter(|check| check.state == ClientCheckState::Passed && check.probes.len() == 2);
+            (passed.count() == services * checks + 1).then_some(())
         });
         let state = "clustat 2>&1 | head -20; top -bn1 | head -12; journalctl -n 30 -u rgmanager -u corosync";
         let state = |host| cluster.lab.sh(Place::Host(host), state).map(|said| said.stdout).unwrap_or_default();

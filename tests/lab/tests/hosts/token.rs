@@ -66,7 +66,7 @@ fn with_a_token_of_250_ms_the_service_is_back_within_5_s_and_the_others_stay_tog
 const MOVES_MAX: u32 = 240;
 
 /// Uses processor, disk and network until it is killed.
-const LOAD: &str = "while :; do head -c 5M /dev/urandom | gzip >/var/tmp/load; sync /var/tmp/load; \
+pub(crate) const LOAD: &str = "while :; do head -c 5M /dev/urandom | gzip >/var/tmp/load; sync /var/tmp/load; \
     ping -qf -c 300 -s 20000 -w 1 10.77.0.200 >/dev/null; done";
 
 #[test]

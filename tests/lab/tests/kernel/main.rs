@@ -10,7 +10,10 @@ mod gfs2;
 mod nfs;
 mod panic;
 mod paths;
+mod postgresql;
 mod preflight;
+mod quorum_device;
+mod sbd;
 mod volume;
 mod watchdog;
 

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use clap::Parser;
+use sim::databases::Shortcut;
 use sim::random::{Options, Verdict, run_seed};
 use sim::rogue::Rogue;
 use sim::scenario::Story;
@@ -49,6 +50,18 @@ struct Arguments {
     /// One service runs on every node of its domain, and others need it.
     #[arg(long)]
     copies: bool,
+    /// One service has a replicated database, to which clients write.
+    #[arg(long)]
+    databases: bool,
+    /// Like `--databases`, with a simplified protocol that must lose commits.
+    #[arg(long)]
+    shortcut: Option<Shortcut>,
+    /// Watchdogs are the last or only fence method, and clocks run at different speeds.
+    #[arg(long)]
+    watchdogs: bool,
+    /// With `--watchdogs`: they expire this many milliseconds later than they report.
+    #[arg(long, default_value_t = 0)]
+    watchdogs_late: u64,
     /// Continue after a violation and list all violations.
     #[arg(long)]
     all: bool,
@@ -70,6 +83,10 @@ fn main() -> anyhow::Result<ExitCode> {
         targets: arguments.targets,
         moves: arguments.moves,
         copies: arguments.copies,
+        databases: arguments.databases || arguments.shortcut.is_some(),
+        shortcut: arguments.shortcut,
+        watchdogs: arguments.watchdogs,
+        watchdogs_late_ms: arguments.watchdogs_late,
         ..Options::default()
     };
     if let Some(rule) = arguments.break_law {

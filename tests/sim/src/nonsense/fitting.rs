@@ -140,7 +140,13 @@ impl Fitting<'_> {
                 }
                 told
             }
-            message @ (Message::LinkRestored { .. } | Message::UpgradeRequired { .. }) => one(from, message),
+            message @ (Message::Database { .. } | Message::LinkRestored { .. } | Message::UpgradeRequired { .. }) => {
+                one(from, message)
+            }
+            Message::Beat { number, promise, .. } => {
+                one(from, Message::Beat { incarnation: self.incarnation_of(from), number, promise })
+            }
+            message @ Message::RestartSeen { .. } => one(from, message),
             Message::Leaving { .. } => one(from, Message::Leaving { incarnation: self.incarnation_of(from) }),
             Message::Restarting { at, .. } => {
                 one(from, Message::Restarting { at, incarnation: self.incarnation_of(from) })
@@ -307,6 +313,7 @@ impl Fitting<'_> {
                     unfenceable: false,
                     last: None,
                     unwitnessed: false,
+                    tested: false,
                     conf_version: state.conf.version,
                 };
                 state.lost.insert(STRANGER, lost);
@@ -373,7 +380,11 @@ impl Fitting<'_> {
             | Command::Restart { service }
             | Command::Freeze { service }
             | Command::Unfreeze { service }
+            | Command::AcceptLoss { service }
             | Command::Convalesce { service } => *service = known,
+            Command::RebuildCopy { service, node } | Command::DiscardData { service, node } => {
+                (*service, *node) = (known, name)
+            }
             Command::Fence { node }
             | Command::AcknowledgeFence { node }
             | Command::Standby { node }

@@ -162,3 +162,24 @@ fn copies_stop_although_the_configuration_changes() {
         assert!(verdict.violation.is_none(), "{}; with --copies", describe(&verdict));
     }
 }
+
+#[test]
+fn cluster_survives_random_faults_with_watchdogs_and_drifting_clocks() {
+    if let Some(verdict) = first_violation(0..40, Options { watchdogs: true, ..Options::default() }) {
+        panic!("{}; with --watchdogs", describe(&verdict));
+    }
+}
+
+#[test]
+fn too_short_wait_for_a_watchdog_is_detected() {
+    let found = first_violation(0..100, Options { watchdogs: true, watchdogs_late_ms: 12_000, ..Options::default() });
+    let violation = found.and_then(|verdict| verdict.violation).unwrap_or_default();
+    assert!(violation.contains("its watchdog has not reset it"), "{violation}");
+}
+
+#[test]
+fn databases_lose_no_acknowledged_commit() {
+    if let Some(verdict) = first_violation(0..100, Options { databases: true, ..Options::default() }) {
+        panic!("{}; with --databases", describe(&verdict));
+    }
+}

@@ -104,12 +104,7 @@ fn sound_cluster_survives_every_single_failure_but_no_pair() {
     assert_eq!(survival.headline().text(), "No single failure stops a service");
     let tried: Vec<String> = survival.survived.iter().map(|fault| fault.sentence().text()).collect();
     assert_eq!(tried.len(), 3 + 3 + 4 + 2, "{tried:#?}");
-    for one in [
-        "n3 fails",
-        "n1 fails together with its fence device bmc1",
-        "fence device left fails",
-        "the network of link 1 fails",
-    ] {
+    for one in ["n3 fails", "the plug of n1 is pulled", "fence device left fails", "the network of link 1 fails"] {
         assert!(tried.iter().any(|text| text == one), "{one}: {tried:#?}");
     }
     let pairs = told(&search(&sim, &SurvivalQuery { pairs: true, conf: None }));
@@ -132,7 +127,14 @@ fn each_weakness_is_named_with_its_remedy() {
     for (cluster, expected) in [
         (
             with_methods(BOARD),
-            vec![format!("If n1 fails together with its fence device bmc1, web stays down. {second}")],
+            vec![
+                "If the plug of n1 is pulled, web stays down. No remaining fence method can fence n1. Add the watchdog"
+                    .into(),
+            ],
+        ),
+        (
+            with_methods("<method name='switch'><device name='left' port='#'/></method>"),
+            vec![format!("If n1 fails together with its fence device left, web stays down. {second}")],
         ),
         (with_methods(SWITCHES), vec![]),
         (with_methods("<method name='api'><device name='cloud' port='#'/></method>"), vec![]),
@@ -177,6 +179,40 @@ fn each_weakness_is_named_with_its_remedy() {
             found.len() == expected.len() && found.iter().zip(&expected).all(|(is, want)| is.starts_with(want));
         assert!(agrees, "{}\nfound {found:#?}\nexpected {expected:#?}", cluster.text(1));
     }
+}
+
+#[test]
+fn pulled_plug_is_survived_with_a_watchdog_or_sbd_and_each_failure_has_its_time() {
+    let sim = Cluster { methods: BOARD.into(), ..Cluster::sound() }.start();
+    let with = |device: &str, own: &str| {
+        let methods = format!("{BOARD}<method name='last'><device name='last' {own}/></method>");
+        let text = Cluster { methods, ..Cluster::sound() }.text(2);
+        let conf = text.replace("</fencedevices>", &format!("<fencedevice name='last' {device}/></fencedevices>"));
+        search(&sim, &SurvivalQuery { pairs: false, conf: Some(conf) })
+    };
+    let methods = |survival: &Survival| -> Vec<String> {
+        let slowest = shared::forecast::slowest(&survival.forecasts).into_iter();
+        slowest.map(|one| one.recovery.as_ref().map_or("none", |it| it.method.as_str()).to_owned()).collect()
+    };
+    let now = search(&sim, &SurvivalQuery::default());
+    assert_eq!(methods(&now), ["board", "board", "none"]);
+    assert_eq!((now.forecasts.len(), now.forecasts.iter().filter(|one| one.runs_services).count()), (9, 3));
+    for device in ["agent='fence_watchdog'", "agent='fence_sbd' devices='/dev/a,/dev/b,/dev/c'"] {
+        let survival = with(device, if device.contains("sbd") { "plug='n#'" } else { "" });
+        assert_eq!(told(&survival), [""; 0], "{device}");
+        assert_eq!(methods(&survival), ["board", "board", "last"], "{device}");
+    }
+    let one_disk = told(&with("agent='fence_sbd' devices='/dev/a'", "plug='n#'"));
+    let expected = "If a disk of fence device last fails, web stays down. Nodes reset when they lose their only SBD";
+    assert!(matches!(&one_disk[..], [only] if only.starts_with(expected)), "{one_disk:?}");
+
+    // The node without services waits 2 s for the other one, unless that is off.
+    let pair = search(&Cluster { nodes: 2, top: TWO_NODE, ..Cluster::sound() }.start(), &SurvivalQuery::default());
+    let fencing_ms: Vec<u64> =
+        pair.forecasts.iter().filter_map(|one| one.recovery.as_ref()).map(|it| it.fenced_ms - it.detected_ms).collect();
+    assert_eq!(fencing_ms, [150, 4_150, 22_300, 150, 2_150, 20_300]);
+    let alone = search(&Cluster { nodes: 2, ..Cluster::sound() }.start(), &SurvivalQuery::default());
+    assert_eq!(methods(&alone), ["none"; 3], "one of two nodes has no quorum");
 }
 
 #[test]

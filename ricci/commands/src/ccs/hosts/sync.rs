@@ -84,6 +84,9 @@ impl Hosts<'_> {
         if let Some(from) = source.host.filter(|_| !sealed::references(&document).is_empty()) {
             Self::hand_on_secrets(from, to, source.text)?;
         }
+        if let Some(from) = source.host.filter(|_| !document.select("/cluster/qdevice").is_empty()) {
+            crate::ccs::witness::hand_on(from, to)?;
+        }
         let key: Option<CorosyncKey> = to.call(Method::GET, path::COROSYNC_KEY, None::<&()>, QUICK).ok();
         let has_key = key.as_ref() == Some(&source.key);
         let cluster = document.root().and_then(|root| document.attribute(root, "name"));

@@ -20,6 +20,10 @@ pub(super) fn check_disk(node: &NodeName, storage: &NodeStorage, id: &str) -> Op
             sentence!("The disk {id} is in use on {node}: {users}", id, node, users = disk.users.join(", ")),
             sentence!("Stop the programs that use it, then try again."),
         ),
+        Some(_) if storage.sbd_disk(id).is_some_and(|disk| disk.watched.is_some()) => (
+            sentence!("The disk {id} is in use on {node}: {users}", id, node, users = "sbd"),
+            sentence!("Choose another disk."),
+        ),
         Some(disk) if disk.paths > 1 => (
             sentence!("{node} sees the disk {id} {paths} times", node, id, paths = disk.paths),
             storage.multipath_advice(node).unwrap_or_else(|| {

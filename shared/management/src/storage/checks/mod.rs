@@ -5,6 +5,7 @@ mod drbd;
 mod file_system;
 mod inspections;
 mod iscsi;
+mod sbd;
 mod volumes;
 
 use schemars::JsonSchema;
@@ -20,6 +21,7 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 pub use inspections::check_inspections;
+pub use sbd::check_sbd;
 
 /// Something that is wrong. An error keeps the plan from being carried out; the console asks about a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -74,6 +76,7 @@ pub fn check(plan: &Plan, nodes: &[NodeFacts], conf: &Conf) -> Vec<Finding> {
             findings.extend(volumes::check_conversion(group, *shared, confirm.as_deref(), &known));
         }
         Plan::CreateDrbd(new) => findings.extend(drbd::check_new(new, &known, conf)),
+        Plan::SetUpSbd(new) => findings.extend(sbd::check_new(new, &known, conf)),
         Plan::ResolveSplitBrain { resource, discard, confirm } => {
             findings.extend(drbd::check_split_brain(resource, discard, confirm.as_deref(), &known));
         }
@@ -82,10 +85,10 @@ pub fn check(plan: &Plan, nodes: &[NodeFacts], conf: &Conf) -> Vec<Finding> {
 }
 
 /// The errors that a plan would add to the configuration. They must be found before a disk is erased.
-pub fn check_edits(plan: &Plan, current: &Loaded) -> Vec<Finding> {
+pub fn check_edits(plan: &Plan, current: &Loaded, nodes: &[NodeFacts]) -> Vec<Finding> {
     let finding = |text: Text, remedy: Text| Finding { node: None, severity: Severity::Error, text, remedy };
     let mut document = current.document.clone();
-    let applied = edits(plan, &current.document)
+    let applied = edits(plan, &current.document, nodes)
         .and_then(|edits| conf::edit::apply_all(&mut document, &edits).map_err(|(_, error)| error));
     if let Err(error) = applied {
         return vec![finding(error.sentence().into(), sentence!("Choose another name or mount point.").into())];
@@ -120,6 +123,7 @@ fn check_words(plan: &Plan) -> Vec<Finding> {
             vec![(name, is_name(name))]
         }
         Plan::CreateDrbd(new) => vec![(&new.mountpoint, is_path(&new.mountpoint))],
+        Plan::SetUpSbd(_) => Vec::new(),
     };
     let wrong = words.into_iter().filter(|(_, is_valid)| !is_valid);
     wrong
@@ -196,6 +200,7 @@ pub fn compare(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Finding> {
         | Plan::AddNodes { group, .. }
         | Plan::ConvertGroup { group, .. } => findings.extend(volumes::compare(group, &known)),
         Plan::CreateDrbd(new) => findings.extend(drbd::compare(&new.resource, &known)),
+        Plan::SetUpSbd(new) => findings.extend(sbd::compare(new, &known)),
         Plan::ResolveSplitBrain { resource, .. } => findings.extend(drbd::compare(resource, &known)),
     }
     findings

@@ -229,7 +229,7 @@ fn gfs2_is_mounted_on_every_node_or_by_a_service() {
     for (service, expected) in [(None, [true]), (Some("web"), [false])] {
         let mut document = conf::load(CONF).document;
         for _ in 0..2 {
-            let edits = edits(&gfs2(service), &document).unwrap();
+            let edits = edits(&gfs2(service), &document, &[]).unwrap();
             conf::edit::apply_all(&mut document, &edits).unwrap();
         }
         let text = document.print();
@@ -255,7 +255,7 @@ fn shared_volume_grows_while_several_nodes_use_it() {
 fn volume_is_added_to_its_service_once() {
     let mut document = conf::load(CONF).document;
     for _ in 0..2 {
-        let edits = edits(&create(), &document).unwrap();
+        let edits = edits(&create(), &document, &[]).unwrap();
         conf::edit::apply_all(&mut document, &edits).unwrap();
     }
     let text = document.print();
@@ -400,8 +400,8 @@ fn added_node_mounts_gfs2_only_if_the_other_nodes_do() {
 #[test]
 fn configuration_that_would_be_refused_is_reported_before_the_first_step() {
     let plan = |mountpoint: &str| Plan::CreateDrbd(NewDrbd { mountpoint: mountpoint.into(), ..new_drbd() });
-    assert_eq!(check_edits(&plan("/srv/db"), &conf::load(CONF)), []);
-    let findings = check_edits(&plan("/etc"), &conf::load(CONF));
+    assert_eq!(check_edits(&plan("/srv/db"), &conf::load(CONF), &[]), []);
+    let findings = check_edits(&plan("/etc"), &conf::load(CONF), &[]);
     assert!(findings[0].text.contains("/etc"), "{findings:?}");
     let dotted = conf::load(&CONF.replace("name=\"c\"", "name=\"c.org\"")).conf.unwrap();
     assert_eq!(

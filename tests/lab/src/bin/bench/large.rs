@@ -119,6 +119,7 @@ fn status() -> ClusterStatus {
         conf_version: Some(ConfVersion(42)),
         fencing: None,
         last_fenced: None,
+        watchdog: None,
         fence_proofs: Vec::new(),
         standby: false,
         targets: Vec::new(),
@@ -143,6 +144,7 @@ fn status() -> ClusterStatus {
         failure: None,
         ready: Vec::new(),
         next_attempt: None,
+        database: None,
         checks: Vec::new(),
         copies: false,
         resources: vec![

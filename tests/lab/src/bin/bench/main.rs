@@ -7,10 +7,13 @@
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod commands;
+mod database;
 mod detect;
+mod fault;
 mod large;
 mod ours;
 mod pacemaker;
+mod patroni;
 mod phases;
 mod relocate;
 mod stamps;
@@ -18,6 +21,7 @@ mod stamps;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 
+use fault::Fault;
 use phases::Table;
 
 /// corosync's token while the time of a failover is measured.
@@ -32,7 +36,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum What {
-    /// Power of the owner is cut: the phases until another host answers.
+    /// The owner fails: the phases until another host answers.
     Failover(Cuts),
     /// Planned moves of a web server under load: failed requests and the longest gap.
     Relocate(Runs),
@@ -43,6 +47,8 @@ enum What {
     Time(commands::Series),
     /// Time to repair a killed server, a removed address and an unmounted directory.
     Detect(Runs),
+    /// Write gaps of a replicated PostgreSQL, beside those of Patroni.
+    Database(database::Wanted),
 }
 
 /// Options of `detect` and `relocate`.
@@ -59,7 +65,13 @@ struct Runs {
 /// What is measured, and how often.
 #[derive(Args)]
 struct Cuts {
-    /// How often the power is cut, per number of hosts.
+    /// How the owner fails.
+    #[arg(long, value_enum, default_value_t = Fault::Power)]
+    fault: Fault,
+    /// `fast_detection="0"` in cluster.conf.
+    #[arg(long)]
+    without_fast_detection: bool,
+    /// How often the owner fails, per number of hosts.
     #[arg(long, default_value_t = 10)]
     runs: usize,
     /// Numbers of hosts.
@@ -71,7 +83,7 @@ struct Cuts {
     /// Token timeout in milliseconds.
     #[arg(long, default_value_t = TOKEN_MS)]
     token: u64,
-    /// Both suites use their default timeouts.
+    /// Both suites use their default timeouts, and the fence agent reboots the node with its default pauses.
     #[arg(long, conflicts_with = "token")]
     defaults: bool,
     /// The web server runs on all hosts: `__overlap="always"`, and a clone in Pacemaker.
@@ -96,6 +108,11 @@ fn main() -> Result<()> {
         What::Detect(wanted) => detect(&wanted),
         What::Commands(wanted) => {
             commands::measure(&wanted)?;
+            println!("{}", load());
+            Ok(())
+        }
+        What::Database(wanted) => {
+            database::measure(&wanted)?;
             println!("{}", load());
             Ok(())
         }
@@ -126,16 +143,18 @@ fn detect(wanted: &Runs) -> Result<()> {
 
 fn failover(wanted: &Cuts) -> Result<()> {
     let timeouts = wanted.token_ms().map_or("default timeouts".to_owned(), |ms| format!("token {ms} ms"));
-    println!("Power of the owner is cut; {timeouts}, fence_ipmilan (off), address + apache, one request per 10 ms.");
+    let (fault, action) = (wanted.fault.text(), if wanted.defaults { "reboot" } else { "off" });
+    println!("{fault}; {timeouts}, fence_ipmilan ({action}), address + apache, one request per 10 ms.");
     if wanted.always_ready {
         println!("apache already runs on all hosts. Its row is negative if it responds before the address agent ends.");
     }
     println!("Seconds, min / median / max. {}", load());
-    let with_pacemaker = !wanted.without_pacemaker && pacemaker::installed();
-    if !with_pacemaker && !wanted.without_pacemaker {
+    let compares = !wanted.without_pacemaker && wanted.fault != Fault::Plug;
+    let with_pacemaker = compares && pacemaker::installed();
+    if compares && !with_pacemaker {
         println!("The hosts have no Pacemaker to compare with; use: cargo xtask bench failover");
     }
-    for &hosts in &wanted.hosts {
+    for &hosts in wanted.hosts.iter().filter(|hosts| wanted.fault != Fault::Plug || **hosts > 2) {
         let mut tables = vec![("ours", ours::measure(hosts, wanted)?)];
         if with_pacemaker {
             tables.push(("Pacemaker", pacemaker::measure(hosts, wanted)?));

@@ -6,18 +6,19 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
 use lab::{HttpPoller, Place, epoch_s, host_name};
 use shared::text::ServiceState;
 
 use crate::Cuts;
+use crate::fault::Fault;
 use crate::phases::{Failover, Table, line};
 use crate::stamps::{Clock, Line, first, must};
 
 /// The value that luci and ccs write.
 const NEW_CLUSTER_TOKEN_MS: u64 = 3000;
 const FORMING: Duration = Duration::from_secs(60);
-const FAILOVER: Duration = Duration::from_secs(30);
+const FAILOVER: Duration = Duration::from_secs(90);
 
 /// The host that loses power in a two-node cluster. Always the coordinator.
 const CUT_OF_TWO: usize = 1;
@@ -28,7 +29,16 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
         options = options.with_overlap("always");
     }
     options.token_ms = wanted.token_ms().unwrap_or(NEW_CLUSTER_TOKEN_MS);
-    options.fence_extra = vec![" action=\"off\"".to_owned(); hosts];
+    // The lab's devices have no pause; 2 s is the default of fence_ipmilan.
+    let device = if wanted.defaults { " power_wait=\"2\"" } else { " action=\"off\"" };
+    options.fence_extra = vec![device.to_owned(); hosts];
+    if wanted.without_fast_detection {
+        options.fence_daemon += " fast_detection=\"0\"";
+    }
+    if wanted.fault == Fault::Plug {
+        options.fencing = Fencing::Both;
+    }
+    let is_watched = !wanted.without_fast_detection && options.token_ms >= shared::fast_detection::TOKEN_MS_MIN;
     options.log_level = "info,rgmanager=debug".to_owned();
     let cluster = Cluster::boot(options)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);
@@ -39,13 +49,19 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
         if wanted.always_ready {
             cluster.wait_ready(1, "web", FORMING)?;
         }
+        if is_watched {
+            cluster.wait_watched(owner, FORMING)?;
+        }
         // Varies the position of the token at the time of the cut.
         std::thread::sleep(Duration::from_millis(500 + 97 * u64::try_from(number)?));
-        let (run, to) = cut(&cluster, &poller, owner, wanted.always_ready).with_context(|| format!("run {number}"))?;
+        let (run, to) = cut(&cluster, &poller, owner, wanted).with_context(|| format!("run {number}"))?;
         if wanted.each {
             say(&line(number, owner, to, &run));
         }
         table.runs.push(run);
+        if wanted.defaults && wanted.fault != Fault::Plug {
+            lab::wait_for("the agent to switch the node on", FORMING, || cluster.lab.is_up(owner).then_some(()))?;
+        }
         cluster.lab.restore(owner)?;
         cluster.lab.power_on(owner).ok();
     }
@@ -75,9 +91,9 @@ fn settled(cluster: &Cluster, poller: &HttpPoller) -> Result<usize> {
     Ok(owner)
 }
 
-fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, always_ready: bool) -> Result<(Failover, usize)> {
+fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, wanted: &Cuts) -> Result<(Failover, usize)> {
     let name = host_name(owner);
-    let moment = cluster.lab.power_off(owner)?;
+    let moment = wanted.fault.inject(&cluster.lab, owner)?;
     let survivors: Vec<usize> = (1..=cluster.options.hosts).filter(|&host| host != owner).collect();
     let answer = poller
         .wait_page(moment, FAILOVER, |page| page != name)
@@ -95,12 +111,18 @@ fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, always_ready: bool)
     let here = clock.lines(&cluster.log(to));
     let membership = must(&corosync, "A new membership", &name)?;
     let fence_begins = must(&logs, &format!("fencing node {name}"), "the survivors")?;
-    let fence_took = took_ms(&logs, &format!("fence {name} success"))?;
-    let fence_known = must(&logs, &format!("{name} was fenced"), "the survivors")?;
+    let (fence_took, fence_known) = if wanted.fault == Fault::Plug {
+        (f64::INFINITY, must(&logs, "Starting service service:web on", "the survivors")?)
+    } else {
+        (
+            took_ms(&logs, &format!("fence {name} success"))?,
+            must(&logs, &format!("{name} was fenced"), "the survivors")?,
+        )
+    };
     // journald stamps a line when it reads it, which can be some milliseconds late.
     let fenced = (fence_begins + fence_took / 1000.0).min(fence_known);
     let address = AgentRun::find(&here, "ip:")?;
-    let web = if always_ready { None } else { Some(AgentRun::find(&here, "apache:")?) };
+    let web = if wanted.always_ready { None } else { Some(AgentRun::find(&here, "apache:")?) };
     let answer = epoch_s(answer.ended) - epoch_s(moment);
     let at = |text: &str| must(&logs, text, "the survivors");
     let known = at(&format!("{name} stopped responding"))?;
@@ -115,6 +137,7 @@ fn cut(cluster: &Cluster, poller: &HttpPoller, owner: usize, always_ready: bool)
         ("-> agent begins", address.begins - start_decided),
     ];
     details.extend(web.as_ref().map(|web| ("first answer -> apache's agent has ended", web.ends - answer)));
+    details.extend(first(&logs, ": off").map(|at| ("failure -> device has reported \"off\"", at)));
     let run = Failover {
         token_lost: must(&corosync, "A processor failed", &name)?,
         membership,

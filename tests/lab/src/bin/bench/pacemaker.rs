@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use lab::{BMC_PASSWORD, BMC_USER, HttpPoller, Lab, LabOptions, Place, bmc_address, epoch_s, host_name, wait_for};
 
+use crate::fault::Fault;
 use crate::phases::{Failover, Table, line};
 use crate::stamps::{Clock, must};
 use crate::{Cuts, TOKEN_MS, detect};
@@ -40,7 +41,7 @@ pub(crate) fn installed() -> bool {
 pub(crate) fn boot_web(hosts: usize, token_ms: Option<u64>, layout: Layout) -> Result<Lab> {
     let lab = boot_with(hosts, token_ms)?;
     online(&lab, hosts, 1)?;
-    configure(&lab, hosts, layout)?;
+    configure(&lab, hosts, layout, token_ms.is_none())?;
     Ok(lab)
 }
 
@@ -55,7 +56,7 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
         let owner = settled(&lab, hosts, via, &poller)?;
         std::thread::sleep(Duration::from_millis(500 + 97 * u64::try_from(number)?));
         let (run, to) =
-            cut(&lab, hosts, &poller, owner, layout).with_context(|| format!("run {number} of Pacemaker"))?;
+            cut(&lab, &poller, owner, layout, wanted.fault).with_context(|| format!("run {number} of Pacemaker"))?;
         if wanted.each {
             say(&line(number, owner, to, &run));
         }
@@ -182,21 +183,22 @@ pub(crate) fn configure_dummies(lab: &Lab, count: usize) -> Result<()> {
     Ok(())
 }
 
-fn configure(lab: &Lab, hosts: usize, layout: Layout) -> Result<()> {
+fn configure(lab: &Lab, hosts: usize, layout: Layout, defaults: bool) -> Result<()> {
     let mut resources = String::new();
     let mut constraints = String::new();
     for host in 1..=hosts {
         let (name, address) = (host_name(host), bmc_address(host));
-        let values = [
+        let mut values = vec![
             ("ip", address.to_string()),
             ("username", BMC_USER.to_owned()),
             ("password", BMC_PASSWORD.to_owned()),
             ("lanplus", "1".to_owned()),
             ("cipher", "3".to_owned()),
-            ("power_wait", "0".to_owned()),
             ("pcmk_host_list", name.clone()),
-            ("pcmk_reboot_action", "off".to_owned()),
         ];
+        if !defaults {
+            values.extend([("power_wait", "0".to_owned()), ("pcmk_reboot_action", "off".to_owned())]);
+        }
         write!(
             resources,
             "<primitive id=\"fence-{name}\" class=\"stonith\" type=\"fence_ipmilan\">{}<operations>\
@@ -298,10 +300,10 @@ fn is_calm(lab: &Lab, via: usize) -> Option<()> {
     .then_some(())
 }
 
-fn cut(lab: &Lab, hosts: usize, poller: &HttpPoller, owner: usize, layout: Layout) -> Result<(Failover, usize)> {
+fn cut(lab: &Lab, poller: &HttpPoller, owner: usize, layout: Layout, fault: Fault) -> Result<(Failover, usize)> {
     let name = host_name(owner);
-    let moment = lab.power_off(owner)?;
-    let survivors: Vec<usize> = (1..=hosts).filter(|&host| host != owner).collect();
+    let moment = fault.inject(lab, owner)?;
+    let survivors: Vec<usize> = (1..=lab.hosts()).filter(|&host| host != owner).collect();
     let answer = poller
         .wait_page(moment, FAILOVER, |page| page != name)
         .with_context(|| survivors.iter().map(|&host| overview(lab, host)).collect::<String>())?;
@@ -336,9 +338,11 @@ fn cut(lab: &Lab, hosts: usize, poller: &HttpPoller, owner: usize, layout: Layou
         .reduce(f64::min)
         .context("no request of fencing in Pacemaker's log")?;
     let at = |text: &str| must(&here, text, &host_name(to));
+    let membership = must(&corosync, "A new membership", &name)?;
     let run = Failover {
-        token_lost: must(&corosync, "A processor failed", &name)?,
-        membership: must(&corosync, "A new membership", &name)?,
+        // A corosync that is restarted begins the change before the token is lost.
+        token_lost: crate::stamps::first(&corosync, "A processor failed").unwrap_or(membership).min(membership),
+        membership,
         fence_begins: requested,
         fenced,
         address_begins: at("Requesting local execution of start operation for vip")?,

@@ -5,7 +5,7 @@
 /// One failover; every time in seconds.
 #[derive(Debug, Clone)]
 pub(crate) struct Failover {
-    /// Power cut → corosync says that the token is lost.
+    /// Failure → corosync gives up the ring.
     pub(crate) token_lost: f64,
     /// → corosync has formed the new membership.
     pub(crate) membership: f64,
@@ -42,8 +42,8 @@ pub(crate) struct Table {
 
 type Column = (&'static str, fn(&Failover) -> f64);
 
-const ROWS: [Column; 12] = [
-    ("power off -> token lost", |run| run.token_lost),
+const ROWS: [Column; 13] = [
+    ("failure -> ring is given up", |run| run.token_lost),
     ("-> new membership", |run| run.membership - run.token_lost),
     ("A -> decided, fence agent begins", |run| run.fence_begins - run.membership),
     ("-> fenced (fence agent)", |run| run.fenced - run.fence_begins),
@@ -54,7 +54,8 @@ const ROWS: [Column; 12] = [
     ("A + B + C", Failover::own_share),
     ("fenced -> first answer", |run| run.answer - run.fenced),
     ("new membership -> first answer", |run| run.answer - run.membership),
-    ("power off -> first answer", |run| run.answer),
+    ("failure -> fence agent begins", |run| run.fence_begins),
+    ("failure -> first answer", |run| run.answer),
 ];
 
 /// `min / median / max`.

@@ -1,0 +1,31 @@
+//! Connects the copies of replicated databases on this node (`runner::databases`) to the group.
+
+use shared::ids::Time;
+
+use crate::engine::progress::Stage;
+use crate::engine::{Engine, Out};
+use crate::message::Message;
+use crate::runner::assignment::QuorumHere;
+use crate::runner::databases::Circumstances;
+
+impl Engine {
+    pub(crate) fn follow_databases(&mut self, now: Time, out: &mut Out) {
+        let quorum = self.quorum_here();
+        let conf = self.joined.as_ref().map(|joined| &joined.conf).or(self.disk_conf.as_ref());
+        let Some(conf) = conf.filter(|_| matches!(self.stage, Stage::InGroup | Stage::Cut)) else { return };
+        let state = self.joined.as_ref().map(|joined| &joined.state);
+        let is_newest = |version| self.disk.as_ref().is_none_or(|disk| disk.version <= version);
+        let here = Circumstances {
+            now,
+            me: self.me,
+            conf,
+            state,
+            stops: self.stage == Stage::Cut || quorum == QuorumHere::No,
+            is_leaving: self.departure.is_leaving(),
+            is_conf_final: quorum == QuorumHere::Yes && state.is_some_and(|state| is_newest(state.conf.version)),
+        };
+        for (database, news) in self.databases.follow(here, &mut out.actions) {
+            out.multicast(Message::Database { at: now, incarnation: self.incarnation, database, news: Box::new(news) });
+        }
+    }
+}

@@ -1,0 +1,476 @@
+//! Replicated databases in the shared state (`state::replication`): rosters, reports of copies, promotions and the
+//! requests of operators.
+
+use std::collections::BTreeSet;
+
+use shared::conf::database::{ELEMENT, ReplicationMode};
+use shared::conf::model::Conf;
+use shared::ids::{NodeId, ResourceName, ServiceName, Time};
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::{Command, FactKind, FactSeverity, Failure, with_cause};
+use shared::text::ServiceState;
+
+use crate::database::{Condition, Roster, RosterVersion, SavedRoster};
+use crate::fold::membership::names;
+use crate::fold::step::{Folded, Step};
+use crate::message::{DatabaseNews, RosterChange};
+use crate::state::replicated::{Replicated, node_name};
+use crate::state::replication::{
+    CopyReport, DatabaseView, Promotion, Purpose, Replication, Vacancy, could_have_quorum,
+};
+
+impl Replicated {
+    /// Applies one change to the database of a service.
+    fn change_database(
+        &mut self,
+        (at, conf, service): (Time, &Conf, &ServiceName),
+        folded: &mut Folded,
+        change: impl FnOnce(&mut Replication, &mut Step<'_>),
+    ) {
+        self.step(at, conf, service, folded, |record, step| {
+            if let Some(replication) = &mut record.database {
+                replication.heard_at = at;
+                change(replication, step);
+            }
+        });
+    }
+
+    /// Applies what a member reports about a database.
+    pub(crate) fn fold_database_news(
+        &mut self,
+        at: Time,
+        conf: &Conf,
+        from: NodeId,
+        (database, news): (&str, DatabaseNews),
+        folded: &mut Folded,
+    ) {
+        let has_it = |name: &&ServiceName| self.database(conf, name).is_some_and(|it| it.replication.name == database);
+        let Some(service) = conf.services_with_database().iter().find(has_it) else { return };
+        self.change_database((at, conf, service), folded, |replication, step| match news {
+            DatabaseNews::Disk(saved) => replication.note_disk(from, saved),
+            DatabaseNews::Saved { roster, failed } if replication.roster.as_ref() == Some(&roster) => {
+                replication.saved_by.insert(from, failed.is_none());
+                if let Some(why) = failed {
+                    let node = step.name_of(from);
+                    let text =
+                        sentence!("{node} cannot save the roles of database {database}: {why}", node, database, why);
+                    step.fact(FactSeverity::Error, FactKind::DatabaseChanged, text, None);
+                }
+            }
+            DatabaseNews::Saved { .. } => {}
+            DatabaseNews::Copy(report) => replication.note_report(step, from, report),
+        });
+    }
+
+    /// A node joins, or has discarded its state: it reports everything again.
+    pub(crate) fn forget_database_reports(&mut self, conf: &Conf, node: NodeId) {
+        for name in conf.services_with_database() {
+            if let Some(replication) = self.services.get_mut(name).as_mut().and_then(|it| it.database.as_mut()) {
+                replication.disks.remove(&node);
+                replication.saved_by.remove(&node);
+                replication.reports.remove(&node);
+            }
+        }
+    }
+
+    /// Members have left the group.
+    pub(crate) fn note_database_losses(&mut self, conf: &Conf) {
+        for name in conf.services_with_database() {
+            if let Some(replication) = self.services.get_mut(name).as_mut().and_then(|it| it.database.as_mut()) {
+                replication.changes = replication.changes.saturating_add(1);
+                // The operator has decided with other copies in view.
+                replication.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = false);
+            }
+        }
+    }
+
+    /// Gives every service with a `<database>` its state, and removes it from the others.
+    pub(crate) fn match_databases(&mut self, conf: &Conf) {
+        let configured = |name: &ServiceName| Some(&conf.service(name)?.database.as_ref()?.name);
+        for name in self.services.select(|name, record| record.database.as_ref().map(|it| &it.name) != configured(name))
+        {
+            let Some(mut record) = self.services.get_mut(&name) else { continue };
+            let vacancy = record.owner.is_none().then(Vacancy::default);
+            record.database = configured(&name)
+                .map(|name| Box::new(Replication { name: name.clone(), vacancy, ..Replication::default() }));
+        }
+    }
+
+    /// Draws the consequences of a change for the databases. Called after every change.
+    pub(crate) fn note_databases(&mut self, conf: &Conf, folded: &mut Folded) {
+        for name in conf.services_with_database() {
+            while let Some((at, consequence)) = self.database(conf, name).and_then(Consequence::next) {
+                let members: BTreeSet<NodeId> = self.members.keys().copied().collect();
+                self.step(at, conf, name, folded, |record, step| {
+                    if let (Consequence::Crash(failure), Some(owner)) = (&consequence, record.owner) {
+                        record.round.check_failed = record.state == ServiceState::Started;
+                        if record.round.check_failed {
+                            record.round.tried.clear();
+                        } else {
+                            record.round.tried.insert(owner);
+                        }
+                        record.fail(step, owner, failure);
+                    }
+                    record.database.iter_mut().for_each(|replication| replication.draw(&consequence, &members));
+                });
+            }
+        }
+    }
+
+    /// The service starts on a node: its copy is promoted in a new term.
+    pub(crate) fn fold_promotion(
+        &mut self,
+        at: Time,
+        conf: &Conf,
+        name: &ServiceName,
+        on: NodeId,
+        folded: &mut Folded,
+    ) {
+        let Some(view) = self.database(conf, name) else { return };
+        let Some(mut roster) = view.replication.roster.clone() else { return };
+        let position = view.replication.position(on).unwrap_or_default();
+        let is_forced = !view.is_complete(on);
+        if is_forced {
+            let may_have_more = |node: &NodeId| view.replication.position(*node).is_none_or(|own| own > position);
+            roster.doubtful.extend(view.copy_nodes().into_iter().chain(roster.informants()).filter(may_have_more));
+            roster.doubtful.remove(&on);
+        }
+        roster.acknowledgers = &view.first_acknowledgers(on) - &roster.doubtful;
+        roster.witnesses = roster.acknowledgers.iter().copied().chain([on]).collect();
+        roster.is_synchronous = view.database.mode != ReplicationMode::Async;
+        (roster.primary, roster.term) = (on, roster.term.saturating_add(1));
+        self.change_database((at, conf, name), folded, |replication, step| {
+            let (database, node, term) = (&replication.name, step.name_of(on), roster.term);
+            let (severity, text) = if is_forced {
+                let text = sentence!("Promoting {node} in database {database}; commits may be lost", node, database);
+                (FactSeverity::Warning, text)
+            } else {
+                (
+                    FactSeverity::Info,
+                    sentence!("Promoting {node} in database {database} (term {term})", node, database, term),
+                )
+            };
+            step.fact(severity, FactKind::DatabaseChanged, text, None);
+            replication.vacancy = None;
+            replication.promotion = Some(Promotion { at, position, conf_version: conf.version });
+            replication.erasures.remove(&on);
+            replication.write(roster);
+        });
+    }
+
+    /// Applies a lawful `Decision::Roster`.
+    pub(crate) fn fold_roster(
+        &mut self,
+        place: (Time, &Conf, &ServiceName),
+        change: &RosterChange,
+        folded: &mut Folded,
+    ) {
+        self.change_database(place, folded, |replication, step| {
+            let Some(before) = replication.roster.clone() else { return };
+            let RosterChange { witnesses, acknowledgers, is_synchronous, doubtful, .. } = change.clone();
+            let (database, node) = (&replication.name, step.name_of(before.primary));
+            if acknowledgers != before.acknowledgers {
+                let nodes = names(step.conf, acknowledgers.iter().copied());
+                let (severity, text) = match acknowledgers.is_empty() {
+                    true => (
+                        FactSeverity::Warning,
+                        sentence!("Database {database} on {node} has no standby", database, node),
+                    ),
+                    false => {
+                        (FactSeverity::Info, sentence!("Standbys of database {database}: {nodes}", database, nodes))
+                    }
+                };
+                step.fact(severity, FactKind::DatabaseChanged, text, None);
+            }
+            if is_synchronous && before.witnesses.contains(&before.primary) && !witnesses.contains(&before.primary) {
+                let text = sentence!("Every commit of database {database} is on two nodes", database);
+                step.fact(FactSeverity::Info, FactKind::DatabaseChanged, text, None);
+            }
+            replication.write(Roster { witnesses, acknowledgers, is_synchronous, doubtful, ..before });
+        });
+    }
+
+    /// Why a request about the database of a service is refused; `None`: it is accepted.
+    pub(crate) fn refuse_database_request(&self, conf: &Conf, command: &Command) -> Option<Sentence> {
+        let service = command.service()?;
+        let Some(view) = self.database(conf, service) else {
+            return Some(sentence!("{service} has no replicated database", service));
+        };
+        if view.record.frozen {
+            return Some(sentence!("unfreeze the service first (clusvcadm -U)"));
+        }
+        let (Command::RebuildCopy { node: name, .. } | Command::DiscardData { node: name, .. }) = command else {
+            let text = sentence!("accepting a loss would not start the database now; see clustat --why");
+            return Some(text).filter(|_| !view.can_accept_loss());
+        };
+        let Some(node) = conf.node(name).map(|node| node.id).filter(|node| view.is_copy_node(*node)) else {
+            return Some(sentence!("{name} has no copy of the database", name));
+        };
+        if view.replication.links().is_none() {
+            Some(sentence!("a new copy needs a running primary; start the service first"))
+        } else if view.record.owner == Some(node) {
+            Some(sentence!("{name} has the primary; relocate the service first", name))
+        } else if !view.wants_copy(node) {
+            Some(sentence!("{name} cannot run services now; check its status with clustat", name))
+        } else if matches!(command, Command::RebuildCopy { .. }) && view.needs_discard(node) {
+            Some(sentence!("{name} has data that the primary may lack; save what you need, then discard it", name))
+        } else {
+            None
+        }
+    }
+
+    /// Carries out an accepted request about a database.
+    pub(crate) fn fold_database_request(&mut self, at: Time, conf: &Conf, command: &Command, folded: &mut Folded) {
+        let Some(service) = command.service() else { return };
+        let Some(view) = self.database(conf, service) else { return };
+        let absent: Vec<NodeId> = view
+            .copy_nodes()
+            .into_iter()
+            .filter(|node| view.replication.disks.get(node).is_none_or(Option::is_none))
+            .collect();
+        let lacks_votes = !could_have_quorum(conf, |node| self.members.contains_key(&node));
+        self.change_database((at, conf, service), folded, |replication, _| match command {
+            Command::RebuildCopy { node, .. } | Command::DiscardData { node, .. } => {
+                let keeps_folder = matches!(command, Command::RebuildCopy { .. });
+                replication.erasures.extend(conf.node(node).map(|node| (node.id, keeps_folder)));
+            }
+            _ => replication.accept_loss(&absent, lacks_votes),
+        });
+    }
+}
+
+/// What follows from the state without a decision.
+enum Consequence {
+    /// Nodes that are no longer members have reports.
+    Departure,
+    /// The primary has failed.
+    Crash(Failure),
+    Vacancy {
+        has_crashed: bool,
+    },
+    /// The service was stopped before an accepted loss took effect.
+    Withdrawal,
+    /// The newest roster on the disks is taken over, or the first one is created with this primary.
+    Takeover(NodeId),
+    /// The roster is saved. `has_votes`: on enough nodes.
+    Saved {
+        has_votes: bool,
+    },
+    /// cluster.conf names another node as the source before the first promotion.
+    Source(NodeId),
+}
+
+impl Consequence {
+    fn next(view: DatabaseView<'_>) -> Option<(Time, Self)> {
+        let replication = view.replication;
+        let mut nodes = replication.disks.keys().chain(replication.reports.keys());
+        let consequence = if nodes.any(|node| !view.state.members.contains_key(node)) {
+            Some(Self::Departure)
+        } else {
+            Self::of_primary(view).or_else(|| Self::of_roster(view))
+        };
+        Some((replication.heard_at, consequence?))
+    }
+
+    fn of_primary(view: DatabaseView<'_>) -> Option<Self> {
+        let DatabaseView { replication, record, .. } = view;
+        if let Some(vacancy) = &replication.vacancy {
+            return (vacancy.accepts_loss && !view.is_wanted()).then_some(Self::Withdrawal);
+        }
+        let Some(owner) =
+            record.owner.filter(|_| matches!(record.state, ServiceState::Starting | ServiceState::Started))
+        else {
+            let is_off = record.owner.is_none() && record.state == ServiceState::Recovering;
+            return Some(Self::Vacancy { has_crashed: is_off });
+        };
+        // The standbys stop receiving while the node is being fenced.
+        if view.state.lost.get(&owner).is_some_and(|lost| lost.victim) {
+            return Some(Self::Vacancy { has_crashed: true });
+        }
+        let is_other = replication.roster.as_ref().is_some_and(|roster| roster.term == 0 || roster.primary != owner);
+        let report = replication.report(owner).map(|report| (report.purpose, &report.observation.condition));
+        match report {
+            _ if is_other => Some(Self::Vacancy { has_crashed: false }),
+            Some((Purpose::Demote | Purpose::Stop, _)) => Some(Self::Vacancy { has_crashed: false }),
+            _ if record.frozen => None,
+            Some((Purpose::Lead(_), Condition::Failed(cause))) => Some(Self::Crash(Failure {
+                at: replication.heard_at,
+                node: node_name(view.conf, owner),
+                resource: ResourceName(format!("{ELEMENT}:{}", replication.name)),
+                operation: if record.state == ServiceState::Started { "monitor" } else { "start" }.to_owned(),
+                code: Some(1),
+                output: with_cause("", cause.lines().next_back().unwrap_or_default()),
+            })),
+            Some((Purpose::Watch, condition)) if replication.roster.is_none() => {
+                let runs = matches!(condition, Condition::Primary { .. } | Condition::Starting);
+                (!runs).then_some(Self::Vacancy { has_crashed: false })
+            }
+            _ => None,
+        }
+    }
+
+    fn of_roster(view: DatabaseView<'_>) -> Option<Self> {
+        let Some(roster) = &view.replication.roster else {
+            return view.source().filter(|_| view.doubts_roster().is_none()).map(Self::Takeover);
+        };
+        if !view.replication.is_in_force {
+            return view.unsaved(roster).is_none().then(|| Self::Saved { has_votes: view.has_votes() });
+        }
+        let may_change = roster.term == 0 && view.state.lost.is_empty();
+        view.source().filter(|source| may_change && *source != roster.primary).map(Self::Source)
+    }
+}
+
+impl Replication {
+    fn draw(&mut self, consequence: &Consequence, members: &BTreeSet<NodeId>) {
+        match *consequence {
+            Consequence::Departure => {
+                self.disks.retain(|node, _| members.contains(node));
+                self.reports.retain(|node, _| members.contains(node));
+                self.erasures.retain(|node, _| members.contains(node));
+            }
+            Consequence::Crash(_) => self.vacancy = Some(Vacancy { has_crashed: true, ..Vacancy::default() }),
+            Consequence::Vacancy { has_crashed } => self.vacancy = Some(Vacancy { has_crashed, ..Vacancy::default() }),
+            Consequence::Withdrawal => self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = false),
+            Consequence::Takeover(source) => self.take_over(source),
+            Consequence::Saved { has_votes } => {
+                self.ignores_votes &= !has_votes;
+                match self.roster.clone() {
+                    Some(roster) if roster.version.round != roster.round => self.write(roster),
+                    roster => {
+                        self.is_in_force = true;
+                        self.sole = roster.filter(Roster::is_sole).map(|roster| roster.primary);
+                    }
+                }
+            }
+            Consequence::Source(primary) => {
+                self.vacancy.iter_mut().for_each(|vacancy| vacancy.positions.clear());
+                if let Some(roster) = self.roster.clone() {
+                    self.write(Roster { primary, witnesses: BTreeSet::from([primary]), ..roster });
+                }
+            }
+        }
+    }
+
+    /// Makes the members save a changed roster.
+    fn propose(&mut self, roster: Roster) {
+        self.roster = Some(roster);
+        self.saved_by.clear();
+        self.is_in_force = false;
+    }
+
+    /// Proposes a roster under the next version.
+    fn write(&mut self, mut roster: Roster) {
+        self.changes = self.changes.saturating_add(1);
+        roster.version = RosterVersion { round: roster.round, change: self.changes, ..roster.version };
+        self.propose(roster);
+    }
+
+    /// Opens a new round for the newest roster on the disks. The time keeps the rounds of separate clusters apart.
+    fn take_over(&mut self, source: NodeId) {
+        let rounds = self.disks.values().flatten().map(|saved| saved.roster.round.saturating_add(1));
+        let round = rounds.fold(self.heard_at.0.max(1), u64::max);
+        let first = || Roster {
+            lineage: round,
+            round,
+            version: RosterVersion::default(),
+            term: 0,
+            primary: source,
+            witnesses: BTreeSet::from([source]),
+            acknowledgers: BTreeSet::new(),
+            is_synchronous: true,
+            doubtful: BTreeSet::new(),
+        };
+        let roster = self.newest().cloned().unwrap_or_else(first);
+        let own = self.disks.get(&roster.primary).and_then(Option::as_ref);
+        self.sole = own.filter(|saved| saved.is_sole).map(|_| roster.primary);
+        self.propose(Roster { round, ..roster });
+        // Copies that reported before were not counted.
+        let reporters: Vec<NodeId> = self.reports.keys().copied().collect();
+        reporters.into_iter().for_each(|node| self.count_position(node));
+    }
+
+    fn accept_loss(&mut self, absent: &[NodeId], lacks_votes: bool) {
+        let is_guess = self.roster.is_none();
+        if let Some(source) = self.newest().map(|roster| roster.primary).filter(|_| is_guess) {
+            self.take_over(source);
+        }
+        let Some(mut roster) = self.roster.clone() else { return };
+        roster.version.forced = roster.version.forced.saturating_add(1);
+        roster.doubtful.extend(absent.iter().filter(|_| is_guess));
+        self.propose(roster);
+        self.ignores_votes |= lacks_votes;
+        self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = true);
+    }
+
+    fn note_disk(&mut self, from: NodeId, saved: Option<SavedRoster>) {
+        if let (Some(mut roster), Some(SavedRoster { roster: theirs, is_sole })) = (self.roster.clone(), &saved) {
+            // An operator has made that node continue without this cluster.
+            let has_parted = theirs.version.forced > roster.version.forced;
+            if has_parted || theirs.round > roster.round {
+                roster.round = roster.round.max(theirs.round).saturating_add(1);
+                roster.version.forced = roster.version.forced.max(theirs.version.forced);
+                let leads = from == roster.primary && self.vacancy.is_none();
+                roster.doubtful.extend((has_parted && !leads).then_some(from));
+                self.propose(roster);
+            } else if *is_sole && roster.is_sole() && self.vacancy.is_some() && theirs.term > roster.term {
+                // A sole witness starts new terms without the others.
+                self.propose(Roster { term: theirs.term, ..roster });
+            }
+        }
+        self.disks.insert(from, saved);
+    }
+
+    fn note_report(&mut self, step: &mut Step<'_>, from: NodeId, report: CopyReport) {
+        let before = self.reports.get(&from).map(|report| &report.observation.condition);
+        let condition = &report.observation.condition;
+        if before != Some(condition) && !matches!(report.purpose, Purpose::Lead(_)) {
+            let (database, node) = (&self.name, step.name_of(from));
+            let told = match condition {
+                Condition::Failed(why) => Some((
+                    FactSeverity::Error,
+                    sentence!("The copy of database {database} on {node} failed: {why}", database, node, why),
+                )),
+                Condition::Copying => {
+                    Some((FactSeverity::Info, sentence!("Copying database {database} to {node}", database, node)))
+                }
+                Condition::Rewinding => {
+                    Some((FactSeverity::Info, sentence!("Rewinding database {database} on {node}", database, node)))
+                }
+                Condition::Foreign if report.purpose == Purpose::Follow => Some((
+                    FactSeverity::Warning,
+                    sentence!("{node} has other data in the folder of database {database}", node, database),
+                )),
+                _ => None,
+            };
+            told.into_iter().for_each(|(severity, text)| step.fact(severity, FactKind::DatabaseChanged, text, None));
+        }
+        if *condition == Condition::Empty {
+            self.erasures.remove(&from);
+        }
+        self.reports.insert(from, report);
+        self.count_position(from);
+    }
+
+    /// Notes a report that bounds what the copy has confirmed or acknowledged.
+    fn count_position(&mut self, node: NodeId) {
+        let (Some(roster), Some(report)) = (&self.roster, self.report(node)) else { return };
+        let position = match (report.purpose, &report.observation.condition) {
+            (Purpose::Freeze, Condition::Standby { position, is_complete })
+                if *is_complete || !roster.is_synchronous =>
+            {
+                *position
+            }
+            (Purpose::Demote | Purpose::Stop, Condition::Stopped { position: Some(position) })
+                if node == roster.primary =>
+            {
+                *position
+            }
+            _ => return,
+        };
+        if let Some(vacancy) = self.vacancy.as_mut().filter(|_| !roster.doubtful.contains(&node)) {
+            vacancy.positions.entry(node).or_insert(position);
+        }
+    }
+}

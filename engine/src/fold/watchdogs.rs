@@ -1,0 +1,62 @@
+//! Watchdogs in the shared state: the promises of members, and lost nodes that have reset.
+
+use shared::conf::model::Conf;
+use shared::ids::{NodeId, Time};
+use shared::status::{FenceAttempt, FencedHow};
+
+use crate::fold::proof::tell_unwitnessed;
+use crate::fold::step::Folded;
+use crate::message::FenceReport;
+use crate::state::losses::Lost;
+use crate::state::replicated::{Replicated, node_name};
+use crate::state::watchdogs::{Promise, watchdog_method};
+
+impl Replicated {
+    pub(crate) fn fold_promise(&mut self, node: NodeId, promise: Option<Promise>) {
+        match promise {
+            Some(promise) => self.watchdogs.insert(node, promise),
+            None => self.watchdogs.remove(&node),
+        };
+    }
+
+    /// A lost node is known to be down. If this ends a test of its watchdog, returns that it was the watchdog: the node
+    /// often boots again before the wait is over.
+    pub(crate) fn end_promise(
+        &mut self,
+        at: Time,
+        conf: &Conf,
+        (node, lost): (NodeId, &Lost),
+        how: FencedHow,
+    ) -> FencedHow {
+        self.watchdogs.remove(&node);
+        let (Some(by), Some(name), true) = (self.coordinator(), watchdog_method(conf, node), lost.tested) else {
+            return how;
+        };
+        let running = lost.running.and_then(|(_, index)| conf.node_by_id(node)?.methods.get(index as usize));
+        let is_watchdog = match &how {
+            FencedHow::Agent { method, .. } => method == name,
+            FencedHow::Rebooted => running.is_some_and(|method| method.is_watchdog()),
+            FencedHow::Acknowledged { .. } | FencedHow::Assumed => false,
+        };
+        if !is_watchdog {
+            return how;
+        }
+        self.record_proof(at, conf, by, (node, name), true);
+        FencedHow::Agent { by: node_name(conf, by), method: name.to_owned() }
+    }
+
+    /// The wait for the watchdog of a lost node is over.
+    pub(crate) fn fold_reset(&mut self, at: Time, conf: &Conf, victim: NodeId, folded: &mut Folded) {
+        let (Some(by), Some(method)) = (self.coordinator(), watchdog_method(conf, victim)) else { return };
+        let (name, method) = (node_name(conf, by), method.to_owned());
+        if !conf.fence_daemon.require_witness {
+            return self.account(at, conf, victim, FencedHow::Agent { by: name, method }, true, folded);
+        }
+        let Some(lost) = self.lost.get_mut(&victim) else { return };
+        let attempt = lost.attempt;
+        let report = FenceReport { at, victim, attempt, succeeded: true, devices: Vec::new(), witnessed_gone: true };
+        tell_unwitnessed(conf, by, &method, &report, folded);
+        (lost.running, lost.unwitnessed) = (None, true);
+        lost.last = Some(FenceAttempt { at, by: name, method, attempt, succeeded: true, devices: Vec::new() });
+    }
+}

@@ -1,0 +1,180 @@
+//! Services with a replicated database: which standbys confirm commits, and when and where a copy is promoted.
+
+use std::collections::BTreeSet;
+
+use shared::conf::database::ReplicationMode;
+use shared::conf::model::Service;
+use shared::ids::{NodeId, Time};
+use shared::status::{DatabaseReason, Reason};
+use shared::text::ServiceState;
+
+use crate::database::{Condition, Roster};
+use crate::message::{Decision, RosterChange};
+use crate::policy::obstacles::obstacle;
+use crate::policy::services::ServiceView;
+use crate::state::placement::{Load, Rank, rank};
+use crate::state::replicated::node_name;
+use crate::state::replication::{DatabaseView, Purpose};
+use crate::types::AfterStop;
+
+/// After a promotion, commits wait this long for a standby that has not connected yet.
+const CONNECT_GRACE_MS: u64 = 5_000;
+
+/// A planned promotion waits this long for the copy of the preferred node.
+const CATCH_UP_MS: u64 = 10_000;
+
+type Decided = Option<(Decision, Reason)>;
+
+fn because(why: DatabaseReason) -> Reason {
+    Reason::Database { why }
+}
+
+impl ServiceView<'_> {
+    /// For a service that is starting or started. `decided`: its next step if it had no database.
+    pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: Decided) -> Decided {
+        let Some(view) = self.state.database(self.conf, self.name) else { return decided };
+        let owner = self.record.owner.filter(|owner| self.state.members.contains_key(owner) && !self.record.frozen)?;
+        if view.replication.vacancy.is_some() {
+            let stop = decided.filter(|(decision, _)| matches!(decision, Decision::Stop { .. }));
+            return stop.or_else(|| self.stop(AfterStop::Recover, because(DatabaseReason::PrimaryStopped)));
+        }
+        let has_successor = || self.others(view.service, load).next().is_some();
+        // The primary of a node in standby stays until a standby has caught up.
+        let awaits_standby = |reason: &Reason| {
+            matches!(reason, Reason::Standby { .. })
+                && view.copy_nodes().into_iter().any(|node| view.wants_copy(node))
+                && !has_successor()
+        };
+        let decided = decided.filter(|(_, reason)| !awaits_standby(reason));
+        decided.or_else(|| self.change_roster(view, now)).or_else(|| {
+            let is_calm = self.record.state == ServiceState::Started
+                && self.record.order.is_none()
+                && self.eligible_nodes.contains(&owner)
+                && obstacle(self.state, self.conf, self.name, self.record).is_none();
+            // One attempt per configuration: the service returns here if it fails elsewhere.
+            let is_untried = view.replication.promotion.is_none_or(|it| it.conf_version != self.conf.version);
+            if is_calm && is_untried && !view.is_copy_node(owner) && has_successor() {
+                return self.stop(AfterStop::Relocate { to: None }, Reason::ConfChanged { version: self.conf.version });
+            }
+            let restarts = is_calm && view.next_restart() == Some(owner);
+            self.stop(AfterStop::Restart { on: owner }, because(DatabaseReason::Settings)).filter(|_| restarts)
+        })
+    }
+
+    /// The nodes other than the owner that can run the service, best first.
+    fn others(&self, service: &Service, load: &Load<'_>) -> impl Iterator<Item = NodeId> + use<> {
+        let (ranked, owner) = (rank(self.conf, service, self.record, self.eligible_nodes, load), self.record.owner);
+        ranked.into_iter().map(|rank| rank.node).filter(move |node| Some(*node) != owner)
+    }
+
+    /// Widens the witnesses before the primary changes its acknowledgers, and narrows them afterwards.
+    fn change_roster(&self, view: DatabaseView<'_>, now: Time) -> Decided {
+        let replication = view.replication;
+        let roster = replication.in_force().filter(|_| self.state.lost.is_empty() && replication.links().is_some())?;
+        let acknowledgers = self.acknowledgers(view, roster, now);
+        let is_synchronous = view.database.mode != ReplicationMode::Async;
+        let mut witnesses = &roster.witnesses | &acknowledgers;
+        if acknowledgers.is_empty() {
+            witnesses = BTreeSet::from([roster.primary]);
+        } else if is_synchronous != roster.is_synchronous {
+            witnesses.insert(roster.primary);
+        } else if acknowledgers == roster.acknowledgers && replication.is_settled() {
+            witnesses.clone_from(&acknowledgers);
+        }
+        let has_data = |node: &NodeId| replication.condition(*node) != Some(&Condition::Empty);
+        let doubtful = roster.doubtful.iter().copied().filter(has_data).collect();
+        let change = RosterChange { after: roster.version, witnesses, acknowledgers, is_synchronous, doubtful };
+        let decision = (change != RosterChange::none(roster)).then(|| Decision::Roster {
+            service: self.name.clone(),
+            epoch: self.record.epoch,
+            change: Box::new(change),
+        });
+        Some((decision?, because(DatabaseReason::CopiesChanged)))
+    }
+
+    /// The standbys whose confirmation should complete a commit.
+    fn acknowledgers(&self, view: DatabaseView<'_>, roster: &Roster, now: Time) -> BTreeSet<NodeId> {
+        let replication = view.replication;
+        let grace = replication.promotion.map(|it| it.at.plus_ms(CONNECT_GRACE_MS)).filter(|until| now < *until);
+        let is_fit = |node: &NodeId| {
+            if *node == roster.primary
+                || !view.wants_copy(*node)
+                || view.needs_repair(*node)
+                || replication.is_unusable(*node)
+            {
+                return false;
+            }
+            if !roster.acknowledgers.contains(node) {
+                // The primary may not have noticed yet that the node was gone.
+                let follows = replication.report(*node).is_some_and(|report| report.purpose == Purpose::Follow);
+                return follows && view.is_current(*node);
+            }
+            if !view.is_current(*node) {
+                self.look_again(grace);
+                return grace.is_some();
+            }
+            true
+        };
+        let fit: BTreeSet<NodeId> = view.copy_nodes().into_iter().filter(is_fit).collect();
+        if fit.is_empty() && view.database.mode == ReplicationMode::Strict {
+            // Nothing is acknowledged without them, so they can take over when they return.
+            let stays = |node: &NodeId| view.is_copy_node(*node) && !view.needs_repair(*node);
+            return roster.acknowledgers.iter().copied().filter(stays).collect();
+        }
+        fit
+    }
+
+    /// The nodes on which the copy may be promoted now, best first. `Err`: what to do instead of choosing one.
+    pub(super) fn promotable(&self, service: &Service, load: &Load<'_>, now: Time) -> Result<Vec<Rank>, Box<Decided>> {
+        let ranked = self.ranked(service, load);
+        let Some(view) = self.state.database(self.conf, self.name) else { return Ok(ranked) };
+        if let Some(why) = view.obstacle() {
+            let is_brief = matches!(
+                why,
+                DatabaseReason::Reports { .. } | DatabaseReason::Saving { .. } | DatabaseReason::OldPrimary { .. }
+            );
+            let is_due = self.record.order.is_some() || self.record.state == ServiceState::Recovering;
+            return Err(Box::new(self.settle(ServiceState::Stopped, because(why)).filter(|_| is_due && !is_brief)));
+        }
+        let replication = view.replication;
+        let (Some(roster), Some(vacancy)) = (&replication.roster, &replication.vacancy) else { return Ok(ranked) };
+        // Commits that did not wait for a standby are kept, too, if that is possible.
+        let last_record =
+            vacancy.positions.get(&roster.primary).filter(|_| self.state.members.contains_key(&roster.primary));
+        let end = replication.best().map(|(_, position)| position).max(last_record.copied());
+        let ready: Vec<Rank> = ranked.iter().filter(|rank| replication.position(rank.node) >= end).copied().collect();
+        let mut possible = load.ignoring_data(|| self.ranked(service, load));
+        possible.retain(|rank| {
+            let may_lead = rank.node == roster.primary || (view.is_copy_node(rank.node) && !roster.is_sole());
+            let may_catch_up = may_lead && !replication.is_unusable(rank.node);
+            may_catch_up || ranked.contains(rank)
+        });
+        let first = self.choose(service, &possible, now).map(|(node, _)| node);
+        let is_best = first.is_none_or(|first| ready.iter().any(|rank| rank.node == first));
+        let asked = self.record.order.as_ref().map(|order| order.since);
+        let since = self.record.last_transition.max(asked).unwrap_or(self.state.formed_at);
+        let until = since.plus_ms(CATCH_UP_MS);
+        if !is_best && (!vacancy.has_crashed || ready.is_empty()) && now < until {
+            self.look_again(Some(until));
+            return Err(Box::new(None));
+        }
+        Ok(if ready.is_empty() { ranked } else { ready })
+    }
+
+    /// Whether the service leaves its node because its primary has crashed there.
+    pub(super) fn has_database_crashed(&self) -> bool {
+        self.record.database.as_ref().and_then(|it| it.vacancy.as_ref()).is_some_and(|vacancy| vacancy.has_crashed)
+    }
+
+    /// A service that needs a database leaves the node of its primary for an equally suitable standby.
+    pub(super) fn leave_primary(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Decided {
+        let has_failed = matches!(&self.record.reason, Reason::Placed { because, .. } if matches!(**because, Reason::StartFailed { .. }));
+        if has_failed || !load.has_needed_primary(service, owner) || !self.eligible_nodes.contains(&owner) {
+            return None;
+        }
+        let best = rank(self.conf, service, self.record, self.eligible_nodes, load).first()?.node;
+        let is_free = obstacle(self.state, self.conf, self.name, self.record).is_none();
+        let reason = because(DatabaseReason::StandbyReady { node: node_name(self.conf, best) });
+        self.move_to(service, best, reason).filter(|_| is_free && !load.has_needed_primary(service, best))
+    }
+}

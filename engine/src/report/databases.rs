@@ -1,0 +1,150 @@
+//! The status of a replicated database, and the reports that a prediction assumes of its copies. Read only.
+
+use std::collections::BTreeMap;
+
+use shared::conf::database::ReplicationMode;
+use shared::ids::{NodeId, NodeName};
+use shared::status::{CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
+
+use crate::database::{Condition, Link, Observation, Position, Role};
+use crate::message::DatabaseNews;
+use crate::state::replicated::node_name;
+use crate::state::replication::{CopyReport, DatabaseView, Purpose};
+
+impl DatabaseView<'_> {
+    pub(super) fn status(&self) -> DatabaseStatus {
+        let nodes = self.conf.nodes.iter().map(|node| node.id).filter(|node| self.involves(*node));
+        DatabaseStatus {
+            name: self.database.name.clone(),
+            kind: self.database.kind,
+            mode: self.database.mode,
+            term: self.replication.term(),
+            primary: self.primary().map(|node| node_name(self.conf, node)),
+            protection: self.protection(),
+            waits_for: self.waits_for(),
+            can_accept_loss: self.can_accept_loss(),
+            copies: nodes.map(|node| self.copy_status(node)).collect(),
+        }
+    }
+
+    /// What a service that should run is waiting for.
+    pub(super) fn waits_for(&self) -> Option<DatabaseReason> {
+        self.obstacle().filter(|_| self.is_wanted())
+    }
+
+    fn primary(&self) -> Option<NodeId> {
+        self.record.owner.filter(|_| self.replication.links().is_some())
+    }
+
+    fn protection(&self) -> Protection {
+        let Some(roster) = self.replication.newest().filter(|_| self.primary().is_some()) else {
+            return Protection::NoPrimary;
+        };
+        let is_there = |node: &NodeId| self.state.members.contains_key(node) && self.is_current(*node);
+        let has_standby = roster.acknowledgers.iter().any(is_there);
+        let waits = self.database.mode == ReplicationMode::Strict || !roster.acknowledgers.is_empty();
+        match (roster.is_synchronous, has_standby) {
+            (true, false) if waits => Protection::CommitsWait,
+            (true, true) if !roster.witnesses.contains(&roster.primary) => Protection::TwoNodes,
+            (false, true) => Protection::Asynchronous,
+            _ => Protection::Alone,
+        }
+    }
+
+    fn copy_status(&self, node: NodeId) -> CopyStatus {
+        let name = node_name(self.conf, node);
+        let is_member = self.state.members.contains_key(&node);
+        let link = self.replication.links().and_then(|links| links.get(&name)).filter(|_| is_member);
+        let observation = self.replication.reports.get(&node).map(|report| &report.observation);
+        let condition = observation.map(|observation| &observation.condition);
+        let role = match condition {
+            _ if !is_member => CopyRole::Offline,
+            Some(Condition::Failed(_)) => CopyRole::Failed,
+            Some(Condition::Primary { .. }) => CopyRole::Primary,
+            _ if self.needs_discard(node)
+                && self.replication.term() > 0
+                && !self.replication.erasures.contains_key(&node) =>
+            {
+                CopyRole::NeedsDiscard
+            }
+            Some(Condition::Standby { .. }) => match link {
+                Some(link) if link.is_current => CopyRole::Streaming,
+                Some(_) => CopyRole::CatchingUp,
+                None => CopyRole::Waiting,
+            },
+            Some(Condition::Diverged | Condition::Foreign) => CopyRole::Waiting,
+            Some(Condition::Copying) => CopyRole::Copying,
+            Some(Condition::Rewinding) => CopyRole::Rewinding,
+            Some(Condition::Empty) => CopyRole::Empty,
+            Some(Condition::Starting) => CopyRole::Starting,
+            None | Some(Condition::Stopped { .. }) => match self.role(node) {
+                Some((Role::Stop | Role::Watch, _)) => CopyRole::Stopped,
+                _ => CopyRole::Starting,
+            },
+        };
+        CopyStatus {
+            node: name,
+            role,
+            is_witness: self.replication.newest().is_some_and(|roster| roster.witnesses.contains(&node)),
+            can_take_over: is_member && self.primary() != Some(node) && self.has_data(node),
+            lag_bytes: link.and_then(|link| link.lag_bytes),
+            lag_us: link.and_then(|link| link.lag_us),
+            failure: match condition {
+                Some(Condition::Failed(why)) => Some(why.clone()),
+                _ => None,
+            },
+            figures: observation.map(|observation| observation.figures.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// The next report of a member if its disk and its driver succeed at once. Copies that are broken stay so.
+    pub(super) fn predicted_news(&self, node: NodeId) -> Option<DatabaseNews> {
+        let replication = self.replication;
+        if !replication.disks.contains_key(&node) {
+            return Some(DatabaseNews::Disk(None));
+        }
+        if let Some(roster) = replication.roster.clone().filter(|_| !replication.saved_by.contains_key(&node)) {
+            return Some(DatabaseNews::Saved { roster, failed: None });
+        }
+        let (role, purpose) = self.role(node).filter(|_| self.involves(node))?;
+        let before = replication.reports.get(&node);
+        let standby = |position| Condition::Standby { position, is_complete: true };
+        let condition = match (&role, before.map(|report| (report.purpose, &report.observation.condition))) {
+            (Role::Watch, _) => return None,
+            (Role::Primary { .. }, _) => Condition::Primary { is_settled: true, standbys: self.predicted_links() },
+            (Role::Create, _) => standby(self.predicted_end()),
+            (Role::Erase { .. }, _) => Condition::Empty,
+            (Role::Demote, _) => Condition::Stopped { position: None },
+            (_, Some((_, broken @ (Condition::Foreign | Condition::Failed(_))))) => broken.clone(),
+            (Role::Standby { source: Some(_), .. }, _) if purpose == Purpose::Follow => standby(Position::default()),
+            (_, Some((_, Condition::Empty | Condition::Copying | Condition::Rewinding))) => Condition::Empty,
+            (Role::Stop, _) => Condition::Stopped { position: None },
+            (_, Some((Purpose::Freeze, known @ Condition::Standby { .. }))) if purpose == Purpose::Freeze => {
+                known.clone()
+            }
+            (_, last) => {
+                let has_caught_up = purpose == Purpose::CatchUp || matches!(last, Some((Purpose::CatchUp, _)));
+                let has_all = replication.newest().is_some_and(|roster| roster.informants().contains(&node));
+                standby(if has_caught_up || has_all { self.predicted_end() } else { Position::default() })
+            }
+        };
+        let report = CopyReport { term: replication.term(), purpose, observation: Observation::from(condition) };
+        (before != Some(&report)).then_some(DatabaseNews::Copy(report))
+    }
+
+    /// Stands for the end of the log.
+    fn predicted_end(&self) -> Position {
+        let counted = self.replication.vacancy.iter().flat_map(|vacancy| vacancy.positions.values().copied());
+        let best = self.replication.best().map(|(_, position)| position);
+        counted.chain(best).fold(Position { timeline: 0, offset: 1 }, Position::max)
+    }
+
+    fn predicted_links(&self) -> BTreeMap<NodeName, Link> {
+        let follows = |node: &NodeId| {
+            self.replication.report(*node).is_some_and(|report| report.purpose == Purpose::Follow)
+                && !self.replication.is_unusable(*node)
+        };
+        let names = self.names(self.copy_nodes().into_iter().filter(follows));
+        names.into_iter().map(|name| (name, Link { is_current: true, ..Link::default() })).collect()
+    }
+}

@@ -1,0 +1,48 @@
+//! The watchdogs that members have reported as armed, and how long the others must wait for each
+//! (decisions.md#watchdog-fencing).
+
+use serde::{Deserialize, Serialize};
+use shared::conf::model::Conf;
+use shared::conf::watchdog;
+use shared::ids::NodeId;
+
+use crate::state::replicated::Replicated;
+use crate::types::WatchdogDevice;
+
+/// A daemon that restarts gets this much more lease: the time that its successor has to join.
+pub(crate) const RESTART_LEASE_MS: u64 = 30_000;
+
+/// A member's promise to stop feeding its watchdog when its lease ends.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Promise {
+    pub device: WatchdogDevice,
+    pub lease_ms: u64,
+    /// The daemon is about to restart, so the lease is longer.
+    pub restarting: bool,
+}
+
+impl Promise {
+    /// How long the others wait. The node applies a new configuration before they receive its next promise, so the
+    /// longer of the promised and the configured times counts.
+    pub(crate) fn wait_ms(&self, conf: &Conf, node: NodeId) -> u64 {
+        let extra_ms = if self.restarting { RESTART_LEASE_MS } else { 0 };
+        let lease_ms = self.lease_ms.max(watchdog::lease_ms(conf)).saturating_add(extra_ms);
+        let settings = conf.node_by_id(node).and_then(|node| node.watchdog());
+        let timeout_ms = self.device.timeout_ms.max(settings.map_or(0, |settings| settings.timeout_s * 1000));
+        watchdog::wait_for_ms(conf, lease_ms, timeout_ms)
+    }
+}
+
+/// The name of the node's fence method with the watchdog, if the cluster can rely on such a method.
+pub(crate) fn watchdog_method(conf: &Conf, node: NodeId) -> Option<&str> {
+    let method = conf.node_by_id(node)?.watchdog_method()?;
+    (!watchdog::allows_two_quorums(conf)).then_some(method.name.as_str())
+}
+
+impl Replicated {
+    /// How long the members must count before a lost node has reset. `None`: they cannot rely on its watchdog.
+    pub(crate) fn watchdog_wait_ms(&self, conf: &Conf, node: NodeId) -> Option<u64> {
+        let promise = self.watchdogs.get(&node)?;
+        watchdog_method(conf, node).map(|_| promise.wait_ms(conf, node))
+    }
+}

@@ -1,0 +1,4 @@
+//! Any bytes for the parser `witness-certificate` (tests/parsers).
+#![no_main]
+
+fuzz::parser!("witness-certificate");

@@ -1,0 +1,61 @@
+//! The witness of a cluster in the API. A change is a task.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::Response;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::clusters::{Begun, begun};
+use super::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use crate::app::witness::{NewWitness, is_available_here};
+use crate::app::{App, Who};
+use crate::http::auth::{Route, delete, get, put};
+use crate::repo::clusters::Cluster;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/api/v1/clusters/{cluster}/witness", VIEWER, show)
+            .doc(says("Show the witness (quorum device)", 200).gives::<Witness>()),
+        put("/api/v1/clusters/{cluster}/witness", ADMINISTRATOR, set)
+            .doc(says("Set up or replace the witness", 202).takes::<SetWitness>().gives_as::<Begun>("Task")),
+        delete("/api/v1/clusters/{cluster}/witness", ADMINISTRATOR, remove)
+            .doc(says("Remove the witness", 202).gives_as::<Begun>("Task")),
+    ]
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Witness {
+    /// `null` if the cluster has no quorum device.
+    host: Option<String>,
+    /// The package cluster-witness is set up on the machine of luci.
+    available_here: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct SetWitness {
+    /// Default: the machine of luci.
+    #[serde(default)]
+    host: String,
+    /// The output of `cluster-witness certificate CLUSTER`; required for another machine.
+    #[serde(default)]
+    certificate: String,
+    /// Continue although the witness is a virtual machine or container of this cluster.
+    #[serde(default)]
+    accept_guest: bool,
+}
+
+async fn show(State(app): State<App>, cluster: Cluster) -> Answer<Json<Witness>> {
+    let device = app.current_conf(&cluster).await?.loaded.conf.and_then(|conf| conf.qdevice);
+    Ok(Json(Witness { host: device.map(|device| device.host), available_here: is_available_here() }))
+}
+
+async fn set(State(app): State<App>, who: Who, cluster: Cluster, Body(new): Body<SetWitness>) -> Answer<Response> {
+    let new = NewWitness { host: new.host, certificate: new.certificate, accept_guest: new.accept_guest };
+    Ok(begun(Box::pin(app.set_witness(&who, &cluster, &new)).await?))
+}
+
+async fn remove(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<Response> {
+    Ok(begun(app.remove_witness(&who, &cluster).await?))
+}

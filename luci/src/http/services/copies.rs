@@ -1,0 +1,155 @@
+//! The confirmations for the copies of a replicated database: remove, rebuild or discard one, and accept a loss.
+
+use axum::extract::{Path, Query, State};
+use axum::http::Uri;
+use management::commands;
+use management::databases::{edits, words};
+use shared::ids::ServiceName;
+use shared::sentence;
+use shared::sentence::Text;
+use shared::status::DatabaseStatus;
+
+use super::databases::Chosen;
+use super::service_address;
+use crate::app::databases::{Repair, model};
+use crate::app::{App, AppError, Who};
+use crate::http::conf::{WorkingConf, changed};
+use crate::http::error::PageError;
+use crate::http::pages::{Page, follow, form_shell, render, render_refused, snapshot};
+use crate::http::session::Posted;
+use crate::repo::clusters::Cluster;
+use crate::views::confirm::ConfirmPage;
+use crate::views::services::databases::last_commit;
+
+pub(super) async fn remove_form(
+    State(app): State<App>,
+    who: Who,
+    known: WorkingConf,
+    Path((_, service)): Path<(String, String)>,
+    Query(Chosen { node, .. }): Query<Chosen>,
+) -> Page {
+    let name = ServiceName::parse(&service);
+    let primary = app.primary_of(&known.cluster, &name);
+    let checked = edits::remove_copy(&known.document, &known.conf, (&name, node.as_str()), primary.as_ref());
+    checked.map_err(|invalid| AppError::Conflict(invalid.text.into()))?;
+    let back = service_address(&known.cluster, name.as_str());
+    let heading = Text::from(sentence!("Remove the copy of {name} on {node}", name = name.bare(), node));
+    render(&ConfirmPage {
+        shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
+        heading,
+        paragraphs: vec![sentence!("The server on {node} stops. Its data folder is not deleted.", node).into()],
+        action: format!("{back}/remove-copy"),
+        button: "Remove".into(),
+        danger: true,
+        type_name: None,
+        base: Some(known.base()),
+        commands: vec![commands::line(["ccs", "--rmcopy", name.bare(), node.as_str()])],
+        hidden: vec![("node".into(), node)],
+        back,
+        error: None,
+    })
+}
+
+pub(super) async fn remove(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let (name, node) = (ServiceName::parse(&service), fields.text("node"));
+    let primary = app.primary_of(&cluster, &name);
+    let message = sentence!("copy of {name} removed from {node}", name = name.bare(), node);
+    let done = app.change_conf(&who, &cluster, fields.base()?, &message, |current| {
+        Ok(edits::remove_copy(&current.loaded.document, model(current)?, (&name, node), primary.as_ref())?)
+    });
+    let done = done.await?;
+    changed(&app, &who, &service_address(&cluster, name.as_str()), &message, &done).await
+}
+
+/// The routes differ in their last part, and in the role that they require.
+fn repair_of(uri: &Uri) -> Result<Repair, AppError> {
+    Repair::parse(uri.path().rsplit('/').next().unwrap_or_default())
+}
+
+/// What an administrator must know before accepting a loss.
+fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
+    let mut texts: Vec<Text> = Vec::new();
+    let why = database.and_then(|database| database.waits_for.as_ref());
+    texts.extend(why.map(|why| Text::from(sentence!("The database waits, because {why}.", why = why.sentence()))));
+    for copy in database.into_iter().flat_map(|database| &database.copies) {
+        let state = Text::list([Text::from(words::role(copy.role))].into_iter().chain(last_commit(copy)));
+        texts.push(sentence!("{node}: {role}", node = copy.node, role = state).into());
+    }
+    texts.push(
+        "The most advanced available copy becomes the primary. Commits that only a missing node has are lost, although \
+            clients were told that they were saved. How many there are cannot be known."
+            .into(),
+    );
+    texts
+}
+
+async fn repair_page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    repair: Repair,
+    (service, node): (&ServiceName, &str),
+) -> Result<ConfirmPage, PageError> {
+    let (command, name) = (repair.command(service.clone(), node)?, service.bare());
+    let snapshot = snapshot(app, cluster);
+    let database = snapshot.live().and_then(|status| status.service(service)?.database.as_deref());
+    let (heading, paragraphs): (Text, Vec<Text>) = match repair {
+        Repair::Rebuild => (
+            sentence!("Rebuild the copy of {name} on {node}", name, node).into(),
+            vec![sentence!("{node} gets a new copy from the primary. Its old data folder is renamed and kept.", node).into()],
+        ),
+        Repair::Discard => (
+            sentence!("Discard the data of {name} on {node}", name, node).into(),
+            vec![sentence!("The data folder on {node} is deleted, with anything that the primary does not have. {node} then gets a new copy.", node).into()],
+        ),
+        Repair::AcceptLoss => (sentence!("Accept a loss in {name}", name).into(), loss(database)),
+    };
+    let back = service_address(cluster, service.as_str());
+    Ok(ConfirmPage {
+        shell: form_shell(app, who, cluster, &heading, "services").await?,
+        button: heading.clone(),
+        heading,
+        paragraphs,
+        action: format!("{back}/{}", command.verb()),
+        danger: repair != Repair::Rebuild,
+        type_name: repair.confirmation(service, node).map(str::to_owned),
+        base: None,
+        hidden: vec![("node".into(), node.to_owned())],
+        commands: vec![commands::of_request(&command)],
+        back,
+        error: None,
+    })
+}
+
+pub(super) async fn repair_form(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    uri: Uri,
+    Path((_, service)): Path<(String, String)>,
+    Query(chosen): Query<Chosen>,
+) -> Page {
+    let name = ServiceName::parse(&service);
+    render(&repair_page(&app, who, &cluster, repair_of(&uri)?, (&name, chosen.node.as_str())).await?)
+}
+
+pub(super) async fn repair(
+    State(app): State<App>,
+    cluster: Cluster,
+    uri: Uri,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let (repair, name, node) = (repair_of(&uri)?, ServiceName::parse(&service), fields.text("node"));
+    if let Some(error) = repair.confirmation(&name, node).and_then(|wanted| fields.name_error(wanted)) {
+        let page = repair_page(&app, who, &cluster, repair, (&name, node)).await?;
+        return render_refused(&ConfirmPage { error: Some(error), ..page });
+    }
+    let request = app.request(&who, &cluster, repair.command(name.clone(), node)?).await?;
+    follow(&app, &who, &service_address(&cluster, name.as_str()), &request).await
+}

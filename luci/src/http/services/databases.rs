@@ -1,0 +1,250 @@
+//! The forms of a replicated database: add one, change its settings, and add a copy.
+
+use axum::extract::{Path, Query, State};
+use axum::response::{IntoResponse, Redirect};
+use management::databases::edits::{self, Change};
+use management::databases::{NewDatabase, OFFERS, Offer, Review};
+use serde::Deserialize;
+use shared::conf::database::DatabaseKind;
+use shared::ids::ServiceName;
+use shared::sentence;
+
+use super::{copies, service_address};
+use crate::app::conf::Current;
+use crate::app::databases::{Accepted, model};
+use crate::app::{App, AppError, Who};
+use crate::http::auth::{Route, Rule, get, post};
+use crate::http::conf::{WorkingConf, changed, frame, known};
+use crate::http::error::PageError;
+use crate::http::forms::Fields;
+use crate::http::pages::{Page, form_errors, render, render_refused};
+use crate::http::session::Posted;
+use crate::http::submit::{Next, respond};
+use crate::repo::clusters::Cluster;
+use crate::repo::users::Role;
+use crate::views::form_errors::FormErrors;
+use crate::views::services::databases::{
+    DatabaseSettingsPage, NewCopyPage, NewDatabasePage, ReviewPart, new_fields, settings_fields,
+};
+
+pub(in crate::http) fn routes() -> Vec<Route> {
+    const ADMIN: Rule = Rule::Cluster(Role::Administrator);
+    const OPERATOR: Rule = Rule::Service(Role::Operator);
+    vec![
+        get("/clusters/{cluster}/add-database", ADMIN, new_form),
+        post("/clusters/{cluster}/add-database", ADMIN, create),
+        get("/clusters/{cluster}/services/{service}/database", ADMIN, settings_form),
+        post("/clusters/{cluster}/services/{service}/database", ADMIN, save_settings),
+        get("/clusters/{cluster}/services/{service}/add-copy", ADMIN, copy_form),
+        post("/clusters/{cluster}/services/{service}/add-copy", ADMIN, add_copy),
+        get("/clusters/{cluster}/services/{service}/remove-copy", ADMIN, copies::remove_form),
+        post("/clusters/{cluster}/services/{service}/remove-copy", ADMIN, copies::remove),
+        get("/clusters/{cluster}/services/{service}/rebuild-copy", OPERATOR, copies::repair_form),
+        post("/clusters/{cluster}/services/{service}/rebuild-copy", OPERATOR, copies::repair),
+        get("/clusters/{cluster}/services/{service}/discard-data", ADMIN, copies::repair_form),
+        post("/clusters/{cluster}/services/{service}/discard-data", ADMIN, copies::repair),
+        get("/clusters/{cluster}/services/{service}/accept-loss", ADMIN, copies::repair_form),
+        post("/clusters/{cluster}/services/{service}/accept-loss", ADMIN, copies::repair),
+    ]
+}
+
+/// The query of a form: a type of server, or a node.
+#[derive(Debug, Deserialize)]
+pub(super) struct Chosen {
+    #[serde(default, rename = "type")]
+    kind: String,
+    #[serde(default)]
+    pub(super) node: String,
+}
+
+/// The first one if no type is named.
+fn offer(kind: &str) -> Result<&'static Offer, AppError> {
+    let found = if kind.is_empty() { OFFERS.first() } else { DatabaseKind::parse(kind).and_then(Offer::of) };
+    found.ok_or_else(|| AppError::NoSuch { what: "template", name: kind.to_owned() })
+}
+
+/// Moves errors from the names of the options to the fields of the form.
+fn in_form(mut errors: FormErrors) -> FormErrors {
+    errors.0.iter_mut().for_each(|(field, _)| field.insert_str(0, "a-"));
+    errors
+}
+
+async fn new_page(
+    app: &App,
+    who: Who,
+    known: WorkingConf,
+    offer: &'static Offer,
+    sent: Option<&Fields>,
+) -> Result<NewDatabasePage, PageError> {
+    let (shell, head) = frame(app, who, &known.cluster, "services").await?;
+    let value = |name: &str| sent.map(|fields| fields.text(&format!("a-{name}")).to_owned()).unwrap_or_default();
+    let is_chosen = |node: &str| sent.is_none_or(|fields| fields.all("node").iter().any(|name| name == node));
+    Ok(NewDatabasePage {
+        shell,
+        head,
+        offer,
+        fields: new_fields(offer, &known.conf, value),
+        nodes: known.conf.nodes.iter().map(|node| (node.name.clone(), is_chosen(node.name.as_str()))).collect(),
+        cluster: known.cluster.name,
+        review: None,
+        errors: FormErrors::default(),
+    })
+}
+
+async fn new_form(State(app): State<App>, who: Who, known: WorkingConf, Query(chosen): Query<Chosen>) -> Page {
+    render(&new_page(&app, who, known, offer(&chosen.kind)?, None).await?)
+}
+
+fn entries(fields: &Fields) -> Result<NewDatabase, AppError> {
+    let text = |name: &str| fields.text(name).to_owned();
+    // Without a node, the option would mean all of them.
+    if fields.all("node").is_empty() {
+        return Err(AppError::field("nodes", sentence!("a replicated database needs at least two nodes")));
+    }
+    Ok(NewDatabase {
+        name: text("a-name"),
+        kind: text("type"),
+        address: text("a-address"),
+        clients: text("a-clients"),
+        nodes: fields.all("node").join(","),
+        source: text("a-source"),
+        read_address: text("a-read_address"),
+        mode: text("a-mode"),
+        replace: text("replace"),
+        accept: false,
+    })
+}
+
+fn is_usable(review: Option<&Review>) -> bool {
+    review.is_some_and(|review| !review.has_errors())
+}
+
+async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let offer = offer(fields.text("type"))?;
+    let accepted = Accepted::Shown(fields.text("accept"));
+    let added = async { Box::pin(app.add_database(&who, &cluster, &entries(&fields)?, accepted)).await }.await;
+    let (review, errors) = match added {
+        Ok((_, Some(task))) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
+        Ok((review, None)) => (Some(review), FormErrors::default()),
+        Err(error) => (None, in_form(form_errors(error)?)),
+    };
+    let known = known(&app, &who, &cluster.name).await?;
+    let page = new_page(&app, who, known, offer, Some(&fields)).await?;
+    let shown = review.as_ref().map(|review| ReviewPart::new(review, fields.text("replace")));
+    let page = NewDatabasePage { review: shown, errors, ..page };
+    if is_usable(review.as_ref()) { render(&page) } else { render_refused(&page) }
+}
+
+async fn settings_page(
+    app: &App,
+    who: Who,
+    known: WorkingConf,
+    name: &ServiceName,
+    (sent, errors): (Option<&Fields>, FormErrors),
+) -> Result<DatabaseSettingsPage, PageError> {
+    let missing = |_| AppError::NoSuch { what: "service", name: name.bare().to_owned() };
+    let (_, database, offer) = edits::find(&known.conf, name).map_err(missing)?;
+    let values = match sent {
+        Some(fields) => ["a-clients", "a-mode", "a-settings"].map(|name| fields.text(name).to_owned()),
+        None => {
+            [database.clients.join(", "), database.mode.name().to_owned(), edits::write_settings(&database.settings)]
+        }
+    };
+    let (shell, head) = frame(app, who, &known.cluster, "services").await?;
+    Ok(DatabaseSettingsPage {
+        shell,
+        head,
+        service: name.bare().to_owned(),
+        root: service_address(&known.cluster, name.as_str()),
+        fields: settings_fields(offer, values),
+        base: known.base(),
+        errors: in_form(errors),
+    })
+}
+
+async fn settings_form(
+    State(app): State<App>,
+    who: Who,
+    known: WorkingConf,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    render(&settings_page(&app, who, known, &ServiceName::parse(&service), (None, FormErrors::default())).await?)
+}
+
+/// The form lists all settings, so those that it lacks are removed.
+fn change_of(fields: &Fields, current: &Current, name: &ServiceName) -> Result<Change, AppError> {
+    let (_, database, _) = edits::find(model(current)?, name)?;
+    let removed = database.settings.keys().map(|name| (name.clone(), None));
+    let kept = edits::read_settings(fields.text("a-settings"))?.into_iter().map(|(name, value)| (name, Some(value)));
+    Ok(Change {
+        clients: Some(fields.text("a-clients").to_owned()),
+        mode: fields.optional("a-mode"),
+        settings: removed.chain(kept).collect(),
+    })
+}
+
+async fn save_settings(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let name = ServiceName::parse(&service);
+    let message = sentence!("database settings of {name} changed", name = name.bare());
+    let done = app.change_conf(&who, &cluster, fields.base()?, &message, |current| {
+        let change = change_of(&fields, current, &name)?;
+        Ok(vec![edits::change(&current.loaded.document, model(current)?, &name, &change)?])
+    });
+    let next = done.await.map(|done| Next::version(service_address(&cluster, name.as_str()), &message, done));
+    let form = async |who, errors| {
+        let known = known(&app, &who, &cluster.name).await?;
+        settings_page(&app, who, known, &name, (Some(&fields), errors)).await
+    };
+    respond(&app, who, next, form).await
+}
+
+/// Checks the node, and adds the copy or shows the review.
+async fn copy_page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    (service, node, replace): (&str, &str, &str),
+    accepted: Accepted<'_>,
+) -> Page {
+    let name = ServiceName::parse(service);
+    let root = service_address(cluster, name.as_str());
+    let (review, errors) = match Box::pin(app.add_copy(&who, cluster, (&name, node, replace), accepted)).await {
+        Ok((_, Some(done))) => {
+            let what = sentence!("copy of {name} added on {node}", name = name.bare(), node);
+            return changed(app, &who, &root, what, &done).await;
+        }
+        Ok((review, None)) => (Some(review), FormErrors::default()),
+        Err(error) => (None, form_errors(error)?),
+    };
+    let (shell, head) = frame(app, who, cluster, "services").await?;
+    let shown = review.as_ref().map(|review| ReviewPart::new(review, replace));
+    let (service, node) = (name.bare().to_owned(), node.to_owned());
+    let page = NewCopyPage { shell, head, service, node, root, review: shown, errors };
+    let is_refused = !is_usable(review.as_ref()) && !matches!(accepted, Accepted::Nothing);
+    if is_refused { render_refused(&page) } else { render(&page) }
+}
+
+async fn copy_form(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Query(chosen): Query<Chosen>,
+) -> Page {
+    Box::pin(copy_page(&app, who, &cluster, (service.as_str(), chosen.node.as_str(), ""), Accepted::Nothing)).await
+}
+
+async fn add_copy(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let asked = (service.as_str(), fields.text("node"), fields.text("replace"));
+    Box::pin(copy_page(&app, who, &cluster, asked, Accepted::Shown(fields.text("accept")))).await
+}

@@ -1,0 +1,116 @@
+//! The watchdog as a fence method: its page, and the form that gives it to all nodes.
+
+use askama::Template as _;
+use axum::extract::State;
+use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
+use shared::conf::model::{Conf, FenceDevice};
+use shared::conf::watchdog::{self, AGENT, DEVICE, NAME, SOFTDOG_IN_VM, TIMEOUT, TIMEOUT_S_MAX, TIMEOUT_S_MIN};
+use shared::sentence;
+
+use super::conf::known;
+use super::error::PageError;
+use super::forms::Fields;
+use super::pages::{Page, at, cluster_shell, render, snapshot};
+use super::session::Posted;
+use super::submit::{Next, respond};
+use crate::app::conf::Current;
+use crate::app::{App, AppError, Who};
+use crate::repo::clusters::Cluster;
+use crate::views::form_errors::FormErrors;
+use crate::views::head::HeadPanel;
+use crate::views::watchdog::{WatchdogPage, WatchdogPanel};
+
+async fn panel(app: &App, cluster: &Cluster) -> Result<WatchdogPanel, AppError> {
+    let (conf, proofs) = (app.known_conf(cluster.id).await?, app.method_standings(cluster, None).await?);
+    Ok(WatchdogPanel::new(at(cluster, ""), conf.as_deref(), snapshot(app, cluster).live(), &proofs))
+}
+
+/// The live part of the page.
+pub(super) async fn drawn_panel(app: &App, cluster: &Cluster) -> Result<String, PageError> {
+    Ok(panel(app, cluster).await?.render()?)
+}
+
+fn device(conf: &Conf) -> Option<&FenceDevice> {
+    conf.fence_devices.iter().find(|device| device.agent == AGENT)
+}
+
+async fn page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    sent: Option<&Fields>,
+    errors: FormErrors,
+) -> Result<WatchdogPage, PageError> {
+    let known = known(app, &who, &cluster.name).await?;
+    let existing = device(&known.conf);
+    let value = |name: &str| match sent {
+        Some(fields) => fields.text(name).to_owned(),
+        None => {
+            let found = existing.into_iter().flat_map(|device| &device.attributes).find(|(key, _)| key == name);
+            found.map(|(_, value)| value.trim().to_owned()).unwrap_or_default()
+        }
+    };
+    Ok(WatchdogPage {
+        head: HeadPanel::new(&cluster.name, &snapshot(app, cluster), &who),
+        shell: cluster_shell(app, who, cluster, "fence-devices", "head,watchdog").await?,
+        panel: panel(app, cluster).await?,
+        base: known.base(),
+        existing: existing.map(|device| device.name.clone()),
+        needs_witness: watchdog::allows_two_quorums(&known.conf),
+        timeout: value(TIMEOUT),
+        device: value(DEVICE),
+        softdog_in_vm: watchdog::parse_switch(&value(SOFTDOG_IN_VM)) == Some(true),
+        errors,
+    })
+}
+
+pub(super) async fn show(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
+}
+
+/// Empty values stand for the defaults.
+fn settings(fields: &Fields) -> Result<Attributes, AppError> {
+    let (timeout, path) = (fields.text(TIMEOUT), fields.text(DEVICE));
+    if !timeout.is_empty() && watchdog::parse_timeout_s(timeout).is_none() {
+        let text = sentence!("enter {min} to {max} seconds", min = TIMEOUT_S_MIN, max = TIMEOUT_S_MAX);
+        return Err(AppError::field(TIMEOUT, text));
+    }
+    if !path.is_empty() && !path.starts_with('/') {
+        return Err(AppError::field(DEVICE, sentence!("enter a path such as /dev/watchdog1")));
+    }
+    let softdog = if fields.checked(SOFTDOG_IN_VM) { "1" } else { "" };
+    let all = [(TIMEOUT, timeout), (DEVICE, path), (SOFTDOG_IN_VM, softdog)];
+    Ok(all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+/// The device, and a last method for each node that has none with it.
+fn edits(current: &Current, attributes: Attributes) -> Result<Vec<Edit>, AppError> {
+    let conf = current.loaded.conf.as_ref();
+    let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
+    let name = device(conf).map_or(NAME, |device| device.name.as_str());
+    let mut edits = vec![if device(conf).is_some() {
+        let changes = attributes.into_iter().map(|(key, value)| (key, Some(value)));
+        Edit::SetFenceDevice { name: name.to_owned(), attributes: changes.collect() }
+    } else {
+        Edit::AddFenceDevice { name: name.to_owned(), agent: AGENT.to_owned(), attributes }
+    }];
+    for node in conf.nodes.iter().filter(|node| node.watchdog_method().is_none()) {
+        let mut methods = MethodSpec::read(&current.loaded.document, &node.name).unwrap_or_default();
+        let devices = vec![InstanceSpec { device: name.to_owned(), attributes: Attributes::new() }];
+        methods.push(MethodSpec { name: NAME.to_owned(), devices });
+        edits.push(Edit::SetFenceMethods { node: node.name.clone(), methods });
+    }
+    Ok(edits)
+}
+
+pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let result = async {
+        let attributes = settings(&fields)?;
+        let message = sentence!("watchdog set as a fence method of all nodes");
+        let done =
+            app.change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, attributes)).await?;
+        Ok(Next::version(at(&cluster, "/watchdog"), sentence!("Watchdog saved"), done))
+    };
+    let next = result.await;
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, Some(&fields), errors)).await
+}

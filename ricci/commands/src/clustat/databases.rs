@@ -1,0 +1,49 @@
+//! The lines of `clustat` about replicated databases. They follow the columns that scripts parse.
+
+use management::databases::words;
+use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
+
+use super::page::Page;
+use super::text::{RED, YELLOW, line, one_line, tinted};
+
+/// One block per database.
+pub(super) fn render(out: &mut String, page: &Page<'_>) {
+    for service in page.services() {
+        let Some(database) = &service.database else { continue };
+        if !out.ends_with("\n\n") {
+            out.push('\n');
+        }
+        let (name, kind) = (service.name.bare(), database.kind.title());
+        line(out, &format!("Database {name} ({kind}): {}", protection(page, database)));
+        for copy in &database.copies {
+            line(out, &format!("  {:<12} : {}", copy.node.as_str(), state(page, database, copy)));
+        }
+        if database.can_accept_loss {
+            let advice = "Bring the missing nodes back, or continue and possibly lose commits: clusvcadm --accept-loss";
+            line(out, &format!("  What to do   : {advice} {name}"));
+        }
+    }
+}
+
+fn protection(page: &Page<'_>, database: &DatabaseStatus) -> String {
+    let color = match database.protection {
+        Protection::CommitsWait => Some(RED),
+        Protection::NoPrimary if database.waits_for.is_some() => Some(RED),
+        Protection::Alone => Some(YELLOW),
+        Protection::TwoNodes | Protection::Asynchronous | Protection::NoPrimary => None,
+    };
+    tinted(page, &words::protection(database).text(), color)
+}
+
+fn state(page: &Page<'_>, database: &DatabaseStatus, copy: &CopyStatus) -> String {
+    let is_broken = matches!(copy.role, CopyRole::Failed | CopyRole::NeedsDiscard);
+    let mut text = tinted(page, &one_line(&words::state(copy)), is_broken.then_some(RED));
+    // Needed to decide about a loss.
+    if let Some(at) = copy.figures.last_commit.filter(|_| database.primary.is_none()) {
+        text.push_str(&format!(", last commit {}", page.zone.ctime(at)));
+    }
+    if let Some(folder) = copy.figures.set_aside.as_ref().filter(|_| page.long) {
+        text.push_str(&format!("; earlier data is kept in {}", one_line(folder)));
+    }
+    text
+}

@@ -1,0 +1,166 @@
+//! The data folder of a copy: whose data it holds, and how it is replaced without a moment in which half-written data
+//! counts as a copy.
+//!
+//! The mark in the folder names the database and its lineage. `FOLDER.unfinished` beside it exists during a rewind, and
+//! from the end of a copy until the server has started. A new copy grows in `FOLDER.new`.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use engine::database::Job;
+use node::databases::{self, Contents, MARK, beside};
+use node::files::{self, off_loop};
+
+use super::server::Outcome;
+
+/// PostgreSQL's backups contain it. A restored backup has our mark, but may lack commits that this copy has confirmed.
+const BACKUP_LABEL: &str = "backup_label";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Holds {
+    Copy,
+    Nothing,
+    /// The distribution's empty server.
+    Fresh,
+    Unfinished,
+    Foreign,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Folder {
+    pub(super) path: PathBuf,
+    pub(super) holds: Holds,
+}
+
+pub(super) fn text(error: impl std::error::Error + 'static) -> String {
+    shared::chain(&error)
+}
+
+impl Folder {
+    pub(super) fn judge(path: &Path, contents: &Contents, job: &Job) -> Self {
+        // A rename must move the data, not a link to it.
+        let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let lineage = || std::fs::read_to_string(path.join(MARK)).ok()?.lines().nth(1)?.parse::<u64>().ok();
+        let is_ours =
+            |name: &String| *name == job.database.name && (job.lineage == 0 || lineage() == Some(job.lineage));
+        let holds = match contents {
+            Contents::Nothing => Holds::Nothing,
+            Contents::Fresh => Holds::Fresh,
+            Contents::Managed { database } if is_ours(database) && beside(&path, "unfinished").exists() => {
+                Holds::Unfinished
+            }
+            Contents::Managed { database } if is_ours(database) && !path.join(BACKUP_LABEL).exists() => Holds::Copy,
+            Contents::Managed { .. } | Contents::Data => Holds::Foreign,
+        };
+        Self { path, holds }
+    }
+
+    /// Makes the data a copy of the job's database.
+    pub(super) async fn mark(&self, job: &Job) -> Outcome<()> {
+        write_mark(self.path.clone(), job).await?;
+        self.set_unfinished(false).await
+    }
+
+    pub(super) async fn unmark(&self) -> Outcome<()> {
+        let mark = self.path.join(MARK);
+        off_loop(move || files::remove(&mark).map(drop).map_err(text)).await
+    }
+
+    pub(super) async fn set_unfinished(&self, is_unfinished: bool) -> Outcome<()> {
+        let path = beside(&self.path, "unfinished");
+        let change = move || match is_unfinished {
+            true => files::write_atomic(&path, b"rgmanager has not finished a copy or rewind of this folder.\n", 0o644),
+            false => files::remove(&path).map(drop),
+        };
+        off_loop(change).await.map_err(text)
+    }
+
+    /// Removes what earlier attempts have left, and returns the folder for a new copy.
+    pub(super) async fn prepare_new(&self) -> Outcome<PathBuf> {
+        if self.holds == Holds::Unfinished {
+            self.erase().await?;
+        }
+        let new = beside(&self.path, "new");
+        remove(new.clone()).await?;
+        remove(beside(&self.path, "replaced")).await?;
+        Ok(new)
+    }
+
+    /// Puts a complete new copy in place. Returns the new path of earlier data that is kept.
+    pub(super) async fn replace(&self, job: &Job, keeps: bool) -> Outcome<Option<PathBuf>> {
+        let new = beside(&self.path, "new");
+        write_mark(new.clone(), job).await?;
+        let kept = match self.holds {
+            Holds::Fresh => Some(self.set_aside("distribution")?),
+            Holds::Copy if keeps => Some(self.set_aside("diverged")?),
+            Holds::Copy => rename(&self.path, &beside(&self.path, "replaced")).map(|()| None)?,
+            // The rename below replaces only an empty folder.
+            Holds::Nothing | Holds::Unfinished | Holds::Foreign => None,
+        };
+        self.set_unfinished(true).await?;
+        rename(&new, &self.path)?;
+        remove(beside(&self.path, "replaced")).await?;
+        Ok(kept)
+    }
+
+    pub(super) fn set_aside(&self, reason: &str) -> Outcome<PathBuf> {
+        let kept = databases::set_aside(&self.path, reason);
+        let kept = kept.map_err(|error| format!("cannot rename {}: {error}", self.path.display()))?;
+        tracing::info!("renamed {} to {}; delete it when you no longer need it", self.path.display(), kept.display());
+        Ok(kept)
+    }
+
+    /// The folder is renamed first, because a half-deleted one could still have its mark.
+    pub(super) async fn erase(&self) -> Outcome<()> {
+        let replaced = beside(&self.path, "replaced");
+        remove(replaced.clone()).await?;
+        if self.path.exists() {
+            rename(&self.path, &replaced)?;
+        }
+        remove(replaced).await
+    }
+}
+
+async fn write_mark(folder: PathBuf, job: &Job) -> Outcome<()> {
+    let mark = format!("{}\n{}\n", job.database.name, job.lineage);
+    off_loop(move || {
+        let path = folder.join(MARK);
+        files::write_atomic(&path, mark.as_bytes(), 0o644).map_err(text)?;
+        // The server opens all its files for writing when it syncs them.
+        let owned = folder.metadata().and_then(|it| std::os::unix::fs::lchown(&path, Some(it.uid()), Some(it.gid())));
+        owned.map_err(|error| format!("cannot change the owner of {}: {error}", path.display()))
+    })
+    .await
+}
+
+fn rename(from: &Path, to: &Path) -> Outcome<()> {
+    let synced = || std::fs::File::open(to.parent().unwrap_or(to))?.sync_all();
+    let renamed = std::fs::rename(from, to).and_then(|()| synced());
+    renamed.map_err(|error| format!("cannot rename {} to {}: {error}", from.display(), to.display()))
+}
+
+pub(super) async fn remove(path: PathBuf) -> Outcome<()> {
+    off_loop(move || files::remove_all(&path).map_err(text)).await
+}
+
+/// The bytes of a file system.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Room {
+    pub(super) total: u64,
+    pub(super) free: u64,
+}
+
+pub(super) fn room(path: &Path) -> Option<Room> {
+    let about = rustix::fs::statvfs(path).ok()?;
+    Some(Room { total: about.f_blocks * about.f_frsize, free: about.f_bavail * about.f_frsize })
+}
+
+/// The bytes of all files in a folder. Blocks.
+pub(super) fn size(path: &Path) -> u64 {
+    let of_entry = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(about) if about.is_dir() => size(&entry.path()),
+        Ok(about) => about.len(),
+        Err(_) => 0,
+    };
+    std::fs::read_dir(path).into_iter().flatten().flatten().map(of_entry).sum()
+}

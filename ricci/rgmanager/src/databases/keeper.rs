@@ -1,0 +1,472 @@
+//! Brings one copy into the state that its job demands, and reports on it until the next job. The same for every kind
+//! of server; `Server` has the differences.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use engine::database::{Condition, Job, JobId, Position, Repair, Role};
+use shared::conf::database::Database;
+use shared::ids::NodeName;
+use tokio::sync::watch;
+
+use super::folder::{self, Folder, Holds};
+use super::lags::Lags;
+use super::reporter::Reporter;
+use super::server::{Context, Fit, Outcome, Seen, Server, State, Surroundings, run_folder};
+use super::unit;
+
+/// Between two looks while the cluster waits for a change, and for how long after a new job.
+const QUICK: Duration = Duration::from_millis(20);
+const QUICK_FOR: Duration = Duration::from_secs(3);
+/// Between two looks while a standby is missing or a commit may be waiting.
+const ATTENTIVE: Duration = Duration::from_millis(200);
+const CALM: Duration = Duration::from_secs(1);
+/// How long a standby may be without a stream before it is compared with its source again.
+const STREAM_WAIT: Duration = Duration::from_secs(3);
+const TEND_EVERY: Duration = Duration::from_secs(10);
+const MEASURE_EVERY: Duration = Duration::from_secs(60);
+
+/// What the main loop wants.
+#[derive(Debug, Clone)]
+pub(super) enum Order {
+    Work(JobId, Box<Job>),
+    /// The node no longer has a copy of this database.
+    Release {
+        job: Box<Job>,
+        was_primary: bool,
+    },
+}
+
+pub(super) struct Keeper<S> {
+    server: S,
+    reporter: Reporter,
+    surroundings: Surroundings,
+    lags: Lags,
+    measured: Option<Instant>,
+}
+
+impl<S: Server> Keeper<S> {
+    pub(super) fn new(server: S, reporter: Reporter, surroundings: Surroundings) -> Self {
+        Self { server, reporter, surroundings, lags: Lags::default(), measured: None }
+    }
+
+    /// Runs until `orders` is closed and a release is complete.
+    pub(super) async fn run(mut self, mut orders: watch::Receiver<Order>) {
+        loop {
+            let order = orders.borrow_and_update().clone();
+            let is_repeated = match order {
+                Order::Work(id, job) => {
+                    self.reporter.begin(id);
+                    let ctx = self.context(*job);
+                    Box::pin(self.work_until_replaced(&ctx, &mut orders)).await
+                }
+                Order::Release { job, was_primary } => {
+                    let ctx = self.context(*job);
+                    if let Err(why) = Box::pin(self.release(&ctx, was_primary)).await {
+                        tracing::error!("database {}: cannot leave a plain server: {why}", ctx.job.database.name);
+                    }
+                    false
+                }
+            };
+            if !is_repeated && orders.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn context(&self, job: Job) -> Context {
+        Context { job, surroundings: self.surroundings.clone(), reporter: self.reporter.clone() }
+    }
+
+    /// Returns whether the newest order is to be started now.
+    async fn work_until_replaced(&mut self, ctx: &Context, orders: &mut watch::Receiver<Order>) -> bool {
+        let mut work = Box::pin(self.work(ctx));
+        loop {
+            tokio::select! {
+                biased;
+                changed = orders.changed() => {
+                    if changed.is_err() {
+                        return false;
+                    }
+                    // A copy can take hours, so it continues under a job that would only start it again.
+                    let order = orders.borrow().clone();
+                    match (order, ctx.reporter.repair()) {
+                        (Order::Work(id, job), Some(condition)) if is_same_repair(&ctx.job, &job) => {
+                            ctx.reporter.begin(id);
+                            ctx.reporter.tell(condition);
+                        }
+                        _ => return true,
+                    }
+                }
+                ended = &mut work => {
+                    let Err(why) = ended else { return true };
+                    tracing::error!("database {}: {why}", ctx.job.database.name);
+                    ctx.reporter.tell(Condition::Failed(why));
+                    return false;
+                }
+            }
+        }
+    }
+
+    /// Ends only with a failure, or to be started again after the folder has changed.
+    async fn work(&mut self, ctx: &Context) -> Outcome<()> {
+        let folder = match self.folder(&ctx.job) {
+            Ok(folder) => folder,
+            // A node on which the server is not installed must still be able to leave the cluster.
+            Err(_) if matches!(ctx.job.role, Role::Demote | Role::Stop) => {
+                unit::stop(&unit::name(&ctx.job.database)).await?;
+                ctx.reporter.tell(Condition::Empty);
+                return std::future::pending().await;
+            }
+            Err(why) => return Err(why),
+        };
+        match &ctx.job.role {
+            Role::Watch => self.watch(ctx, None).await,
+            Role::Create if folder.holds == Holds::Copy => self.standby(ctx, &folder, None).await,
+            Role::Create => self.create(ctx, &folder).await,
+            Role::Standby { source, .. } => self.standby(ctx, &folder, source.as_ref()).await,
+            Role::Primary { promote, acknowledgers, waits, .. } => {
+                self.become_primary(ctx, &folder, *promote).await?;
+                self.lead(ctx, acknowledgers, *waits).await
+            }
+            Role::Demote => {
+                let is_harmless =
+                    |seen: Seen| matches!(seen.state, State::Down | State::Starting | State::Standby { .. });
+                // A server that does not respond must be stopped, too.
+                let looked = tokio::time::timeout(CALM, self.server.look(ctx)).await;
+                let position = match looked.is_ok_and(|seen| seen.is_ok_and(is_harmless)) {
+                    true => None,
+                    false => self.server.stop(ctx).await?,
+                };
+                self.watch(ctx, position).await
+            }
+            Role::Stop => {
+                let position = self.server.stop(ctx).await?;
+                self.watch(ctx, position).await
+            }
+            Role::Erase { keeps_folder } => {
+                self.erase(ctx, &folder, *keeps_folder).await?;
+                self.watch(ctx, None).await
+            }
+        }
+    }
+
+    fn folder(&mut self, job: &Job) -> Outcome<Folder> {
+        let (path, contents) = self.server.folder(&job.database)?;
+        Ok(Folder::judge(&path, &contents, job))
+    }
+
+    /// `stopped`: the end of the log after a clean stop.
+    async fn watch(&mut self, ctx: &Context, stopped: Option<Position>) -> Outcome<()> {
+        loop {
+            let (folder, seen) = (self.folder(&ctx.job)?, self.server.look(ctx).await?);
+            let condition = match (seen.state, folder.holds) {
+                (State::Promoting, _) => Condition::Primary { is_settled: false, standbys: Default::default() },
+                (State::Primary { offset, standbys }, _) => Condition::Primary {
+                    is_settled: false,
+                    standbys: self.lags.judge(Instant::now(), offset, &standbys),
+                },
+                (_, Holds::Foreign) => Condition::Foreign,
+                (_, Holds::Nothing | Holds::Fresh | Holds::Unfinished) => Condition::Empty,
+                (State::Down, Holds::Copy) => Condition::Stopped { position: stopped },
+                (State::Starting, Holds::Copy) => Condition::Starting,
+                (State::Standby { position, is_complete, .. }, Holds::Copy) => {
+                    Condition::Standby { position, is_complete }
+                }
+            };
+            ctx.reporter.observe(condition, seen.needs_restart, false);
+            self.server.pause(CALM).await;
+        }
+    }
+
+    async fn create(&mut self, ctx: &Context, folder: &Folder) -> Outcome<()> {
+        if let (_, node::databases::Contents::Managed { database }) = self.server.folder(&ctx.job.database)?
+            && database != ctx.job.database.name
+        {
+            return Err(format!("{} belongs to the database {database}; set another directory", folder.path.display()));
+        }
+        ctx.reporter.tell(Condition::Starting);
+        self.server.stop(ctx).await?;
+        self.server.claim(ctx).await?;
+        self.server.create(ctx).await?;
+        folder.mark(&ctx.job).await
+    }
+
+    async fn erase(&mut self, ctx: &Context, folder: &Folder, keeps_folder: bool) -> Outcome<()> {
+        self.server.stop(ctx).await?;
+        self.server.claim(ctx).await?;
+        match folder.holds {
+            Holds::Nothing | Holds::Fresh => {}
+            _ if keeps_folder => {
+                let kept = folder.set_aside("discarded")?;
+                ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
+            }
+            _ => folder.erase().await?,
+        }
+        Ok(())
+    }
+
+    async fn release(&mut self, ctx: &Context, was_primary: bool) -> Outcome<()> {
+        let Database { name, .. } = &ctx.job.database;
+        self.server.stop(ctx).await?;
+        folder::remove(run_folder(name)).await?;
+        let folder = self.folder(&Job { lineage: 0, ..ctx.job.clone() })?;
+        if folder.holds == Holds::Foreign {
+            return Ok(());
+        }
+        if folder.holds == Holds::Copy {
+            folder.unmark().await?;
+            tracing::info!("database {name} has left this node; its data stays in {}", folder.path.display());
+        }
+        self.server.release(&ctx.job.database, was_primary && folder.holds == Holds::Copy).await
+    }
+
+    async fn standby(&mut self, ctx: &Context, folder: &Folder, source: Option<&NodeName>) -> Outcome<()> {
+        let (repair, may_restart) = match ctx.job.role {
+            Role::Standby { repair, may_restart, .. } => (repair, may_restart),
+            _ => (Repair::Never, false),
+        };
+        if folder.holds != Holds::Copy {
+            self.server.stop(ctx).await?;
+            return match source.filter(|_| repair != Repair::Never && folder.holds != Holds::Foreign) {
+                Some(source) => self.copy(ctx, source, false).await,
+                None => self.await_other_data(ctx, folder.holds).await,
+            };
+        }
+        let seen = self.run_as_standby(ctx, may_restart).await?;
+        let Some(source) = source else {
+            self.server.freeze(ctx).await?;
+            loop {
+                self.observe_standby(ctx, false).await?;
+                self.server.pause(CALM).await;
+            }
+        };
+        let receives = matches!(&seen.state, State::Standby { receives_from: Some(node), .. } if node == source);
+        let fit = self.follow(ctx, source, receives).await?;
+        if repair == Repair::Never {
+            ctx.reporter.tell(Condition::Diverged);
+            while self.server.look(ctx).await?.state != State::Down {
+                self.server.pause(CALM).await;
+            }
+            return Err(ended(ctx));
+        }
+        let name = &ctx.job.database.name;
+        let why = match fit {
+            Fit::NeedsCopy(why) => why,
+            _ if repair == Repair::SetAside => format!("it has commits that {source} lacks"),
+            _ => match self.rewind(ctx, folder, source).await {
+                Ok(()) => return Ok(()),
+                Err(why) => format!("the rewind failed: {why}"),
+            },
+        };
+        tracing::warn!("database {name} needs a new copy on this node: {why}");
+        self.copy(ctx, source, repair == Repair::SetAside).await
+    }
+
+    /// An administrator may move the data away, or back.
+    async fn await_other_data(&mut self, ctx: &Context, holds: Holds) -> Outcome<()> {
+        ctx.reporter.tell(if holds == Holds::Foreign { Condition::Foreign } else { Condition::Empty });
+        while self.folder(&ctx.job)?.holds == holds {
+            tokio::time::sleep(CALM).await;
+        }
+        Ok(())
+    }
+
+    /// Returns when the server runs as a standby with the configured settings.
+    async fn run_as_standby(&mut self, ctx: &Context, may_restart: bool) -> Outcome<Seen> {
+        let mut has_started = false;
+        loop {
+            let seen = match self.server.look(ctx).await {
+                Err(why) if !has_started => {
+                    tracing::warn!("database {}: {why}; restarting it", ctx.job.database.name);
+                    Seen::from(State::Promoting)
+                }
+                other => other?,
+            };
+            match seen.state {
+                State::Standby { .. } if has_started => return Ok(seen),
+                State::Standby { .. } => {
+                    self.server.configure(ctx).await?;
+                    if !may_restart || !self.server.look(ctx).await?.needs_restart {
+                        return Ok(seen);
+                    }
+                }
+                State::Starting => {
+                    ctx.reporter.tell(Condition::Starting);
+                    self.server.pause(ATTENTIVE).await;
+                    continue;
+                }
+                _ if has_started => return Err(ended(ctx)),
+                State::Down | State::Promoting | State::Primary { .. } => {}
+            }
+            if seen.state != State::Down {
+                self.server.stop(ctx).await?;
+            }
+            ctx.reporter.tell(Condition::Starting);
+            self.server.claim(ctx).await?;
+            self.server.start(ctx).await?;
+            has_started = true;
+        }
+    }
+
+    /// Reports a standby, and returns its position and the node from which it receives.
+    async fn observe_standby(&mut self, ctx: &Context, is_urgent: bool) -> Outcome<(Position, Option<NodeName>)> {
+        let Seen { state, needs_restart, last_commit } = self.server.look(ctx).await?;
+        let State::Standby { position, is_complete, receives_from } = state else {
+            return Err(if state == State::Down { ended(ctx) } else { "the server is no longer a standby".into() });
+        };
+        self.measure(ctx);
+        ctx.reporter.note(|figures| figures.last_commit = last_commit.or(figures.last_commit));
+        ctx.reporter.observe(Condition::Standby { position, is_complete }, needs_restart, is_urgent);
+        Ok((position, receives_from))
+    }
+
+    /// Keeps a standby following. Returns only if it needs a repair.
+    async fn follow(&mut self, ctx: &Context, source: &NodeName, receives: bool) -> Outcome<Fit> {
+        let begun = Instant::now();
+        let mut fitted = receives.then_some(begun);
+        let (mut logged, mut goal) = (String::new(), None);
+        loop {
+            if fitted.is_none_or(|at| at.elapsed() >= STREAM_WAIT) {
+                match self.server.follow(ctx, source).await? {
+                    Fit::Follows { behind } => (fitted, goal) = (Some(Instant::now()), behind),
+                    Fit::Later(why) if why == logged || begun.elapsed() < QUICK_FOR => {}
+                    Fit::Later(why) => {
+                        tracing::warn!("database {} cannot follow {source} yet: {why}", ctx.job.database.name);
+                        logged = why;
+                    }
+                    repair => return Ok(repair),
+                }
+            }
+            // Before a promotion, the cluster may wait for this copy to reach the position of another standby.
+            let (position, receives_from) = self.observe_standby(ctx, goal.is_some()).await?;
+            goal = goal.filter(|goal| position < *goal);
+            if receives_from.as_ref() == Some(source) {
+                fitted = Some(Instant::now());
+            }
+            let is_awaited = goal.is_some() || (fitted.is_none() && begun.elapsed() < QUICK_FOR);
+            self.server.pause(if is_awaited { QUICK } else { CALM }).await;
+        }
+    }
+
+    async fn rewind(&mut self, ctx: &Context, folder: &Folder, source: &NodeName) -> Outcome<()> {
+        tracing::info!("database {}: rewinding this copy to follow {source}", ctx.job.database.name);
+        ctx.reporter.tell(Condition::Rewinding);
+        self.server.rewind(ctx, source, folder).await?;
+        folder.set_unfinished(false).await
+    }
+
+    /// The earlier data stays until the new copy is complete. `keeps`: it is renamed then, instead of deleted.
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, keeps: bool) -> Outcome<()> {
+        tracing::info!("database {}: copying the data from {source}", ctx.job.database.name);
+        ctx.reporter.tell(Condition::Copying);
+        self.server.stop(ctx).await?;
+        self.server.claim(ctx).await?;
+        // The distribution's server may have run until now.
+        let folder = self.folder(&ctx.job)?;
+        if folder.holds == Holds::Foreign {
+            return Ok(());
+        }
+        let new = folder.prepare_new().await?;
+        if let Err(why) = self.server.copy(ctx, source, &new).await {
+            folder::remove(new).await?;
+            return Err(format!("cannot copy the data from {source}: {why}"));
+        }
+        if let Some(kept) = folder.replace(&ctx.job, keeps).await? {
+            ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
+        }
+        self.server.start(ctx).await?;
+        folder.set_unfinished(false).await
+    }
+
+    async fn become_primary(&mut self, ctx: &Context, folder: &Folder, promote: Option<Position>) -> Outcome<()> {
+        if folder.holds != Holds::Copy {
+            return Err(format!("{} does not contain the data of this database", folder.path.display()));
+        }
+        match (self.server.look(ctx).await?.state, promote) {
+            (State::Primary { .. }, _) => return Ok(()),
+            (State::Promoting, _) => {}
+            (State::Standby { .. }, Some(needed)) => {
+                if self.server.freeze(ctx).await? < needed {
+                    return Err("this copy is behind the position at which it was chosen as the primary".into());
+                }
+            }
+            (State::Down, _) => return Err(ended(ctx)),
+            (State::Standby { .. } | State::Starting, _) => return Err("the server is not the primary".into()),
+        }
+        self.lags = Lags::default();
+        self.server.promote(ctx).await
+    }
+
+    async fn lead(&mut self, ctx: &Context, acknowledgers: &BTreeSet<NodeName>, waits: bool) -> Outcome<()> {
+        let begun = Instant::now();
+        let (mut needed, mut is_settled, mut tended) = (None, false, None::<Instant>);
+        loop {
+            let Seen { state, needs_restart, .. } = self.server.look(ctx).await?;
+            let State::Primary { offset, standbys } = state else {
+                return Err(if state == State::Down {
+                    ended(ctx)
+                } else {
+                    "the server is no longer the primary".into()
+                });
+            };
+            if let Some(needed) = needed {
+                let has_all = |node: &NodeName| standbys.get(node).is_some_and(|standby| standby.saved >= needed);
+                is_settled |= acknowledgers.iter().any(has_all) || (!waits && acknowledgers.is_empty());
+            }
+            let standbys = self.lags.judge(Instant::now(), offset, &standbys);
+            let is_calm =
+                is_settled && standbys.values().filter(|link| link.is_current).count() + 1 >= ctx.job.copies.len();
+            ctx.reporter.observe(Condition::Primary { is_settled, standbys }, needs_restart, false);
+            if needed.is_none() {
+                needed = Some(self.server.require(ctx).await?);
+                self.server.configure(ctx).await?;
+                continue;
+            }
+            let is_awaited = !is_settled && begun.elapsed() < QUICK_FOR;
+            if !is_awaited && tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
+                tended = Some(Instant::now());
+                self.measure(ctx);
+                // Clients can still work, so this is no reason for a failover.
+                if let Err(why) = self.server.tend(ctx).await {
+                    tracing::warn!("database {}: {why}", ctx.job.database.name);
+                }
+            }
+            self.server
+                .pause(if is_awaited {
+                    QUICK
+                } else if is_calm {
+                    CALM
+                } else {
+                    ATTENTIVE
+                })
+                .await;
+        }
+    }
+
+    /// Updates the size in the background.
+    fn measure(&mut self, ctx: &Context) {
+        if self.measured.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {
+            return;
+        }
+        self.measured = Some(Instant::now());
+        let (Ok(folder), reporter) = (self.folder(&ctx.job), ctx.reporter.clone()) else { return };
+        tokio::task::spawn_blocking(move || {
+            let size = folder::size(&folder.path);
+            reporter.note(|figures| figures.size_bytes = Some(size));
+        });
+    }
+}
+
+fn ended(ctx: &Context) -> String {
+    let unit = unit::name(&ctx.job.database);
+    format!("{} has stopped unexpectedly; see: journalctl -u {unit}", ctx.job.database.kind.title())
+}
+
+fn is_same_repair(running: &Job, next: &Job) -> bool {
+    let repair = |job: &Job| match &job.role {
+        Role::Standby { source, repair, .. } => Some((source.clone(), *repair, job.lineage)),
+        _ => None,
+    };
+    repair(running).is_some() && repair(running) == repair(next)
+}

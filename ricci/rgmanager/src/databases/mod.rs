@@ -1,0 +1,154 @@
+//! The copies of replicated databases on this node: carries out the engine's jobs, and reports what the copies do.
+//!
+//! Each database has one task, a `keeper`, which works through the `server` trait of its kind. `store` writes the
+//! rosters. Nothing here decides which copy is the primary, and no server is started or promoted without a job.
+
+mod folder;
+mod keeper;
+mod lags;
+mod postgresql;
+mod reporter;
+mod server;
+mod store;
+mod unit;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::Event;
+use engine::database::{Condition, Job, JobId, Role, SavedRoster};
+use shared::conf::database::{Database, DatabaseKind};
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinHandle;
+
+use self::keeper::{Keeper, Order};
+use self::reporter::Reporter;
+use self::server::{Server, Surroundings};
+use self::store::{Known, Store};
+use crate::options::Options;
+
+/// Reads a text as what database servers and their tools print. Only for tests with damaged text.
+pub(crate) fn read_output(text: &str) {
+    postgresql::read_output(text);
+}
+
+/// The main loop's handle to all copies.
+pub(crate) struct Databases {
+    surroundings: Surroundings,
+    store: Store,
+    copies: BTreeMap<String, Running>,
+    /// Keepers that are releasing their database. A new keeper of the same name waits for its predecessor.
+    leaving: BTreeMap<String, JoinHandle<()>>,
+    wake: Arc<Notify>,
+}
+
+struct Running {
+    kind: DatabaseKind,
+    orders: watch::Sender<Order>,
+    reporter: Reporter,
+    task: JoinHandle<()>,
+}
+
+impl Databases {
+    pub(crate) fn new(options: &Options) -> Self {
+        let wake = Arc::new(Notify::new());
+        Self {
+            surroundings: Surroundings {
+                secrets: options.places.secrets.clone(),
+                corosync_dir: options.paths.corosync_dir().to_owned(),
+            },
+            store: Store::start(options.paths.intents.with_file_name("databases"), Arc::clone(&wake)),
+            copies: BTreeMap::new(),
+            leaving: BTreeMap::new(),
+            wake,
+        }
+    }
+
+    /// The saved rosters, as the engine's first events.
+    pub(crate) fn load(&mut self) -> Vec<Event> {
+        self.store.load().into_iter().map(|(database, saved)| Event::RosterLoaded { database, saved }).collect()
+    }
+
+    /// Returns when `events` may have something.
+    pub(crate) async fn changed(&self) {
+        self.wake.notified().await;
+    }
+
+    pub(crate) fn events(&self) -> Vec<Event> {
+        let observed = self.copies.iter().filter_map(|(name, copy)| {
+            let (job, observation) = copy.reporter.take()?;
+            Some(Event::DatabaseObserved { database: name.clone(), job, observation })
+        });
+        self.store.answers().into_iter().chain(observed).collect()
+    }
+
+    pub(crate) fn save(&self, database: String, saved: SavedRoster) {
+        self.store.save(database, saved);
+    }
+
+    pub(crate) fn run(&mut self, id: JobId, job: Box<Job>) {
+        tracing::debug!("database {}: job {} in term {}: {:?}", job.database.name, id.0, job.term, job.role);
+        self.store.remember(&job);
+        self.order(&job.database.clone(), Order::Work(id, job));
+    }
+
+    pub(crate) fn release(&mut self, name: &str, was_primary: bool) {
+        if let Some(Known { database, node }) = self.store.forget(name) {
+            let job = Job { database, node, copies: BTreeMap::new(), lineage: 0, term: 0, role: Role::Stop };
+            self.order(&job.database.clone(), Order::Release { job: Box::new(job), was_primary });
+        }
+        self.dismiss(name);
+    }
+
+    fn dismiss(&mut self, name: &str) {
+        self.leaving.retain(|_, task| !task.is_finished());
+        self.leaving.extend(self.copies.remove(name).map(|copy| (name.to_owned(), copy.task)));
+    }
+
+    fn order(&mut self, database: &Database, order: Order) {
+        if let Some(copy) = self.copies.get(&database.name).filter(|copy| copy.kind == database.kind) {
+            copy.orders.send_replace(order);
+            return;
+        }
+        self.dismiss(&database.name);
+        let (orders, received) = watch::channel(order);
+        let reporter = Reporter::new(Arc::clone(&self.wake));
+        let task = match database.kind {
+            DatabaseKind::Postgresql => self.keep(database, postgresql::Postgresql::default(), &reporter, received),
+            DatabaseKind::Mariadb | DatabaseKind::Redis => tokio::spawn(refuse(reporter.clone(), received)),
+        };
+        self.copies.insert(database.name.clone(), Running { kind: database.kind, orders, reporter, task });
+    }
+
+    fn keep(
+        &mut self,
+        database: &Database,
+        server: impl Server,
+        reporter: &Reporter,
+        orders: watch::Receiver<Order>,
+    ) -> JoinHandle<()> {
+        let keeper = Keeper::new(server, reporter.clone(), self.surroundings.clone());
+        let predecessor = self.leaving.remove(&database.name);
+        tokio::spawn(async move {
+            if let Some(predecessor) = predecessor {
+                // It logs its own errors.
+                let _ = predecessor.await;
+            }
+            keeper.run(orders).await;
+        })
+    }
+}
+
+/// Fails every job of a kind of server that has no driver.
+async fn refuse(reporter: Reporter, mut orders: watch::Receiver<Order>) {
+    loop {
+        let order = orders.borrow_and_update().clone();
+        if let Order::Work(id, job) = order {
+            reporter.begin(id);
+            reporter.tell(Condition::Failed(format!("this rgmanager cannot run {}", job.database.kind.title())));
+        }
+        if orders.changed().await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,637 @@
+//! The driver of PostgreSQL: streaming replication, with `synchronous_standby_names` as the acknowledgers.
+//!
+//! The role of a running server is in role.conf, which is replaced and reloaded. Every change is confirmed by a query
+//! before it is reported.
+
+mod files;
+mod history;
+mod session;
+mod settings;
+mod source;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use engine::database::{Job, Position, Role};
+use node::databases::postgresql::{Layout, VERSION_MIN, data_version, last_setting};
+use node::databases::{Contents, beside};
+use node::files::off_loop;
+use postgres_protocol::escape::{escape_identifier, escape_literal};
+use shared::conf::database::Database;
+use shared::ids::{NodeId, NodeName, Time};
+use tokio::time::{sleep, timeout};
+
+use self::files::{Control, Files, Postmaster, word};
+use self::history::{History, PROMOTIONS_KEPT, Source};
+use self::session::{Row, Session};
+use self::settings::{Part, REPLICATOR};
+use self::source::{PROMOTIONS, WRITE_WAIT};
+use super::folder::{self, Folder, text};
+use super::server::{Context, Fit, Follower, Outcome, Seen, Server, State};
+use super::unit;
+
+/// A server that answers no query for this long has failed. A busy disk can delay it for seconds.
+const ANSWER_WAIT: Duration = Duration::from_secs(30);
+/// For replaying the log.
+const REPLAY_WAIT: Duration = Duration::from_secs(6 * 3600);
+/// PostgreSQL has no notification for the end of a start, a reload or a promotion.
+const POLL: Duration = Duration::from_millis(5);
+const SLOW_POLL: Duration = Duration::from_millis(200);
+/// How long standbys may take to confirm the last record of a primary that stops. A silent one would hold it up.
+const LAST_RECORD_WAIT: Duration = Duration::from_millis(500);
+/// For the checkpoint that shortens a stop.
+const CHECKPOINT_WAIT: Duration = Duration::from_secs(10);
+
+const LOOK: &str = "select pg_is_in_recovery(), \
+        case when pg_is_in_recovery() then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) \
+            else pg_current_wal_flush_lsn() end, \
+        (select received_tli from pg_stat_wal_receiver where status = 'streaming'), \
+        exists (select from pg_settings where pending_restart), \
+        (extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::bigint, \
+        current_setting('synchronous_standby_names'); \
+    select application_name, flush_lsn, replay_lsn, (extract(epoch from replay_lag) * 1e6)::bigint \
+        from pg_stat_replication where usename = 'rgmanager_replication' and state = 'streaming' order by backend_start";
+
+/// Whether the standby receives nothing and waits for more log, and its positions.
+const REPLAY: &str = "select current_setting('primary_conninfo') = '' \
+        and not exists (select from pg_stat_activity where backend_type = 'walreceiver') \
+        and exists (select from pg_stat_activity where backend_type = 'startup' \
+            and wait_event = 'RecoveryRetrieveRetryInterval'), \
+    pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()";
+
+/// Only for tests with damaged text.
+pub(super) fn read_output(text: &str) {
+    drop((Source::read(text), Postmaster::read(text), Control(text.to_owned()).last_record()));
+    drop((settings::cleaned(text, Default::default()), Part::read(text), files::first_complaint(text)));
+    let _ = (text.lines().filter_map(source::progress).max(), text.lines().any(settings::trusts_the_network));
+}
+
+/// Everything here can be found again after a restart of the daemon.
+#[derive(Default)]
+pub(super) struct Postgresql {
+    /// With the attributes `directory` and `version` for which it was found.
+    layout: Option<([Option<String>; 2], Layout)>,
+    files: Option<Files>,
+    session: Option<Session>,
+    is_down: bool,
+    /// The final position of a frozen standby, and the end of its last complete record.
+    frozen: Option<(Position, u64)>,
+    /// The checkpointer has noticed that commits must wait.
+    commits_wait: bool,
+    configured: Option<(Database, BTreeMap<NodeId, NodeName>)>,
+    /// The password and the user for which the accounts were last checked.
+    accounts: Option<(String, Option<String>)>,
+}
+
+fn acknowledgers(job: &Job) -> (Vec<String>, bool) {
+    match &job.role {
+        Role::Primary { acknowledgers, waits, .. } => (settings::standby_names(job, acknowledgers), *waits),
+        _ => (Vec::new(), true),
+    }
+}
+
+impl Postgresql {
+    fn layout(&mut self, database: &Database) -> Outcome<Layout> {
+        let wanted = ["directory", "version"].map(|name| database.attribute(name).map(str::to_owned));
+        if let Some((_, layout)) = self.layout.as_ref().filter(|(known, it)| *known == wanted && it.bin.exists()) {
+            return Ok(layout.clone());
+        }
+        let layout = Layout::of(database).ok_or("PostgreSQL is not installed on this node, or not in this version")?;
+        if layout.version < VERSION_MIN {
+            return Err(format!("PostgreSQL {} is too old; install version {VERSION_MIN} or later", layout.version));
+        }
+        self.layout = Some((wanted, layout.clone()));
+        Ok(layout)
+    }
+
+    async fn files(&mut self, database: &Database) -> Outcome<Files> {
+        let layout = self.layout(database)?;
+        if let Some(files) = self.files.as_ref().filter(|files| files.layout == layout) {
+            return Ok(files.clone());
+        }
+        Ok(self.files.insert(Files::new(layout, database).await?).clone())
+    }
+
+    /// A cancelled or failed query drops the session, so that its answer cannot be taken for the next one.
+    async fn query_within(&mut self, files: &Files, statements: &str, wait: Duration) -> Outcome<Vec<Row>> {
+        let kept = self.session.take();
+        let asked = async {
+            let mut session = match kept {
+                Some(session) => session,
+                None => open(files, false).await?,
+            };
+            let rows = session.query(statements).await?;
+            Ok::<_, String>((session, rows))
+        };
+        let (session, rows) = timeout(wait, asked).await.map_err(|_| silent(wait))??;
+        self.session = Some(session);
+        Ok(rows)
+    }
+
+    /// The first row of statements that can be repeated. An administrator or the replay can end our session.
+    async fn ask(&mut self, files: &Files, statements: &str) -> Outcome<Row> {
+        let begun = Instant::now();
+        let rows = match self.query_within(files, statements, ANSWER_WAIT).await {
+            Err(_) if begun.elapsed() < ANSWER_WAIT => self.query_within(files, statements, ANSWER_WAIT).await?,
+            other => other?,
+        };
+        Ok(rows.into_iter().next().unwrap_or_default())
+    }
+
+    /// Repeats a query until its first value is true.
+    async fn until(&mut self, files: &Files, query: &str, wait: Duration, what: &str) -> Outcome<Row> {
+        let begun = Instant::now();
+        loop {
+            let row = self.ask(files, query).await?;
+            if row.is_true(0) {
+                return Ok(row);
+            }
+            if begun.elapsed() > wait {
+                return Err(format!("PostgreSQL did not {what} within {} s", wait.as_secs()));
+            }
+            sleep((begun.elapsed() / 20).clamp(POLL, SLOW_POLL)).await;
+        }
+    }
+
+    async fn set_part(&mut self, ctx: &Context, files: &Files, part: Part, value: &str) -> Outcome<()> {
+        files.generate("role.conf", &part.text(ctx.job.node.0, value))?;
+        files.clean_auto_conf(&ctx.job.database).await?;
+        self.ask(files, "select pg_reload_conf()").await.map(drop)
+    }
+
+    /// Returns when new sessions have the job's acknowledgers.
+    async fn set_acknowledgers(&mut self, ctx: &Context, files: &Files, part: Part) -> Outcome<()> {
+        let (names, waits) = acknowledgers(&ctx.job);
+        let value = settings::synchronous(&names, waits);
+        self.commits_wait &= waits;
+        self.set_part(ctx, files, part, &value).await?;
+        let query = format!("select current_setting('synchronous_standby_names') = {}", escape_literal(&value));
+        self.until(files, &query, ANSWER_WAIT, "reload its configuration").await.map(drop)
+    }
+
+    async fn write_files(&mut self, ctx: &Context, files: &Files) -> Outcome<bool> {
+        let kept_mb = folder::room(&files.layout.data).map_or(1024, settings::kept_mb);
+        let has_changed = files.configure(ctx, kept_mb).await?;
+        self.configured = Some((ctx.job.database.clone(), ctx.job.copies.clone()));
+        Ok(has_changed)
+    }
+
+    /// Starts the server as a standby with role.conf of `part`.
+    async fn start_standby(&mut self, ctx: &Context, files: &Files, part: Part, value: &str) -> Outcome<()> {
+        self.write_files(ctx, files).await?;
+        files.generate("role.conf", &part.text(ctx.job.node.0, value))?;
+        files.generate("raised.conf", &files.raised().await?)?;
+        files.account.write(&files.layout.data.join("standby.signal"), "")?;
+        self.launch(files, &[]).await?;
+        self.commits_wait = true;
+        Ok(())
+    }
+
+    /// Starts the server without standby.signal. It accepts writes when this returns.
+    async fn start_writable(&mut self, ctx: &Context, files: &Files, value: &str, options: &[&str]) -> Outcome<()> {
+        self.write_files(ctx, files).await?;
+        files.generate("role.conf", &Part::Promoting.text(ctx.job.node.0, value))?;
+        files.generate("raised.conf", "")?;
+        folder::remove(files.layout.data.join("standby.signal")).await?;
+        self.commits_wait = false;
+        self.launch(files, options).await
+    }
+
+    async fn launch(&mut self, files: &Files, options: &[&str]) -> Outcome<()> {
+        (self.is_down, self.frozen, self.session) = (false, None, None);
+        let properties = [
+            "User=postgres",
+            // A fast shutdown. Sessions may be killed for lack of memory, but not the main process.
+            "KillSignal=SIGINT",
+            "OOMScoreAdjust=-900",
+            "OOMPolicy=continue",
+            "Environment=PG_OOM_ADJUST_FILE=/proc/self/oom_score_adj",
+        ];
+        let (program, data) = (files.program("postgres"), files.data());
+        let config = format!("config_file={}", word(&files.run.join("postgresql.conf")));
+        let command: Vec<&str> =
+            [program.as_str(), "-D", &data, "-c", &config].iter().chain(options).copied().collect();
+        unit::start(&files.unit, &properties, &command).await?;
+        let (begun, mut checked) = (Instant::now(), Instant::now());
+        while files.postmaster().is_none_or(|postmaster| postmaster.status != "ready") {
+            if checked.elapsed() > SLOW_POLL && files.postmaster().is_none() {
+                if !unit::is_active(&files.unit).await? {
+                    let why = unit::last_words(&files.unit, &["FATAL: ", "PANIC: ", "DETAIL: "]).await;
+                    return Err(format!("PostgreSQL did not start: {why}"));
+                }
+                checked = Instant::now();
+            }
+            if begun.elapsed() > REPLAY_WAIT {
+                return Err(format!("PostgreSQL is still starting; see: journalctl -u {}", files.unit));
+            }
+            sleep((begun.elapsed() / 20).clamp(POLL, SLOW_POLL)).await;
+        }
+        Ok(())
+    }
+
+    /// Creates the replication account and the account for clients.
+    async fn create_accounts(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+        let wanted = (ctx.password("password")?, ctx.job.database.attribute("user").map(str::to_owned));
+        if self.accounts.as_ref() == Some(&wanted) {
+            return Ok(());
+        }
+        let statements = format!(
+            "do $$begin if to_regrole('{REPLICATOR}') is null then create role {REPLICATOR}; end if; end$$; \
+            alter role {REPLICATOR} login replication password {}; \
+            grant pg_checkpoint to {REPLICATOR}; \
+            grant execute on function pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), \
+                pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) to {REPLICATOR}",
+            verifier(wanted.0.clone()).await
+        );
+        self.ask(files, &statements).await?;
+        if let Some(user) = &wanted.1 {
+            let (name, literal) = (escape_identifier(user), escape_literal(user));
+            let exist = format!(
+                "select exists (select from pg_roles where rolname = {literal}), \
+                exists (select from pg_database where datname = {literal})"
+            );
+            let exist = self.ask(files, &exist).await?;
+            if !exist.is_true(0) {
+                let password = verifier(ctx.password("user_password")?).await;
+                self.ask(files, &format!("create role {name} login password {password}")).await?;
+            }
+            if !exist.is_true(1) {
+                self.query_within(files, &format!("create database {name} owner {name}"), WRITE_WAIT).await?;
+            }
+        }
+        self.accounts = Some(wanted);
+        Ok(())
+    }
+
+    /// The history of a standby, which is frozen for it.
+    async fn history(&mut self, ctx: &Context, files: &Files) -> Outcome<History> {
+        let Position { timeline, offset } = self.freeze(ctx).await?;
+        let row = self.ask(files, &format!("select system_identifier, {PROMOTIONS} from pg_control_system()")).await?;
+        // This function shows the unsigned identifier as a signed number.
+        let system = row.text(0).parse::<i64>().map_err(text)?.cast_unsigned().to_string();
+        Ok(History {
+            system,
+            timeline,
+            end: self.frozen.map_or(offset, |(_, replayed)| replayed),
+            forks: history::forks(&files.read(&format!("pg_wal/{timeline:08X}.history")).unwrap_or_default()),
+            promotions: row.text(1).split_whitespace().map(str::to_owned).collect(),
+        })
+    }
+
+    /// The connection string with which this copy streams.
+    fn stream_from(ctx: &Context, files: &Files, source: &NodeName) -> String {
+        let name = settings::standby_name(ctx.job.node.0, &ctx.job.node.1);
+        format!("{} application_name='{name}'", files.connection(ctx, source))
+    }
+
+    async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
+        let rows = self.query_within(files, LOOK, ANSWER_WAIT).await?;
+        let (own, followers) = rows.split_first().ok_or("the server returned no row")?;
+        let (offset, mut needs_restart) = (own.lsn(1).unwrap_or_default(), own.is_true(3));
+        let state = match (own.is_true(0), files.part()) {
+            (_, Part::Promoting) | (true, Part::Primary) => State::Promoting,
+            (false, _) => {
+                let role = files.generated("role.conf");
+                if last_setting(&role, "synchronous_standby_names").as_deref() != Some(own.text(5)) {
+                    files.clean_auto_conf(&ctx.job.database).await?;
+                    self.ask(files, "select pg_reload_conf()").await?;
+                }
+                State::Primary { offset, standbys: read_followers(&ctx.job, offset, followers) }
+            }
+            (true, part) => {
+                let raised = files.generated("raised.conf");
+                needs_restart |= !raised.is_empty() && files.raised().await? != raised;
+                let position = match (self.frozen, own.number(2)) {
+                    (Some((position, _)), _) => position,
+                    (None, Some(timeline)) => Position { timeline, offset },
+                    (None, None) => identify(files).await?,
+                };
+                let source = if let Part::Follows(node) = part { Some(node) } else { None };
+                State::Standby { position, is_complete: true, receives_from: own.number(2).and(source) }
+            }
+        };
+        Ok(Seen { state, needs_restart, last_commit: own.number(4).map(Time) })
+    }
+}
+
+impl Server for Postgresql {
+    fn folder(&mut self, database: &Database) -> Outcome<(PathBuf, Contents)> {
+        let layout = self.layout(database)?;
+        Ok((layout.data.clone(), layout.contents()))
+    }
+
+    async fn claim(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        if let Some(theirs) = &files.layout.unit {
+            unit::mask(theirs).await?;
+        }
+        let pid = files.read("postmaster.pid").and_then(|text| Postmaster::read(&text)).map(|it| it.pid);
+        let uses_data = |pid: &u32| {
+            let folder = std::fs::read_link(format!("/proc/{pid}/cwd")).ok();
+            folder.is_some() && folder == files.layout.data.canonicalize().ok() && !unit::has_process(&files.unit, *pid)
+        };
+        match pid.filter(uses_data) {
+            Some(pid) => Err(format!("a server outside of the cluster uses {}; stop process {pid}", files.data())),
+            None => Ok(()),
+        }
+    }
+
+    async fn create(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        let data = &files.layout.data;
+        if files.layout.contents() == Contents::Nothing {
+            let new = beside(data, "new");
+            folder::remove(new.clone()).await?;
+            files.account.create_folder(&new)?;
+            let (program, target) = (files.program("initdb"), word(&new));
+            let command =
+                [&program, "-D", &target, "--locale=C.UTF-8", "--auth-local=peer", "--auth-host=scram-sha-256"];
+            files.account.run(&command, "", WRITE_WAIT).await?;
+            std::fs::rename(&new, data).map_err(|error| format!("cannot create {}: {error}", data.display()))?;
+        } else if data_version(data).is_none() {
+            return Err(format!("{} contains other files; use an empty directory", data.display()));
+        }
+        files.inherit().await?;
+        self.start_writable(ctx, &files, "", &["-c", "listen_addresses="]).await?;
+        self.accounts = None;
+        let created = self.create_accounts(ctx, &files).await;
+        self.stop(ctx).await?;
+        created.map_err(|why| format!("cannot create the accounts: {why}"))
+    }
+
+    async fn start(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        self.start_standby(ctx, &files, Part::Frozen, "").await
+    }
+
+    async fn stop(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+        if self.is_down {
+            return Ok(None);
+        }
+        let files = self.files(&ctx.job.database).await?;
+        let was_primary = files.part() == Part::Primary;
+        if was_primary && self.session.is_some() {
+            // Clients can still write now, but not during the checkpoint of the stop.
+            drop(self.query_within(&files, "checkpoint", CHECKPOINT_WAIT).await);
+        }
+        (self.frozen, self.session) = (None, None);
+        let end_senders = async {
+            loop {
+                sleep(SLOW_POLL).await;
+                if was_primary && files.control().await.is_ok_and(|control| control.last_record().is_some()) {
+                    sleep(LAST_RECORD_WAIT).await;
+                    unit::signal(&files.unit, "SIGQUIT").await;
+                }
+            }
+        };
+        tokio::select! {
+            stopped = unit::stop(&files.unit) => stopped?,
+            () = end_senders => {}
+        }
+        self.is_down = true;
+        let last = if was_primary { files.control().await.ok().and_then(|it| it.last_record()) } else { None };
+        // The length of the last record is not recorded. A standby that has it is beyond its start.
+        Ok(last.map(|(timeline, start)| Position { timeline, offset: start + 1 }))
+    }
+
+    async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
+        let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
+        while !self.is_down {
+            let why = match self.see(ctx, &files).await {
+                Ok(seen) => return Ok(seen),
+                Err(why) => why,
+            };
+            if files.postmaster().is_some_and(|postmaster| postmaster.status == "starting") {
+                let is_standby = matches!(files.part(), Part::Frozen | Part::Follows(_));
+                return Ok(Seen::from(if is_standby { State::Starting } else { State::Promoting }));
+            }
+            self.is_down = !unit::is_active(&files.unit).await?;
+            if !self.is_down && begun.elapsed() >= ANSWER_WAIT {
+                return Err(why);
+            }
+            sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
+        }
+        Ok(Seen::from(State::Down))
+    }
+
+    async fn pause(&mut self, limit: Duration) {
+        match &mut self.session {
+            // Every process of the server ends at once when one crashes.
+            Some(session) => timeout(limit, session.disturbed()).await.unwrap_or_default(),
+            None => sleep(limit).await,
+        }
+    }
+
+    async fn configure(&mut self, ctx: &Context) -> Outcome<()> {
+        if self
+            .configured
+            .as_ref()
+            .is_some_and(|(database, copies)| *database == ctx.job.database && *copies == ctx.job.copies)
+        {
+            return Ok(());
+        }
+        let files = self.files(&ctx.job.database).await?;
+        self.write_files(ctx, &files).await?;
+        // A cancelled step may have written the files without a reload.
+        let configured = self.configured.take();
+        let loaded = self.ask(&files, "select pg_conf_load_time(), pg_reload_conf()").await?;
+        let query = format!("select pg_conf_load_time() <> {}", escape_literal(loaded.text(0)));
+        self.until(&files, &query, ANSWER_WAIT, "reload its configuration").await?;
+        self.configured = configured;
+        Ok(())
+    }
+
+    async fn freeze(&mut self, ctx: &Context) -> Outcome<Position> {
+        if let Some((position, _)) = self.frozen {
+            return Ok(position);
+        }
+        let files = self.files(&ctx.job.database).await?;
+        self.set_part(ctx, &files, Part::Frozen, "").await?;
+        self.ask(&files, "select pg_wal_replay_resume()").await?;
+        let (mut last, mut unchanged) = (None, 0);
+        loop {
+            let row = self.until(&files, REPLAY, REPLAY_WAIT, "replay its log").await?;
+            let (received, replayed) = (row.lsn(1), row.lsn(2));
+            unchanged = if replayed == last { unchanged + 1 } else { 0 };
+            // After a restart nothing counts as received. The rest can also be half a record, which is never replayed.
+            if received <= replayed || unchanged == 3 {
+                let mut position = identify(&files).await?;
+                position.offset = position.offset.max(received.unwrap_or_default());
+                self.frozen = Some((position, replayed.unwrap_or_default()));
+                return Ok(position);
+            }
+            // The server waits even before it has read what it received last. A reload wakes it.
+            last = replayed;
+            self.ask(&files, "select pg_reload_conf(), pg_sleep(0.02)").await?;
+        }
+    }
+
+    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> Outcome<Fit> {
+        let files = self.files(&ctx.job.database).await?;
+        let own = self.history(ctx, &files).await?;
+        let theirs = match files.ask_source(ctx, source).await {
+            Ok(theirs) => theirs,
+            Err(why) => return Ok(Fit::Later(why)),
+        };
+        let fit = theirs.fit(&own);
+        if !matches!(fit, Fit::Follows { .. }) {
+            return Ok(fit);
+        }
+        self.frozen = None;
+        self.set_part(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await?;
+        // Slots from a time as the primary would keep the log forever.
+        self.ask(&files, &drop_slots(&[])).await?;
+        let History { timeline, end, .. } = theirs.history;
+        Ok(Fit::Follows { behind: theirs.is_standby.then_some(Position { timeline, offset: end }) })
+    }
+
+    async fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        let (own, theirs) = (self.history(ctx, &files).await?, files.ask_source(ctx, source).await?);
+        // After a restartpoint, the stop records the exact end of the log, which `pg_rewind` reads.
+        let (ours, checkpoint) =
+            (self.query_within(&files, "checkpoint", WRITE_WAIT), files.checkpoint_source(ctx, source));
+        tokio::try_join!(ours, checkpoint)?;
+        self.stop(ctx).await?;
+        files.save_log(&own, &theirs).await?;
+        folder.set_unfinished(true).await?;
+        files.rewind(ctx, source).await?;
+        // The data is consistent only with log that the source has written during the rewind.
+        self.start_standby(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await
+    }
+
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        files.write_password(ctx)?;
+        let begun = Instant::now();
+        let theirs = loop {
+            match files.ask_source(ctx, source).await {
+                Ok(theirs) if !theirs.is_standby => break theirs,
+                other if begun.elapsed() > ANSWER_WAIT => {
+                    return Err(other.err().unwrap_or_else(|| "it is not promoted".into()));
+                }
+                _ => sleep((begun.elapsed() / 5).max(SLOW_POLL)).await,
+            }
+        };
+        if theirs.version != u64::from(files.layout.version) {
+            return Err(format!("it has PostgreSQL {}, and this node {}", theirs.version, files.layout.version));
+        }
+        files.copy(ctx, source, into).await
+    }
+
+    async fn promote(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        self.frozen = None;
+        self.set_acknowledgers(ctx, &files, Part::Promoting).await?;
+        self.ask(&files, "select pg_promote(false) where pg_is_in_recovery()").await?;
+        let promoted = format!("select not pg_is_in_recovery(), {PROMOTIONS}");
+        let row = self.until(&files, &promoted, REPLAY_WAIT, "finish its promotion").await?;
+        let new = format!("{:012x}", uuid::Uuid::new_v4().as_u64_pair().0 >> 16);
+        let mut promotions: Vec<&str> = row.text(1).split_whitespace().chain([new.as_str()]).collect();
+        promotions.drain(..promotions.len().saturating_sub(PROMOTIONS_KEPT * 2));
+        self.ask(&files, &format!("comment on role {REPLICATOR} is {}", escape_literal(&promotions.join(" ")))).await?;
+        let (names, waits) = acknowledgers(&ctx.job);
+        let value = settings::synchronous(&names, waits);
+        // Only a server that starts as the primary can lower these settings.
+        if !files.generated("raised.conf").is_empty() {
+            self.stop(ctx).await?;
+            self.start_writable(ctx, &files, &value, &[]).await?;
+        }
+        files.generate("role.conf", &Part::Primary.text(ctx.job.node.0, &value)).map(drop)
+    }
+
+    async fn require(&mut self, ctx: &Context) -> Outcome<u64> {
+        let files = self.files(&ctx.job.database).await?;
+        self.set_acknowledgers(ctx, &files, Part::Primary).await?;
+        let (names, waits) = acknowledgers(&ctx.job);
+        if waits {
+            // Each sender reloads by itself. Until then, a removed standby still completes commits.
+            let names = escape_literal(&format!("{{\"{}\"}}", names.join("\",\"").to_lowercase()));
+            let query = format!(
+                "select not exists (select from pg_stat_replication \
+                where sync_priority > 0 and lower(application_name) <> all ({names}::text[]))"
+            );
+            self.until(&files, &query, ANSWER_WAIT * 2, "apply the list of synchronous standbys").await?;
+        }
+        if waits && !self.commits_wait {
+            // The checkpointer switches the waiting on. The first checkpoint may be one that it had already begun.
+            self.query_within(&files, "checkpoint; checkpoint", WRITE_WAIT).await?;
+            self.commits_wait = true;
+        }
+        self.ask(&files, "select pg_current_wal_flush_lsn()").await?.lsn(0).ok_or_else(|| "no log position".into())
+    }
+
+    async fn tend(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        if self.write_files(ctx, &files).await? {
+            self.ask(&files, "select pg_reload_conf()").await?;
+        }
+        // A copy that is away can catch up later without a new copy, until its slot reaches the limit.
+        let slots: Vec<String> =
+            ctx.job.copies.keys().filter(|id| **id != ctx.job.node.0).map(|id| settings::slot(*id)).collect();
+        let create = format!(
+            "select pg_create_physical_replication_slot(name, true) from unnest('{{{}}}'::name[]) name \
+            where name not in (select slot_name from pg_replication_slots)",
+            slots.join(",")
+        );
+        self.ask(&files, &format!("{}; {create}", drop_slots(&slots))).await?;
+        self.create_accounts(ctx, &files).await
+    }
+
+    async fn release(&mut self, database: &Database, starts: bool) -> Outcome<()> {
+        let files = self.files(database).await?;
+        let data = &files.layout.data;
+        folder::remove(data.join("standby.signal")).await?;
+        // The distribution's configuration has no limit for slots.
+        for slot in node::databases::entries(&data.join("pg_replslot")) {
+            if slot.file_name().is_some_and(|name| name.to_string_lossy().starts_with("rgmanager_")) {
+                folder::remove(slot).await?;
+            }
+        }
+        let Some(theirs) = &files.layout.unit else { return Ok(()) };
+        unit::give_back(theirs, starts).await
+    }
+}
+
+async fn open(files: &Files, replicates: bool) -> Outcome<Session> {
+    let postmaster = files.postmaster().ok_or("PostgreSQL is not running")?;
+    Session::open(&postmaster.socket, replicates).await
+}
+
+fn silent(wait: Duration) -> String {
+    format!("PostgreSQL did not respond for {} s", wait.as_secs())
+}
+
+/// The position of a standby. SQL shows only the timeline of the last checkpoint, which can be an earlier one.
+async fn identify(files: &Files) -> Outcome<Position> {
+    let asked = async { open(files, true).await?.query("IDENTIFY_SYSTEM").await };
+    let rows = timeout(ANSWER_WAIT, asked).await.map_err(|_| silent(ANSWER_WAIT))??;
+    let position = rows.first().and_then(|row| Some(Position { timeline: row.number(1)?, offset: row.lsn(2)? }));
+    position.ok_or_else(|| "the server did not report its position".into())
+}
+
+/// A password as a literal for `CREATE ROLE`. The server never sees the plain text.
+async fn verifier(password: String) -> String {
+    off_loop(move || escape_literal(&postgres_protocol::password::scram_sha_256(password.as_bytes()))).await
+}
+
+/// The statement that drops our unused slots, except these.
+fn drop_slots(kept: &[String]) -> String {
+    format!(
+        "select pg_drop_replication_slot(slot_name) from pg_replication_slots \
+        where slot_name ~ '^rgmanager_[0-9]+$' and not active and slot_name <> all ('{{{}}}'::name[])",
+        kept.join(",")
+    )
+}
+
+fn read_followers(job: &Job, offset: u64, rows: &[Row]) -> BTreeMap<NodeName, Follower> {
+    let follower = |row: &Row| {
+        let (_, node) = job.copies.iter().find(|(id, node)| settings::standby_name(**id, node) == row.text(0))?;
+        let (saved, replayed) = (row.lsn(1)?, row.lsn(2)?);
+        let lag_bytes = offset.saturating_sub(replayed);
+        let lag_us = row.number(3).or((lag_bytes == 0).then_some(0));
+        Some((node.clone(), Follower { saved, replayed, lag_bytes: Some(lag_bytes), lag_us }))
+    };
+    rows.iter().filter_map(follower).collect()
+}

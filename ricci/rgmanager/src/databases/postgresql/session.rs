@@ -1,0 +1,127 @@
+//! A connection to the local server over its socket, as the user `postgres`. The server recognizes root by the socket,
+//! so there is no password. Only the simple query protocol is used, because replication commands need it.
+
+use std::path::Path;
+
+use bytes::BytesMut;
+use fallible_iterator::FallibleIterator as _;
+use postgres_protocol::message::backend::{DataRowBody, ErrorResponseBody, Message};
+use postgres_protocol::message::frontend;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+
+use crate::databases::folder::text;
+use crate::databases::server::Outcome;
+
+/// Whatever the administrator has set, this session never waits for a standby, never times out and logs no password.
+const PARAMETERS: [(&str, &str); 13] = [
+    ("user", "postgres"),
+    ("database", "postgres"),
+    ("application_name", "rgmanager"),
+    ("client_encoding", "UTF8"),
+    ("search_path", "pg_catalog"),
+    ("synchronous_commit", "local"),
+    ("default_transaction_read_only", "off"),
+    ("default_transaction_isolation", "read committed"),
+    ("statement_timeout", "0"),
+    ("idle_session_timeout", "0"),
+    ("log_statement", "none"),
+    ("log_min_duration_statement", "-1"),
+    ("log_min_error_statement", "panic"),
+];
+
+/// The values of a row as texts; NULL is empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Row(pub(super) Vec<String>);
+
+impl Row {
+    pub(super) fn text(&self, column: usize) -> &str {
+        self.0.get(column).map_or("", String::as_str)
+    }
+
+    pub(super) fn is_true(&self, column: usize) -> bool {
+        self.text(column) == "t"
+    }
+
+    pub(super) fn number(&self, column: usize) -> Option<u64> {
+        self.text(column).parse().ok()
+    }
+
+    pub(super) fn lsn(&self, column: usize) -> Option<u64> {
+        lsn(self.text(column))
+    }
+}
+
+/// A position such as `16/B374D848`.
+pub(super) fn lsn(text: &str) -> Option<u64> {
+    let (high, low) = text.trim().split_once('/')?;
+    Some((u64::from(u32::from_str_radix(high, 16).ok()?) << 32) | u64::from(u32::from_str_radix(low, 16).ok()?))
+}
+
+pub(super) struct Session {
+    stream: UnixStream,
+    received: BytesMut,
+}
+
+impl Session {
+    /// `replicates`: the session also accepts replication commands.
+    pub(super) async fn open(socket: &Path, replicates: bool) -> Outcome<Self> {
+        let stream = UnixStream::connect(socket).await;
+        let stream = stream.map_err(|error| format!("cannot connect to {}: {error}", socket.display()))?;
+        let mut session = Self { stream, received: BytesMut::new() };
+        let mut request = BytesMut::new();
+        let parameters = PARAMETERS.into_iter().chain(replicates.then_some(("replication", "database")));
+        frontend::startup_message(parameters, &mut request).map_err(text)?;
+        session.exchange(&request).await?;
+        Ok(session)
+    }
+
+    /// The rows of all statements. After an error, the session must be dropped.
+    pub(super) async fn query(&mut self, statements: &str) -> Outcome<Vec<Row>> {
+        let mut request = BytesMut::new();
+        frontend::query(statements, &mut request).map_err(text)?;
+        self.exchange(&request).await
+    }
+
+    /// Returns when an idle session receives something, which is usually its end.
+    pub(super) async fn disturbed(&mut self) {
+        drop(self.stream.read_buf(&mut self.received).await);
+    }
+
+    async fn exchange(&mut self, request: &[u8]) -> Outcome<Vec<Row>> {
+        self.stream.write_all(request).await.map_err(text)?;
+        let mut rows = Vec::new();
+        loop {
+            match Message::parse(&mut self.received).map_err(text)? {
+                Some(Message::ReadyForQuery(_)) => return Ok(rows),
+                Some(Message::DataRow(row)) => rows.push(read_row(&row)?),
+                Some(Message::ErrorResponse(error)) => return Err(read_error(&error)),
+                Some(_) => {}
+                None => {
+                    if self.stream.read_buf(&mut self.received).await.map_err(text)? == 0 {
+                        return Err("the server closed the connection".into());
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn read_row(row: &DataRowBody) -> Outcome<Row> {
+    let (mut ranges, mut values) = (row.ranges(), Vec::new());
+    while let Some(range) = ranges.next().map_err(text)? {
+        let bytes = range.and_then(|range| row.buffer().get(range)).unwrap_or_default();
+        values.push(String::from_utf8_lossy(bytes).into_owned());
+    }
+    Ok(Row(values))
+}
+
+fn read_error(error: &ErrorResponseBody) -> String {
+    let mut fields = error.fields();
+    while let Ok(Some(field)) = fields.next() {
+        if field.type_() == b'M' {
+            return String::from_utf8_lossy(field.value_bytes()).into_owned();
+        }
+    }
+    "the server reported an error without a message".into()
+}

@@ -1,0 +1,128 @@
+//! What a copy does with another copy, through PostgreSQL's own tools: compare, rewind and copy.
+//!
+//! Connections are encrypted. Channel binding proves that the other side knows the password and owns the certificate,
+//! so no certificate authority is needed.
+
+use std::path::Path;
+use std::time::Duration;
+
+use node::databases::{beside, entries};
+use shared::ids::NodeName;
+
+use super::files::{Files, word};
+use super::history::{self, History, Source};
+use super::settings::{self, REPLICATOR};
+use crate::databases::folder;
+use crate::databases::server::{Context, Outcome};
+
+const QUERY_WAIT: Duration = Duration::from_secs(20);
+/// For a checkpoint, and for saving log files.
+pub(super) const WRITE_WAIT: Duration = Duration::from_secs(1800);
+
+/// The promotions in the history of the data; see `History::promotions`.
+pub(super) const PROMOTIONS: &str =
+    "(select shobj_description(oid, 'pg_authid') from pg_roles where rolname = 'rgmanager_replication')";
+
+/// The bytes so far and the total, from a line such as `26700/53400 kB (50%), 0/1 tablespace`.
+pub(super) fn progress(line: &str) -> Option<(u64, u64)> {
+    let (done, total) = line.split_once(" kB")?.0.trim().split_once('/')?;
+    Some((done.parse::<u64>().ok()?.checked_mul(1024)?, total.parse::<u64>().ok()?.checked_mul(1024)?))
+}
+
+impl Files {
+    /// The connection string. Only the standby itself may add its name, because the name confirms commits.
+    pub(super) fn connection(&self, ctx: &Context, source: &NodeName) -> String {
+        format!(
+            "host={} port={} user={REPLICATOR} dbname=postgres passfile={} sslmode=require channel_binding=require \
+            gssencmode=disable connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=30000",
+            ctx.host(source),
+            ctx.job.database.port,
+            word(&self.run.join("pgpass")),
+        )
+    }
+
+    async fn psql(&self, connection: &str, script: &str, wait: Duration) -> Outcome<String> {
+        let command = [&self.program("psql"), "-XAtqw", "--set=ON_ERROR_STOP=1", "--dbname", connection];
+        let output = self.account.run(&command, script, wait).await;
+        output.map_err(|why| why.trim_start_matches("psql: error: ").to_owned())
+    }
+
+    /// Reads the history of a source, and makes it keep its log for this node. This node must not be streaming.
+    pub(super) async fn ask_source(&self, ctx: &Context, source: &NodeName) -> Outcome<Source> {
+        let slot = settings::slot(ctx.job.node.0);
+        let own = format!("from pg_replication_slots where slot_name = '{slot}'");
+        // After a power cut, the sender of the previous boot holds the slot until its timeout.
+        let script = format!(
+            "set statement_timeout = 0; set default_transaction_read_only = on;\n\
+            IDENTIFY_SYSTEM \\gset\n\
+            select count(pg_terminate_backend(active_pid)) {own} and active \\gset\n\
+            select count(pg_drop_replication_slot(slot_name)) {own} and wal_status = 'lost' and not active \\gset\n\
+            select count(pg_create_physical_replication_slot('{slot}', true)) where not exists (select {own}) \\gset\n\
+            select :'systemid', :timeline, :'xlogpos', pg_is_in_recovery(), \
+                current_setting('server_version_num')::int / 10000, pg_size_bytes(current_setting('wal_segment_size')), \
+                (select f from pg_ls_dir('pg_wal', true, false) f where f ~ '^[0-9A-F]{{24}}$' \
+                    order by substr(f, 9) collate \"C\" limit 1), {PROMOTIONS};\n\
+            select encode(pg_read_binary_file('pg_wal/' || lpad(upper(to_hex(:timeline)), 8, '0') || '.history', \
+                0, 10000000, true), 'escape');\n"
+        );
+        let connection = format!("{} replication=database", self.connection(ctx, source));
+        let output = self.psql(&connection, &script, QUERY_WAIT).await?;
+        Source::read(&output).ok_or_else(|| format!("unexpected answer from {source}: {}", output.trim()))
+    }
+
+    /// `pg_rewind` reads the timeline of the last checkpoint. Soon after a promotion it would find nothing to rewind.
+    pub(super) async fn checkpoint_source(&self, ctx: &Context, source: &NodeName) -> Outcome<()> {
+        self.psql(&self.connection(ctx, source), "set statement_timeout = 0;\ncheckpoint;\n", WRITE_WAIT)
+            .await
+            .map(drop)
+    }
+
+    /// Keeps the log that a rewind drops, for `pg_waldump`, until the next rewind.
+    pub(super) async fn save_log(&self, own: &History, source: &Source) -> Outcome<()> {
+        let target = beside(&self.layout.data, "rewound-wal");
+        folder::remove(target.clone()).await?;
+        self.account.create_folder(&target)?;
+        let fork = source.end_of(own.timeline).unwrap_or(own.end);
+        let is_dropped = |path: &Path| {
+            let segment = path.file_name().and_then(|name| history::segment(name.to_str()?, source.segment_bytes));
+            segment.is_some_and(|(timeline, at)| {
+                timeline == own.timeline && at + source.segment_bytes > fork && at < own.end
+            })
+        };
+        let files = entries(&self.layout.data.join("pg_wal"));
+        let mut words: Vec<String> = files.iter().filter(|path| is_dropped(path)).map(|path| word(path)).collect();
+        words.push(word(&target));
+        let command: Vec<&str> = ["cp", "--"].into_iter().chain(words.iter().map(String::as_str)).collect();
+        self.account.run(&command, "", WRITE_WAIT).await.map(drop)
+    }
+
+    /// The server must have been stopped cleanly. Its next start syncs all files, so this does not.
+    pub(super) async fn rewind(&self, ctx: &Context, source: &NodeName) -> Outcome<()> {
+        let (config, connection) = (word(&self.run.join("postgresql.conf")), self.connection(ctx, source));
+        let (program, data) = (self.program("pg_rewind"), self.data());
+        let options = ["--config-file", &config, "--source-server", &connection, "--progress", "--no-sync"];
+        let command: Vec<&str> = [program.as_str(), "-D", &data].into_iter().chain(options).collect();
+        self.account.run_long(&command, |line| Ok(progress(line).is_some())).await?;
+        // Without its first log file, the server would wait forever.
+        let label = self.read("backup_label").ok_or("pg_rewind found nothing to rewind")?;
+        let first = label.split_once("(file ").and_then(|(_, rest)| rest.split_once(')')).unwrap_or_default().0;
+        let has = |path: &std::path::PathBuf| first.get(8..).is_some_and(|number| word(path).ends_with(number));
+        match entries(&self.layout.data.join("pg_wal")).iter().any(has) {
+            true => Ok(()),
+            false => Err(format!("the log file {first} no longer exists")),
+        }
+    }
+
+    pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
+        self.account.create_folder(into)?;
+        let (program, target, connection) = (self.program("pg_basebackup"), word(into), self.connection(ctx, source));
+        let options = ["--checkpoint=fast", "--wal-method=stream", "--progress", "--no-password", "--no-manifest"];
+        let command: Vec<&str> =
+            [program.as_str(), "-D", &target, "-d", &connection].into_iter().chain(options).collect();
+        let each = |line: &str| match progress(line) {
+            Some((done, total)) => ctx.copied(into, done, total).map(|()| true),
+            None => Ok(line == "waiting for checkpoint"),
+        };
+        self.account.run_long(&command, each).await
+    }
+}

@@ -1,0 +1,207 @@
+//! What the driver of one kind of database server must do, and what it gets for that.
+//!
+//! `keeper` calls a driver, one step at a time. A new job cancels a step by dropping its future, and the daemon can be
+//! replaced at any time. Every step must therefore be repeatable, and `look` must never report a server that may
+//! become a primary as a standby.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use engine::database::{Job, Position};
+use node::addresses::Addresses;
+use node::databases::Contents;
+use node::secrets::Secrets;
+use shared::conf::database::Database;
+use shared::conf::sealed::referred;
+use shared::ids::{NodeName, Time};
+
+use super::folder::Folder;
+use super::reporter::Reporter;
+
+/// The error is a text for the administrator.
+pub(super) type Outcome<T> = Result<T, String>;
+
+/// A driver. There is one for each database of this node.
+pub(super) trait Server: Send + 'static {
+    /// The data folder and its contents. Fails if the server is not installed.
+    fn folder(&mut self, database: &Database) -> Outcome<(PathBuf, Contents)>;
+
+    /// Stops the distribution's unit for the data folder, and keeps it from starting.
+    fn claim(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Creates the data, or prepares existing data for replication. Leaves the server stopped.
+    fn create(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Starts a stopped server as a standby of nobody.
+    fn start(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Returns when all processes are gone. A primary first sends the rest of its log; the result is then its end.
+    fn stop(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Option<Position>>> + Send;
+
+    /// Changes nothing. Fails if the server has processes but does not respond for long.
+    fn look(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Seen>> + Send;
+
+    /// Returns after `limit`, or at once when the server ends.
+    fn pause(&mut self, limit: Duration) -> impl Future<Output = ()> + Send;
+
+    /// Applies the settings and clients of cluster.conf to the running server. Must be fast if nothing has changed.
+    fn configure(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Makes a standby stop receiving, and returns its final position.
+    fn freeze(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Position>> + Send;
+
+    /// Makes a standby follow `source` if it can. Does not wait for the stream.
+    fn follow(&mut self, ctx: &Context, source: &NodeName) -> impl Future<Output = Outcome<Fit>> + Send;
+
+    /// Takes back what a running standby has beyond its source, and leaves it running. Calls `Folder::set_unfinished`
+    /// before it changes the data. After a failure, the data is copied anew.
+    fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder)
+    -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Copies the data of `source` durably into the missing folder `into`, and calls `Context::copied` meanwhile.
+    fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Makes a frozen standby the primary, with the job's acknowledgers in force from the first commit. Also completes
+    /// an interrupted promotion.
+    fn promote(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Gives the job's acknowledgers to a primary. Returns, when they are in force, the offset that one of them must
+    /// reach.
+    fn require(&mut self, ctx: &Context) -> impl Future<Output = Outcome<u64>> + Send;
+
+    /// Housekeeping of a primary, every few seconds: accounts, and the log that is kept for standbys.
+    fn tend(&mut self, ctx: &Context) -> impl Future<Output = Outcome<()>> + Send;
+
+    /// Gives the data of a stopped server back to the distribution's unit, and starts that if `starts`.
+    fn release(&mut self, database: &Database, starts: bool) -> impl Future<Output = Outcome<()>> + Send;
+}
+
+/// The result of `Server::look`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Seen {
+    pub(super) state: State,
+    pub(super) needs_restart: bool,
+    pub(super) last_commit: Option<Time>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum State {
+    /// No process is left.
+    Down,
+    /// It replays its log, and will be a standby.
+    Starting,
+    Standby {
+        position: Position,
+        is_complete: bool,
+        /// The node from which it receives now.
+        receives_from: Option<NodeName>,
+    },
+    /// It may become the primary at any moment.
+    Promoting,
+    Primary {
+        /// The end of its saved log.
+        offset: u64,
+        standbys: BTreeMap<NodeName, Follower>,
+    },
+}
+
+impl From<State> for Seen {
+    fn from(state: State) -> Self {
+        Self { state, needs_restart: false, last_commit: None }
+    }
+}
+
+/// A streaming standby, as its primary sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Follower {
+    pub(super) saved: u64,
+    pub(super) replayed: u64,
+    /// `None` if the offsets are not bytes.
+    pub(super) lag_bytes: Option<u64>,
+    pub(super) lag_us: Option<u64>,
+}
+
+/// Whether a standby can follow a source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Fit {
+    /// `behind`: the position of the source, if that is a standby.
+    Follows {
+        behind: Option<Position>,
+    },
+    /// The source is unreachable or not promoted yet.
+    Later(String),
+    NeedsRewind,
+    /// With the reason.
+    NeedsCopy(String),
+}
+
+/// The paths of this daemon.
+#[derive(Debug, Clone)]
+pub(crate) struct Surroundings {
+    pub(crate) secrets: Secrets,
+    pub(crate) corosync_dir: PathBuf,
+}
+
+/// One job, with what a driver needs for it.
+pub(super) struct Context {
+    pub(super) job: Job,
+    pub(super) surroundings: Surroundings,
+    pub(super) reporter: Reporter,
+}
+
+/// Contains the generated files of each server. A reboot deletes them, so that no role survives it.
+const RUN: &str = "/run/cluster/databases";
+
+/// The folder for the generated files of a database.
+pub(super) fn run_folder(name: &str) -> PathBuf {
+    Path::new(RUN).join(name)
+}
+
+impl Context {
+    /// The password that an attribute of the database contains or refers to.
+    pub(super) fn password(&self, attribute: &str) -> Outcome<String> {
+        let value = self.job.database.attribute(attribute);
+        let value = value.ok_or_else(|| format!("the database has no {attribute} in cluster.conf"))?;
+        match referred(value) {
+            Some(name) => self.surroundings.secrets.read(name).map_err(|error| shared::chain(&error)),
+            None => Ok(value.to_owned()),
+        }
+    }
+
+    /// The address that corosync uses for a node, so that replication does not depend on DNS.
+    pub(super) fn address(&self, node: &NodeName) -> Option<IpAddr> {
+        Addresses::read(&self.surroundings.corosync_dir).of(node.as_str())
+    }
+
+    /// The address of a node, or else its name.
+    pub(super) fn host(&self, node: &NodeName) -> String {
+        self.address(node).map_or_else(|| node.to_string(), |address| address.to_string())
+    }
+
+    /// Sets or clears a fault that does not stop the copy.
+    pub(super) fn warn(&self, warning: Option<String>) {
+        self.reporter.note(|figures| {
+            if let Some(new) = warning.as_ref().filter(|_| figures.warning != warning) {
+                tracing::warn!("database {}: {new}", self.job.database.name);
+            }
+            figures.warning = warning;
+        });
+    }
+
+    /// Reports the progress of a copy into `into`. Fails if the rest does not fit.
+    pub(super) fn copied(&self, into: &Path, bytes: u64, total: u64) -> Outcome<()> {
+        self.reporter.copied(bytes, total);
+        let parent = into.parent().unwrap_or(into);
+        match super::folder::room(parent) {
+            Some(room) if room.free < total.saturating_sub(bytes) => Err(format!(
+                "a new copy needs {} MB, but {} has only {} MB free; free space there, or discard the old data",
+                total.saturating_sub(bytes) >> 20,
+                parent.display(),
+                room.free >> 20
+            )),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! The processes of a database: its server in a transient systemd unit, and its tools under the server's account.
+//!
+//! The unit is independent of this daemon, so that a reload leaves the server running. systemd never restarts it and
+//! does not start it at boot. Distributions' units do both, and are masked.
+
+use std::io::{Read as _, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use node::process::{Ended, Run};
+use rustix::process::{Pid, Signal};
+use shared::conf::database::Database;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+use super::folder::text;
+use super::server::Outcome;
+use crate::systemd::OWN_UNIT;
+
+/// For commands that only read or change a few files.
+pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
+/// A stop writes all changed pages. After this time systemd kills the server, which loses nothing.
+const STOP_WAIT: Duration = Duration::from_secs(600);
+/// A tool that copies data may be silent for this long, during a checkpoint or the final sync.
+const SILENCE_MAX: Duration = Duration::from_secs(3600);
+/// Lines of a tool's or server's output in an error.
+const LINES_TOLD: usize = 3;
+
+/// Ends all processes of a tool when this daemon dies, and drops the daemon's protection from the OOM killer.
+const GUARD: &str = "trap 'kill -KILL 0' TERM; { echo 0 > /proc/self/oom_score_adj; } 2> /dev/null; \"$@\" & wait $!";
+
+/// The unit of a database's server.
+pub(super) fn name(database: &Database) -> String {
+    format!("cluster-database-{}.service", database.name)
+}
+
+async fn run(program: &str, arguments: &[&str], stdin: &str, wait: Duration) -> Outcome<Ended> {
+    Run { program: Path::new(program), arguments, environment: &[], stdin: stdin.as_bytes(), wait }
+        .end()
+        .await
+        .map_err(text)
+}
+
+/// The output of a program that must succeed.
+fn output(program: &str, ended: Ended) -> Outcome<String> {
+    if ended.code == Some(0) {
+        return Ok(ended.stdout);
+    }
+    Err(failure(program, ended.stderr.lines()))
+}
+
+fn failure<'a>(program: &str, lines: impl DoubleEndedIterator<Item = &'a str>) -> String {
+    let mut last: Vec<&str> = lines.rev().map(str::trim).filter(|line| !line.is_empty()).take(LINES_TOLD).collect();
+    last.reverse();
+    if last.is_empty() { format!("{program} failed without a message") } else { last.join(" ") }
+}
+
+async fn systemctl(arguments: &[&str], wait: Duration) -> Outcome<String> {
+    output("systemctl", run("systemctl", arguments, "", wait).await?)
+}
+
+/// Starts a server and does not wait for it. `properties` are settings of the unit, such as `User=postgres`.
+pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> Outcome<()> {
+    let own = [
+        format!("Description=Database server of the cluster ({unit})"),
+        // At shutdown, the server runs until this daemon has moved the primary away.
+        format!("Before={OWN_UNIT}"),
+        "After=network.target remote-fs.target".to_owned(),
+        "KillMode=mixed".to_owned(),
+        format!("TimeoutStopSec={}", STOP_WAIT.as_secs()),
+        "TasksMax=infinity".to_owned(),
+    ];
+    let mut arguments = vec!["--quiet", "--collect", "--service-type=exec", "--unit", unit];
+    arguments
+        .extend(own.iter().map(String::as_str).chain(properties.iter().copied()).flat_map(|it| ["--property", it]));
+    arguments.push("--");
+    arguments.extend(command);
+    output("systemd-run", run("systemd-run", &arguments, "", COMMAND_WAIT).await?).map(drop)
+}
+
+/// Whether the unit may have processes.
+pub(super) async fn is_active(unit: &str) -> Outcome<bool> {
+    let state = systemctl(&["show", "--value", "--property=ActiveState", "--", unit], COMMAND_WAIT).await?;
+    Ok(!matches!(state.trim(), "inactive" | "failed"))
+}
+
+/// Whether a process belongs to the unit.
+pub(super) fn has_process(unit: &str, pid: u32) -> bool {
+    let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    groups.split(['/', '\n']).any(|group| group == unit)
+}
+
+/// Returns when the unit has no process. The unit's `KillSignal` decides how the server ends.
+pub(super) async fn stop(unit: &str) -> Outcome<()> {
+    // While this daemon is being stopped, systemd would queue an ordinary stop behind it.
+    let stopped =
+        systemctl(&["stop", "--job-mode=ignore-dependencies", "--", unit], STOP_WAIT * 2 + COMMAND_WAIT).await;
+    match stopped {
+        Err(why) if is_active(unit).await? => Err(format!("cannot stop {unit}: {why}")),
+        _ => Ok(()),
+    }
+}
+
+/// Sends a signal such as `SIGQUIT` to the main process, if there is one.
+pub(super) async fn signal(unit: &str, signal: &str) {
+    drop(systemctl(&["kill", "--kill-who=main", "--signal", signal, "--", unit], COMMAND_WAIT).await);
+}
+
+/// The last lines of the unit's log that contain one of these words.
+pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
+    let arguments = ["--unit", unit, "--since=-1min", "--lines=30", "--output=cat", "--no-pager"];
+    let log = run("journalctl", &arguments, "", COMMAND_WAIT).await.map(|ended| ended.stdout).unwrap_or_default();
+    failure(unit, log.lines().filter_map(|line| line.get(words.iter().find_map(|word| line.find(word))?..)))
+}
+
+fn is_masked(unit: &str) -> bool {
+    std::fs::read_link(Path::new("/etc/systemd/system").join(unit)).is_ok_and(|target| target == Path::new("/dev/null"))
+}
+
+/// Stops a distribution's unit, and keeps it from starting.
+pub(super) async fn mask(unit: &str) -> Outcome<()> {
+    if !is_masked(unit) {
+        systemctl(&["stop", "--", unit], STOP_WAIT).await?;
+        systemctl(&["mask", "--", unit], COMMAND_WAIT).await?;
+    }
+    Ok(())
+}
+
+/// Unmasks a distribution's unit.
+pub(super) async fn give_back(unit: &str, starts: bool) -> Outcome<()> {
+    if is_masked(unit) {
+        systemctl(&["unmask", "--", unit], COMMAND_WAIT).await?;
+    }
+    if starts {
+        systemctl(&["start", "--", unit], STOP_WAIT).await?;
+    }
+    Ok(())
+}
+
+/// The system account of a server.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Account {
+    name: &'static str,
+    uid: u32,
+    gid: u32,
+}
+
+/// Kills a process group on drop.
+struct Group(Option<Pid>);
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        if let Some(leader) = self.0 {
+            let _ = rustix::process::kill_process_group(leader, Signal::KILL);
+        }
+    }
+}
+
+impl Account {
+    pub(super) async fn find(name: &'static str) -> Outcome<Self> {
+        let line = run("getent", &["passwd", name], "", COMMAND_WAIT).await?.stdout;
+        let mut numbers = line.split(':').skip(2).map(str::parse::<u32>);
+        match (numbers.next(), numbers.next()) {
+            (Some(Ok(uid)), Some(Ok(gid))) => Ok(Self { name, uid, gid }),
+            _ => Err(format!("this node has no user {name}; install the server's package")),
+        }
+    }
+
+    /// The arguments of `setpriv` that run a command under this account.
+    fn wrap(self, command: &[&str]) -> Vec<String> {
+        let gid = self.gid.to_string();
+        let own = ["--reuid", self.name, "--regid", &gid, "--init-groups", "--reset-env", "env", "LC_ALL=C"];
+        own.iter().chain(command).map(|word| (*word).to_owned()).collect()
+    }
+
+    /// Runs a command that must succeed, and returns its output. It may begin with `NAME=value` words.
+    pub(super) async fn run(self, command: &[&str], stdin: &str, wait: Duration) -> Outcome<String> {
+        let arguments = self.wrap(command);
+        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+        output(command.first().copied().unwrap_or_default(), run("setpriv", &arguments, stdin, wait).await?)
+    }
+
+    /// Runs a long command. `each` gets every line of its standard error; it returns whether the line was routine, or
+    /// an error to end the command.
+    pub(super) async fn run_long(self, command: &[&str], mut each: impl FnMut(&str) -> Outcome<bool>) -> Outcome<()> {
+        let program = command.first().copied().unwrap_or_default();
+        let mut child = tokio::process::Command::new("setpriv")
+            .args(["--pdeathsig", "TERM", "sh", "-c", GUARD, "sh", "setpriv"])
+            .args(self.wrap(command))
+            .current_dir("/")
+            .process_group(0)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .map_err(|error| format!("cannot run setpriv: {error}"))?;
+        let mut group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+        let mut lines = BufReader::new(child.stderr.take().ok_or("the command has no output")?).split(b'\n');
+        let mut last = Vec::new();
+        let silent = |_| format!("{program} made no progress for {} minutes", SILENCE_MAX.as_secs() / 60);
+        while let Ok(Some(line)) = tokio::time::timeout(SILENCE_MAX, lines.next_segment()).await.map_err(silent)? {
+            let line = String::from_utf8_lossy(&line).into_owned();
+            if !each(&line)? {
+                last.push(line);
+                last.drain(..last.len().saturating_sub(LINES_TOLD));
+            }
+        }
+        let status = tokio::time::timeout(SILENCE_MAX, child.wait()).await.map_err(silent)?.map_err(text)?;
+        group.0 = None;
+        if status.success() { Ok(()) } else { Err(failure(program, last.iter().map(String::as_str))) }
+    }
+
+    /// Atomically replaces a file that only this account can read. Returns whether its content has changed. The file
+    /// is not synced.
+    pub(super) fn write(self, path: &Path, content: &str) -> Outcome<bool> {
+        if self.read(path).is_some_and(|present| present == content) {
+            return Ok(false);
+        }
+        let temporary = node::databases::beside(path, "unfinished");
+        drop(std::fs::remove_file(&temporary));
+        let written = (|| {
+            let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
+            std::os::unix::fs::fchown(&file, Some(self.uid), Some(self.gid))?;
+            file.write_all(content.as_bytes())?;
+            std::fs::rename(&temporary, path)
+        })();
+        written.map(|()| true).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+
+    /// Reads a file of this account. A link must not make root read a file that the account cannot.
+    pub(super) fn read(self, path: &Path) -> Option<String> {
+        let (mut file, mut bytes) = (std::fs::File::open(path).ok()?, Vec::new());
+        file.metadata()
+            .ok()
+            .filter(|about| about.is_file() && (about.uid() == self.uid || about.mode() & 0o004 != 0))?;
+        file.read_to_end(&mut bytes).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// Creates a missing folder for this account, with its parents.
+    pub(super) fn create_folder(self, path: &Path) -> Outcome<()> {
+        if path.is_dir() {
+            return Ok(());
+        }
+        node::files::create_folder(path.parent().unwrap_or(path), 0o755).map_err(text)?;
+        node::files::create_folder(path, 0o700).map_err(text)?;
+        let owned = std::os::unix::fs::lchown(path, Some(self.uid), Some(self.gid));
+        owned.map_err(|error| format!("cannot change the owner of {}: {error}", path.display()))
+    }
+}
+
+/// A self-signed certificate and its key, in PEM.
+pub(super) fn certificate(node: &str) -> Outcome<(String, String)> {
+    let made = rcgen::generate_simple_self_signed(vec![node.to_owned()]);
+    let made = made.map_err(|error| format!("cannot create a certificate: {error}"))?;
+    Ok((made.cert.pem(), made.signing_key.serialize_pem()))
+}

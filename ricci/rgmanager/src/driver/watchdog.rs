@@ -1,0 +1,184 @@
+//! How the driver keeps the watchdog in line with the configuration and the engine, and tests it for `fence_node`.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use engine::{Event, WatchdogDevice};
+use node::process::Run;
+use shared::conf::model::FenceMethod;
+use shared::ids::{NodeId, NodeName, RequestId, Time};
+use shared::status::{Answer, Command, FenceDeviceRun, Request, WatchdogStatus};
+use shared::text::ResultCode;
+use tokio::sync::{mpsc, oneshot};
+
+use super::{Beside, Driver};
+use crate::alarms::{Report, Source};
+use crate::clock::millis;
+use crate::control::Question;
+use crate::watchdog::{Unfit, WatchdogError};
+
+/// Pause before a watchdog that could not be armed is tried again.
+const RETRY: Duration = Duration::from_secs(10);
+const MODPROBE_WAIT: Duration = Duration::from_secs(20);
+/// A countdown begins again when another member fails, so a test gets this many times its wait.
+const TEST_WAITS: u32 = 3;
+
+/// What the engine and the other members know of the watchdog.
+#[derive(Default)]
+pub(super) struct Reported {
+    pub(super) node: Option<NodeId>,
+    device: Option<WatchdogDevice>,
+    unfit: Option<Unfit>,
+    retry: Retry,
+    has_tried_softdog: bool,
+}
+
+/// What happens before the next attempt to arm the watchdog.
+#[derive(Default, PartialEq, Eq)]
+enum Retry {
+    #[default]
+    None,
+    Waiting,
+    LoadingSoftdog,
+}
+
+impl Driver {
+    pub(super) fn arm_watchdog(&mut self) -> Result<(), WatchdogError> {
+        let conf = self.conf.model.as_ref();
+        let of_rm = conf.and_then(|conf| conf.rm.watchdog.as_deref()).map(Path::new);
+        let settings = conf.zip(self.reported.node).and_then(|(conf, id)| conf.node_by_id(id)?.watchdog());
+        self.watchdog.follow(of_rm, settings.as_ref(), Instant::now())
+    }
+
+    /// Like `arm_watchdog`, while services run. They keep running, but rgmanager needs the device for its next start.
+    pub(super) fn rearm_watchdog(&mut self) {
+        if !self.shutdown.starving
+            && let Err(error) = self.arm_watchdog()
+        {
+            tracing::error!("{}", shared::chain(&error));
+        }
+    }
+
+    pub(super) fn retry_watchdog(&mut self) {
+        self.reported.retry = Retry::None;
+        self.rearm_watchdog();
+    }
+
+    pub(super) fn lease_watchdog(&mut self, until: Option<Time>) {
+        self.watchdog.lease(until.map(|until| self.clock.instant_of(until)));
+        if self.watchdog.is_outdated() {
+            self.rearm_watchdog();
+        }
+    }
+
+    /// Passes the lease of an earlier daemon to the engine.
+    pub(super) fn inherit_lease(&mut self) {
+        let Some(until) = self.watchdog.until() else { return };
+        let inherited = Some(self.clock.now().plus_ms(millis(until.saturating_duration_since(Instant::now()))));
+        self.reported.device = self.watchdog.fencing().cloned();
+        self.happen(Event::WatchdogChanged { device: self.reported.device.clone(), inherited });
+    }
+
+    /// Reports changes of the watchdog to the engine and as an alarm.
+    pub(super) fn report_watchdog(&mut self) {
+        if self.reported.device.as_ref() != self.watchdog.fencing() {
+            self.reported.device = self.watchdog.fencing().cloned();
+            self.happen(Event::WatchdogChanged { device: self.reported.device.clone(), inherited: None });
+        }
+        let unfit = self.watchdog.unfit().cloned();
+        if unfit.is_some() && self.reported.retry == Retry::None {
+            let loads = unfit == Some(Unfit::NoDevice)
+                && self.options.root == Path::new("/")
+                && !std::mem::replace(&mut self.reported.has_tried_softdog, true);
+            self.reported.retry = if loads { Retry::LoadingSoftdog } else { Retry::Waiting };
+            self.tasks.spawn(retry(loads, self.beside.clone()));
+        }
+        if self.reported.unfit != unfit && self.reported.retry != Retry::LoadingSoftdog {
+            self.raise_watchdog_alarm(unfit);
+        }
+    }
+
+    fn raise_watchdog_alarm(&mut self, unfit: Option<Unfit>) {
+        let node = self.conf.model.as_ref().zip(self.reported.node).and_then(|(conf, id)| conf.node_by_id(id));
+        let name = node.map_or("", |node| node.name.as_str());
+        let alarms = unfit.iter().map(|unfit| unfit.alarm(name, self.clock.now())).collect();
+        self.reported.unfit = unfit;
+        self.alarms.take(Report::Found(Source::Watchdog, alarms), &self.clients.feed.status());
+        self.status_changes();
+    }
+
+    /// The watchdog of a node, for `fence_node`.
+    pub(super) fn watchdog_of(&self, node: &NodeName) -> WatchdogTest {
+        let status = self.engine.status(self.clock.now());
+        let armed = status.nodes.into_iter().find(|known| known.name == *node).and_then(|known| known.watchdog);
+        WatchdogTest { node: node.clone(), armed, driver: self.beside.clone() }
+    }
+}
+
+async fn retry(loads_softdog: bool, done: mpsc::Sender<Beside>) {
+    if loads_softdog {
+        let (program, arguments) = (Path::new("modprobe"), &["softdog"]);
+        // The alarm reports a failure.
+        let _ = Run { program, arguments, environment: &[], stdin: b"", wait: MODPROBE_WAIT }.end().await;
+    } else {
+        tokio::time::sleep(RETRY).await;
+    }
+    let _ = done.send(Beside::WatchdogDue).await;
+}
+
+/// Stands in for the fence agent of a watchdog.
+pub(super) struct WatchdogTest {
+    node: NodeName,
+    armed: Option<WatchdogStatus>,
+    driver: mpsc::Sender<Beside>,
+}
+
+impl WatchdogTest {
+    /// Checks that the watchdog is armed. With `resets`, has the cluster mark the node for fencing, which ends its
+    /// lease, and waits for the result.
+    pub(super) async fn run(&self, method: &FenceMethod, resets: bool) -> Vec<FenceDeviceRun> {
+        let (begun, node) = (Instant::now(), &self.node);
+        let result = match &self.armed {
+            None => Err(format!("{node} has not reported an armed watchdog; see the reason with: clustat --problems")),
+            Some(armed) if resets => {
+                let limit = Duration::from_millis(armed.wait_ms).saturating_mul(TEST_WAITS);
+                let late = Err(format!("{node} was not fenced within {} s", limit.as_secs()));
+                tokio::time::timeout(limit, self.reset()).await.unwrap_or(late)
+            }
+            Some(WatchdogStatus { device, driver, timeout_ms, .. }) => {
+                Ok(format!("{device} ({driver}) is armed, with a timeout of {} s", timeout_ms / 1000))
+            }
+        };
+        let (code, output) = (Some(i32::from(result.is_err())), result.unwrap_or_else(|why| why));
+        let duration_ms = millis(begun.elapsed());
+        let runs = method.devices.iter().map(|one| FenceDeviceRun {
+            device: one.device.clone(),
+            agent: one.agent.clone(),
+            code,
+            output: output.clone(),
+            duration_ms,
+        });
+        runs.collect()
+    }
+
+    async fn reset(&self) -> Result<String, String> {
+        let id = RequestId(uuid::Uuid::new_v4().to_string());
+        let command = Command::Fence { node: self.node.clone() };
+        let request = Request { id: id.clone(), command, origin: "fence_node".into() };
+        if let Answer::Refused(refusal) = self.ask(|reply| Question::Request { request, reply }).await? {
+            return Err(refusal.text.to_string());
+        }
+        let outcome = self.ask(|reply| Question::Await { id, reply }).await?;
+        match outcome.code {
+            ResultCode::Success => Ok(format!("the watchdog of {} has expired", self.node)),
+            _ => Err(outcome.text),
+        }
+    }
+
+    async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Question) -> Result<T, String> {
+        let (reply, answer) = oneshot::channel();
+        // If the loop has ended, the sender of the reply is dropped.
+        let _ = self.driver.send(Beside::Asked(question(reply))).await;
+        answer.await.map_err(|_| "rgmanager is stopping".to_owned())
+    }
+}

@@ -1,0 +1,143 @@
+//! Finds a watchdog that is fit for fencing, by its attributes in sysfs (Documentation/ABI/testing/sysfs-class-watchdog).
+//! Nothing here opens a device, because opening starts it.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use shared::conf::watchdog::Settings;
+use shared::ids::Time;
+use shared::sentence;
+use shared::status::{Alarm, AlarmKind};
+
+const CLASS: &str = "sys/class/watchdog";
+/// The identity of softdog.
+const SOFTDOG: &str = "Software Watchdog";
+/// `WDIOF_MAGICCLOSE`. Without it, the device stops when rgmanager is killed.
+const MAGIC_CLOSE: u32 = 0x0100;
+/// `/dev/watchdog`, the older name of `/dev/watchdog0` (Documentation/admin-guide/devices.txt).
+const FIRST_WATCHDOG: (u32, u32) = (10, 130);
+
+/// Why a node cannot be fenced by its watchdog.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Unfit {
+    NoDevice,
+    NotWatchdog(PathBuf),
+    SoftdogInVm,
+    NoWayOut(PathBuf),
+    StopsOnClose(PathBuf),
+    /// The path of the file that failed, and the error.
+    Failed(PathBuf, String),
+}
+
+impl Unfit {
+    pub(super) fn failed(path: &Path, error: &std::io::Error) -> Self {
+        Self::Failed(path.to_owned(), error.to_string())
+    }
+
+    pub(crate) fn alarm(&self, node: &str, now: Time) -> Alarm {
+        let shown = |path: &PathBuf| path.display().to_string();
+        let other = sentence!("Select another watchdog with the attribute device of the fence device.");
+        let (why, remedy) = match self {
+            Self::NoDevice => (
+                sentence!("it has no watchdog"),
+                sentence!("Load the driver of its watchdog, or run on {node}: modprobe softdog", node),
+            ),
+            Self::NotWatchdog(path) => (sentence!("{path} is not a watchdog", path = shown(path)), other),
+            Self::SoftdogInVm => (
+                sentence!("softdog pauses together with a virtual machine"),
+                sentence!("Add a watchdog to the virtual machine, or accept the risk with softdog_in_vm=\"1\"."),
+            ),
+            Self::NoWayOut(path) => (
+                sentence!("{path} would also reset the node after a clean stop", path = shown(path)),
+                sentence!("Load its driver with nowayout=0."),
+            ),
+            Self::StopsOnClose(path) => (sentence!("{path} stops if rgmanager is killed", path = shown(path)), other),
+            Self::Failed(path, error) => (
+                sentence!("cannot use {path} ({error})", path = shown(path), error = error.clone()),
+                sentence!(
+                    "Make sure that no other program uses the watchdog, such as sbd or systemd (RuntimeWatchdogSec)."
+                ),
+            ),
+        };
+        let cause = sentence!("The watchdog cannot fence {node}: {why}", node, why);
+        Alarm::new(AlarmKind::Other, cause, remedy, now)
+    }
+}
+
+/// A watchdog as sysfs describes it.
+#[derive(Debug)]
+pub(super) struct Found {
+    pub(super) path: PathBuf,
+    pub(super) driver: String,
+    folder: PathBuf,
+}
+
+impl Found {
+    /// The device at `path`, or without a path the first one in hardware, else softdog. `root` is `/` except in tests.
+    pub(super) fn find(root: &Path, path: Option<&Path>, settings: &Settings) -> Result<Self, Unfit> {
+        let found = match path {
+            Some(path) => Self::at(root, path).ok_or_else(|| Unfit::NotWatchdog(path.to_owned()))?,
+            None => {
+                let names = fs::read_dir(root.join(CLASS)).into_iter().flatten().flatten();
+                let all = names.filter_map(|entry| Self::at(root, &root.join("dev").join(entry.file_name())));
+                all.min_by_key(|one| (one.driver == SOFTDOG, one.path.clone())).ok_or(Unfit::NoDevice)?
+            }
+        };
+        if found.driver == SOFTDOG && !settings.softdog_in_vm && may_be_virtual(root) {
+            return Err(Unfit::SoftdogInVm);
+        }
+        if read_without_end(&found.folder).is_some() {
+            return Err(Unfit::NoWayOut(found.path));
+        }
+        Ok(found)
+    }
+
+    fn at(root: &Path, path: &Path) -> Option<Self> {
+        let folder = folder_of(root, path)?;
+        Some(Self { path: path.to_owned(), driver: attribute(&folder, "identity")?, folder })
+    }
+
+    /// Sets the timeout of the open device, and returns the one that it has: some devices cannot change it.
+    pub(super) fn prepare(&self, device: &File, timeout_s: u64) -> Result<u64, Unfit> {
+        let listed = || u32::from_str_radix(attribute(&self.folder, "options")?.trim_start_matches("0x"), 16).ok();
+        if node::watchdog::options(device).ok().or_else(listed).is_none_or(|options| options & MAGIC_CLOSE == 0) {
+            return Err(Unfit::StopsOnClose(self.path.clone()));
+        }
+        node::watchdog::set_timeout_s(device, timeout_s).or_else(|error| {
+            let fixed = attribute(&self.folder, "timeout").and_then(|text| text.parse().ok());
+            fixed.filter(|seconds: &u64| *seconds > 0).ok_or_else(|| Unfit::failed(&self.path, &error))
+        })
+    }
+}
+
+/// Only x86 processors report a hypervisor; any other machine may be virtual.
+fn may_be_virtual(root: &Path) -> bool {
+    let text = fs::read_to_string(root.join("proc/cpuinfo")).unwrap_or_default();
+    let flags = text.lines().find(|line| line.starts_with("flags"));
+    flags.is_none_or(|line| line.split_whitespace().any(|flag| flag == "hypervisor"))
+}
+
+fn folder_of(root: &Path, device: &Path) -> Option<PathBuf> {
+    use std::os::unix::fs::MetadataExt as _;
+    let number = fs::metadata(device).ok()?.rdev();
+    if (rustix::fs::major(number), rustix::fs::minor(number)) == FIRST_WATCHDOG {
+        return Some(root.join(CLASS).join("watchdog0"));
+    }
+    let device = device.canonicalize().ok().filter(|device| device.parent() == Some(&root.join("dev")))?;
+    Some(root.join(CLASS).join(device.file_name()?))
+}
+
+fn attribute(folder: &Path, name: &str) -> Option<String> {
+    fs::read_to_string(folder.join(name)).ok().map(|text| text.trim().to_owned())
+}
+
+/// The reset timeout of a device that cannot be disarmed.
+pub(crate) fn without_end(device: &Path) -> Option<String> {
+    read_without_end(&folder_of(Path::new("/"), device)?)
+}
+
+pub(super) fn read_without_end(folder: &Path) -> Option<String> {
+    let timeout =
+        attribute(folder, "timeout").map_or_else(|| "some seconds".to_owned(), |seconds| format!("{seconds} s"));
+    (attribute(folder, "nowayout")? == "1").then_some(timeout)
+}

@@ -1,0 +1,139 @@
+//! Reports whether this node can hold a copy of a replicated database, and sets other data aside when an administrator
+//! has confirmed it. rgmanager does everything else with the data.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Extension, State};
+use management::databases::{Contents, CopyFacts, CopyQuery, Installed};
+use management::servers::{Server, Setup};
+use management::storage::StepDone;
+use node::databases::{self, postgresql};
+use node::files::off_loop;
+use shared::sentence;
+
+use super::config::failed;
+use super::{disk, network_of, package, stop, system};
+use crate::agent::app::App;
+use crate::agent::problem::ApiError;
+use crate::agent::request_body::JsonBody;
+use crate::agent::routes::Manager;
+
+/// The part of a report that differs between servers.
+struct Found {
+    version: String,
+    version_needed: Option<String>,
+    data: PathBuf,
+    contents: databases::Contents,
+    port: u16,
+    unit: Option<String>,
+}
+
+fn find_postgresql(directory: Option<&str>) -> Option<Found> {
+    let layout = postgresql::Layout::find(directory)?;
+    let settings = std::fs::read_to_string(layout.config.join("postgresql.conf")).unwrap_or_default();
+    Some(Found {
+        version: layout.version.to_string(),
+        version_needed: (layout.version < postgresql::VERSION_MIN).then(|| postgresql::VERSION_MIN.to_string()),
+        contents: layout.contents(),
+        port: postgresql::last_setting(&settings, "port").and_then(|port| port.parse().ok()).unwrap_or(5432),
+        data: layout.data,
+        unit: layout.unit,
+    })
+}
+
+async fn find(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
+    let directory = query.directory.clone();
+    if directory.as_ref().is_some_and(|path| !Path::new(path).is_absolute()) {
+        return Err(ApiError::bad_request("enter the full path, for example /srv/data"));
+    }
+    match query.server {
+        Server::Postgresql => Ok(off_loop(move || find_postgresql(directory.as_deref())).await),
+        _ => Err(ApiError::refused(sentence!("this release cannot replicate this type of server"))),
+    }
+}
+
+fn free_bytes(folder: &Path) -> u64 {
+    let space = folder.ancestors().find_map(|path| rustix::fs::statvfs(path).ok());
+    space.map_or(0, |space| space.f_bavail.saturating_mul(space.f_frsize))
+}
+
+async fn describe(found: Found, port: Option<u16>) -> Result<Installed, ApiError> {
+    let port = port.unwrap_or(found.port);
+    let data = disk::data(&found.data, &found.data, None).await;
+    Ok(Installed {
+        version: found.version,
+        version_needed: found.version_needed,
+        architecture: std::env::consts::ARCH.to_owned(),
+        directory: found.data.display().to_string(),
+        contents: match found.contents {
+            databases::Contents::Nothing => Contents::Nothing,
+            databases::Contents::Fresh => Contents::Fresh,
+            databases::Contents::Data => Contents::Data,
+            databases::Contents::Managed { database } => Contents::Managed { database },
+        },
+        bytes: data.bytes,
+        free_bytes: free_bytes(&found.data),
+        is_mounted: data.is_shared || disk::is_mounted(&found.data),
+        port,
+        listeners: system::other_listeners(port, found.unit.as_deref().unwrap_or("no unit")).await?,
+        unit: found.unit,
+    })
+}
+
+pub(in crate::agent) async fn inspect_copy(JsonBody(query): JsonBody<CopyQuery>) -> Result<Json<CopyFacts>, ApiError> {
+    let installed = match find(&query).await? {
+        Some(found) => Some(describe(found, query.port).await?),
+        None => None,
+    };
+    let attached = crate::agent::balancer::network().await?.attached;
+    let network = |address: &std::net::IpAddr| network_of(*address, attached.clone());
+    Ok(Json(CopyFacts {
+        package: package(query.server),
+        installed,
+        unattached: query.addresses.iter().copied().filter(|address| network(address).is_none()).collect(),
+        network: query.addresses.first().and_then(network),
+    }))
+}
+
+/// Stops the server of the distribution and renames its data folder. Can be repeated.
+pub(in crate::agent) async fn set_copy_aside(
+    State(app): State<Arc<App>>,
+    Extension(manager): Extension<Manager>,
+    JsonBody(query): JsonBody<CopyQuery>,
+) -> Result<Json<StepDone>, ApiError> {
+    tracing::info!(who = %manager, ?query, "set data aside");
+    let _one_at_a_time = app.storage.lock().await;
+    let holds_data =
+        |found: &Found| !matches!(found.contents, databases::Contents::Nothing | databases::Contents::Fresh);
+    let Some(found) = find(&query).await?.filter(holds_data) else {
+        return Ok(Json(StepDone { text: sentence!("no data to set aside").into() }));
+    };
+    let directory = found.data.display().to_string();
+    // A folder that the client names must be one of this server.
+    if query.directory.is_some() && postgresql::data_version(&found.data).is_none() {
+        return Err(ApiError::refused(sentence!("{directory} contains files, but no database", directory)));
+    }
+    if let Some(unit) = &found.unit
+        && system::unit(unit).await?.is_some()
+    {
+        stop(&Setup { server: Some(query.server), unit: Some(unit.clone()), ..Setup::default() }).await?;
+    }
+    if is_in_use(&found.data) {
+        return Err(ApiError::refused(sentence!("a server still uses {directory}; stop it first", directory)));
+    }
+    // Not "replaced" or "new": rgmanager deletes folders with these names.
+    let kept = databases::set_aside(&found.data, "other").map_err(failed("rename", &found.data))?;
+    let text = sentence!("{directory} renamed to {kept}", directory, kept = kept.display().to_string());
+    Ok(Json(StepDone { text: text.into() }))
+}
+
+/// A database server works in its data folder.
+fn is_in_use(folder: &Path) -> bool {
+    let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+    let is_process =
+        |path: &&PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().parse::<u32>().is_ok());
+    let processes = databases::entries(Path::new("/proc"));
+    processes.iter().filter(is_process).any(|process| process.join("cwd").read_link().is_ok_and(|cwd| cwd == folder))
+}

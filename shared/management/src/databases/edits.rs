@@ -1,0 +1,221 @@
+//! The changes of cluster.conf that concern a database: its options and settings, its copies, and its removal.
+
+use std::collections::BTreeMap;
+
+use shared::conf::Document;
+use shared::conf::database::{self, Database};
+use shared::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
+use shared::conf::model::{Conf, Service};
+use shared::ids::{DomainName, NodeName, ServiceName};
+use shared::sentence;
+
+use super::Offer;
+use super::wanted::{self, Invalid, invalid};
+
+/// Maximum number of server settings in a text.
+const SETTINGS_MAX: usize = 200;
+
+/// What to change. `None` and absent names stay as they are.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Change {
+    pub clients: Option<String>,
+    pub mode: Option<String>,
+    /// `None` as a value removes the setting.
+    pub settings: BTreeMap<String, Option<String>>,
+}
+
+pub(super) fn attributes(pairs: &[(&str, &str)]) -> Attributes {
+    let given = pairs.iter().filter(|(_, value)| !value.is_empty());
+    given.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+pub(super) fn element(kind: &str, pairs: &[(&str, &str)]) -> ResourceSpec {
+    let (kind, attributes) = (kind.to_owned(), attributes(pairs));
+    ResourceSpec { kind, reference: None, attributes, actions: Vec::new(), children: Vec::new() }
+}
+
+/// The service that holds the second address of a database.
+pub(super) fn reader(service: &ServiceSpec, address: &str) -> ServiceSpec {
+    let (name, domain) = (service.name.bare(), service.attributes.get("domain").map_or("", String::as_str));
+    ServiceSpec {
+        name: ServiceName::parse(&format!("{name}-read")),
+        attributes: attributes(&[("domain", domain), ("needs", name), ("recovery", "relocate")]),
+        resources: vec![element("ip", &[("address", address)])],
+    }
+}
+
+/// The services that read from the database of this one.
+pub fn readers<'a>(conf: &'a Conf, name: &'a ServiceName) -> impl Iterator<Item = &'a Service> {
+    conf.services.iter().filter(move |service| service.needs.contains(name))
+}
+
+/// A new failover domain for the copies.
+pub(super) fn own_domain(conf: &Conf, database: &str, nodes: &[NodeName]) -> DomainSpec {
+    let (mut name, mut number) = (DomainName::from(format!("{database}-copies")), 1);
+    while conf.domain(&name).is_some() {
+        number += 1;
+        name = DomainName::from(format!("{database}-copies-{number}"));
+    }
+    let nodes = nodes.iter().map(|name| DomainNodeSpec { name: name.clone(), priority: None }).collect();
+    DomainSpec { name, ordered: false, restricted: true, nofailback: false, nodes }
+}
+
+/// A service with its database.
+pub fn find<'a>(conf: &'a Conf, name: &ServiceName) -> Result<(&'a Service, &'a Database, &'static Offer), Invalid> {
+    let found = conf.service(name).and_then(|service| {
+        let database = service.database.as_deref()?;
+        Some((service, database, Offer::of(database.kind)?))
+    });
+    found.ok_or_else(|| no_database(name))
+}
+
+fn no_database(name: &ServiceName) -> Invalid {
+    invalid("name", sentence!("there is no replicated database {name}", name = name.bare()))
+}
+
+pub(super) fn one_node(conf: &Conf, text: &str) -> Result<NodeName, Invalid> {
+    match wanted::nodes(conf, "node", text)?.as_slice() {
+        [node] => Ok(node.clone()),
+        _ => Err(invalid("node", sentence!("choose one node"))),
+    }
+}
+
+/// Reads server settings as they stand in a configuration file: `name = value`, one per line.
+pub fn read_settings(text: &str) -> Result<BTreeMap<String, String>, Invalid> {
+    let mut settings = BTreeMap::new();
+    for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let unreadable = || invalid("settings", sentence!("write each setting as name = value, not: {line}", line));
+        let end = line.find(|letter: char| letter == '=' || letter.is_whitespace()).filter(|end| *end > 0);
+        let (name, rest) = line.split_at(end.ok_or_else(unreadable)?);
+        let rest = rest.trim_start();
+        let value = read_value(rest.strip_prefix('=').unwrap_or(rest).trim_start()).ok_or_else(unreadable)?;
+        if settings.insert(name.to_owned(), value).is_some() {
+            return Err(invalid("settings", sentence!("{name} is listed twice", name)));
+        }
+        if settings.len() > SETTINGS_MAX {
+            return Err(invalid("settings", sentence!("at most {max} settings are allowed", max = SETTINGS_MAX)));
+        }
+    }
+    Ok(settings)
+}
+
+/// A value without its single quotes and its comment. `None` if a quote is not closed, or text follows it.
+fn read_value(text: &str) -> Option<String> {
+    let Some(quoted) = text.strip_prefix('\'') else {
+        return Some(text.split('#').next().unwrap_or_default().trim_end().to_owned());
+    };
+    let (mut value, mut rest) = (String::new(), quoted);
+    loop {
+        let (part, after) = rest.split_once('\'')?;
+        value.push_str(part);
+        match after.strip_prefix('\'') {
+            Some(more) => rest = more,
+            None => return (after.trim().is_empty() || after.trim().starts_with('#')).then_some(value),
+        }
+        value.push('\'');
+    }
+}
+
+/// The text that `read_settings` reads.
+pub fn write_settings(settings: &BTreeMap<String, String>) -> String {
+    let line = |(name, value): (&String, &String)| {
+        let is_plain =
+            !value.is_empty() && !value.contains(|letter: char| "#'".contains(letter) || letter.is_whitespace());
+        if is_plain { format!("{name} = {value}\n") } else { format!("{name} = '{}'\n", value.replace('\'', "''")) }
+    };
+    settings.iter().map(line).collect()
+}
+
+/// The edit for changed options and settings.
+pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &Change) -> Result<Edit, Invalid> {
+    let (_, _, offer) = find(conf, name)?;
+    let mut resources = ServiceSpec::read(document, name).map(|service| service.resources).unwrap_or_default();
+    let own = resources.iter_mut().find(|child| child.kind == database::ELEMENT).ok_or_else(|| no_database(name))?;
+    if let Some(text) = &change.clients {
+        own.attributes.insert("clients".into(), wanted::clients(text)?.join(" "));
+    }
+    if let Some(text) = &change.mode {
+        own.attributes.insert("mode".into(), wanted::mode(offer, text)?.name().into());
+    }
+    for (setting, value) in &change.settings {
+        let place = own.children.iter().position(|child| child.attributes.get("name") == Some(setting));
+        let new = value.as_ref().map(|value| element(database::SETTING, &[("name", setting), ("value", value)]));
+        match (place, new) {
+            (Some(place), Some(new)) => own.children[place] = new,
+            (Some(place), None) => drop(own.children.remove(place)),
+            (None, new) => own.children.extend(new),
+        }
+    }
+    Ok(Edit::SetService { name: name.clone(), attributes: AttributeChanges::new(), resources: Some(resources) })
+}
+
+/// The failover domain of a database, unless other services than its readers use it.
+fn unshared_domain<'a>(conf: &Conf, service: &'a Service) -> Option<&'a DomainName> {
+    let name = service.domain.as_ref()?;
+    let is_other = |other: &&Service| other.name != service.name && !other.needs.contains(&service.name);
+    let mut domains = conf.services.iter().filter(is_other).filter_map(|other| other.domain.as_ref());
+    domains.all(|other| !other.as_str().eq_ignore_ascii_case(name.as_str())).then_some(name)
+}
+
+/// The edits that change the nodes of the copies. Other services keep their nodes.
+fn set_nodes(
+    document: &Document,
+    conf: &Conf,
+    service: &Service,
+    change: impl Fn(&mut Vec<DomainNodeSpec>),
+) -> Vec<Edit> {
+    let present = service.domain.as_ref().and_then(|name| DomainSpec::read(document, name));
+    let nodes: Vec<NodeName> = conf.copy_nodes(service).map(|node| node.name.clone()).collect();
+    let own = own_domain(conf, service.name.bare(), &nodes);
+    let mut domain = present.unwrap_or_else(|| own.clone());
+    change(&mut domain.nodes);
+    if let Some(name) = unshared_domain(conf, service) {
+        return vec![Edit::SetDomain { name: name.clone(), domain }];
+    }
+    let attributes = AttributeChanges::from([("domain".to_owned(), Some(own.name.to_string()))]);
+    let users = std::iter::once(service).chain(readers(conf, &service.name).filter(|it| it.domain == service.domain));
+    let moves =
+        users.map(|it| Edit::SetService { name: it.name.clone(), attributes: attributes.clone(), resources: None });
+    std::iter::once(Edit::AddDomain { domain: DomainSpec { name: own.name, ..domain } }).chain(moves).collect()
+}
+
+/// The edits that give a node a copy. In an ordered domain, it gets the lowest priority in use.
+pub fn add_copy(document: &Document, conf: &Conf, name: &ServiceName, node: &NodeName) -> Result<Vec<Edit>, Invalid> {
+    let (service, ..) = find(conf, name)?;
+    Ok(set_nodes(document, conf, service, |nodes| {
+        let priority = nodes.iter().filter_map(|node| node.priority).max();
+        nodes.push(DomainNodeSpec { name: node.clone(), priority });
+    }))
+}
+
+/// The edits that take the copy of a node out of the cluster. `primary`: the present one, if it is known.
+pub fn remove_copy(
+    document: &Document,
+    conf: &Conf,
+    (name, node): (&ServiceName, &str),
+    primary: Option<&NodeName>,
+) -> Result<Vec<Edit>, Invalid> {
+    let (service, ..) = find(conf, name)?;
+    let (node, name) = (one_node(conf, node)?, name.bare());
+    if !conf.copy_nodes(service).any(|one| one.name == node) {
+        return Err(invalid("node", sentence!("{node} has no copy of {name}", node, name)));
+    }
+    if primary == Some(&node) {
+        return Err(invalid("node", sentence!("{node} has the primary; relocate {name} first", node, name)));
+    }
+    if conf.copy_nodes(service).count() <= 2 {
+        return Err(invalid("node", sentence!("{name} needs two copies; add another one first", name)));
+    }
+    Ok(set_nodes(document, conf, service, |nodes| nodes.retain(|one| one.name != node)))
+}
+
+/// The edits that remove a database with its service, its second address and its own failover domain.
+pub fn remove(conf: &Conf, name: &ServiceName) -> Result<Vec<Edit>, Invalid> {
+    let (service, ..) = find(conf, name)?;
+    let is_address =
+        |it: &&Service| it.tree.iter().all(|resource| resource.kind == "ip" && resource.children.is_empty());
+    let services =
+        readers(conf, name).filter(is_address).chain([service]).map(|it| Edit::RemoveService { name: it.name.clone() });
+    let domain = unshared_domain(conf, service).map(|name| Edit::RemoveDomain { name: name.clone() });
+    Ok(services.chain(domain).collect())
+}

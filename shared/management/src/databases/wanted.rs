@@ -1,0 +1,181 @@
+//! What an administrator enters for a new database, and its validation.
+
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use shared::agents::footprint::parse_address;
+use shared::conf::database::{DatabaseKind, ReplicationMode, is_valid_name};
+use shared::conf::model::Conf;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::Sentence;
+
+use super::{CopyQuery, OFFERS, Offer};
+
+/// A database to add. Lists are separated by commas or blanks; empty values get their default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewDatabase {
+    /// Also the name of its service.
+    pub name: String,
+    /// The server: `postgresql`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The floating address of the primary, optionally with a prefix length.
+    pub address: String,
+    /// The networks from which clients may log in with a password. Default: the network of the address.
+    #[serde(default)]
+    pub clients: String,
+    /// The nodes that get a copy. Default: all.
+    #[serde(default)]
+    pub nodes: String,
+    /// The node whose data is used. Default: the only node with data, or else the first one.
+    #[serde(default)]
+    pub source: String,
+    /// A second floating address, on a standby.
+    #[serde(default)]
+    pub read_address: String,
+    /// `sync` (default), `strict` (always two copies) or `async`.
+    #[serde(default)]
+    pub mode: String,
+    /// The nodes whose other data may be set aside.
+    #[serde(default)]
+    pub replace: String,
+    /// For the API: make the changes that the review lists, and continue despite its warnings.
+    #[serde(default)]
+    pub accept: bool,
+}
+
+/// An invalid entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Invalid {
+    /// The name of the option.
+    pub field: &'static str,
+    pub text: Sentence,
+}
+
+/// The valid entries of a `NewDatabase`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Wanted {
+    pub name: String,
+    pub offer: &'static Offer,
+    pub address: String,
+    pub read_address: Option<String>,
+    pub clients: Vec<String>,
+    pub nodes: Vec<NodeName>,
+    pub source: Option<NodeName>,
+    pub mode: ReplicationMode,
+    pub replace: Vec<NodeName>,
+}
+
+pub(super) fn invalid(field: &'static str, text: Sentence) -> Invalid {
+    Invalid { field, text }
+}
+
+/// Without the blanks and quotes that come with pasted text.
+fn bare(text: &str) -> &str {
+    text.trim_matches(|letter: char| letter.is_whitespace() || "\"'“”‘’".contains(letter))
+}
+
+fn items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| letter == ',' || letter.is_whitespace()).map(bare).filter(|item| !item.is_empty())
+}
+
+/// An address with an optional prefix length.
+fn network(field: &'static str, text: &str) -> Result<String, Invalid> {
+    let (address, prefix) = text.split_once('/').map_or((text, None), |(address, prefix)| (address, Some(prefix)));
+    let fits = |address: IpAddr| {
+        prefix.is_none_or(|prefix| {
+            prefix.parse::<u8>().is_ok_and(|bits| bits <= if address.is_ipv4() { 32 } else { 128 })
+        })
+    };
+    match address.parse::<IpAddr>().is_ok_and(fits) {
+        true => Ok(text.to_owned()),
+        false if text.is_empty() => Err(invalid(field, sentence!("{parameter} is required", parameter = field))),
+        false => Err(invalid(field, sentence!("{text} is not a valid address; example: 192.0.2.0/24", text))),
+    }
+}
+
+/// The networks of the option `clients`.
+pub(super) fn clients(text: &str) -> Result<Vec<String>, Invalid> {
+    items(text).map(|item| network("clients", item)).collect()
+}
+
+/// The option `mode`.
+pub(super) fn mode(offer: &Offer, text: &str) -> Result<ReplicationMode, Invalid> {
+    let mode = if bare(text).is_empty() { offer.modes.first().copied() } else { ReplicationMode::parse(bare(text)) };
+    mode.filter(|mode| offer.modes.contains(mode)).ok_or_else(|| {
+        let choices = offer.modes.iter().map(|mode| mode.name()).collect::<Vec<_>>().join(", ");
+        invalid("mode", sentence!("{text} is not available; choose one of: {choices}", text = bare(text), choices))
+    })
+}
+
+/// The named nodes, in the order and spelling of cluster.conf.
+pub(super) fn nodes(conf: &Conf, field: &'static str, text: &str) -> Result<Vec<NodeName>, Invalid> {
+    let is = |node: &NodeName, name: &str| node.as_str().eq_ignore_ascii_case(name);
+    if let Some(name) = items(text).find(|name| !conf.nodes.iter().any(|node| is(&node.name, name))) {
+        return Err(invalid(field, sentence!("{name} is not a node of this cluster", name)));
+    }
+    let all = conf.nodes.iter().map(|node| &node.name);
+    Ok(all.filter(|node| items(text).any(|name| is(node, name))).cloned().collect())
+}
+
+impl NewDatabase {
+    /// Validates the entries against a configuration.
+    pub fn parse(&self, conf: &Conf) -> Result<Wanted, Invalid> {
+        let name = bare(&self.name).to_owned();
+        if !is_valid_name(&name) {
+            return Err(invalid("name", sentence!("enter a name of at most 48 letters, digits, dots, - and _")));
+        }
+        if conf.service(&ServiceName::parse(&name)).is_some() {
+            return Err(invalid("name", sentence!("{what} {name} already exists", what = "service", name)));
+        }
+        let offer = DatabaseKind::parse(bare(&self.kind)).and_then(Offer::of).ok_or_else(|| {
+            let choices = OFFERS.iter().map(|offer| offer.kind.name()).collect::<Vec<_>>().join(", ");
+            invalid("type", sentence!("{text} is not available; choose one of: {choices}", text = self.kind, choices))
+        })?;
+        let address = network("address", bare(&self.address))?;
+        let second = Some(bare(&self.read_address)).filter(|text| !text.is_empty());
+        let read_address = second.map(|text| network("read_address", text)).transpose()?;
+        if read_address.as_deref().and_then(parse_address) == parse_address(&address) {
+            return Err(invalid("read_address", sentence!("enter another address than that of the primary")));
+        }
+        let mut copies = nodes(conf, "nodes", &self.nodes)?;
+        if copies.is_empty() {
+            copies = conf.nodes.iter().map(|node| node.name.clone()).collect();
+        }
+        if copies.len() < 2 {
+            return Err(invalid("nodes", sentence!("a replicated database needs at least two nodes")));
+        }
+        let source = match nodes(conf, "source", &self.source)?.as_slice() {
+            [] => None,
+            [node] if copies.contains(node) => Some(node.clone()),
+            _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
+        };
+        Ok(Wanted {
+            clients: clients(&self.clients)?,
+            mode: mode(offer, &self.mode)?,
+            replace: nodes(conf, "replace", &self.replace)?,
+            nodes: copies,
+            name,
+            offer,
+            address,
+            read_address,
+            source,
+        })
+    }
+}
+
+impl Wanted {
+    /// The query for each of `nodes`.
+    pub fn query(&self) -> CopyQuery {
+        let addresses = std::iter::once(&self.address).chain(&self.read_address);
+        CopyQuery {
+            server: self.offer.server,
+            directory: None,
+            port: None,
+            addresses: addresses.filter_map(|text| parse_address(text)).collect(),
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Rules for replicated databases.
+
+use std::collections::BTreeSet;
+
+use super::services::services;
+use super::spelling::hint_of;
+use super::{Context, Rule};
+use crate::agents::footprint::parse_address;
+use crate::conf::connectivity::words;
+use crate::conf::database::{DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
+use crate::conf::document::ElementId;
+use crate::conf::elements::DATABASE;
+use crate::conf::model::{Conf, Service};
+use crate::ids::ServiceName;
+use crate::sentence;
+use crate::sentence::Sentence;
+
+pub(super) const RULES: &[Rule] = &[check_elements, check_services];
+
+const RULE: &str = "database";
+
+fn check_elements(ctx: &mut Context<'_>) {
+    let document = ctx.document;
+    let mut databases = Vec::new();
+    for rm in document.select("/cluster/rm") {
+        for element in document.descendants(rm) {
+            let (name, parent) = (document.name(element), document.parent(element).unwrap_or(rm));
+            let is_in_place = match name {
+                ELEMENT => document.name(parent) == "service" && document.parent(parent) == Some(rm),
+                _ => (name == SETTING) == (document.name(parent) == ELEMENT),
+            };
+            if !is_in_place {
+                let text = sentence!("<{name}> cannot be inside <{parent}>", name, parent = document.name(parent));
+                let hint = sentence!("put <database> directly under a <service> in <rm>, and only <setting> into it");
+                ctx.error(RULE, document.place(element), text, hint);
+            } else if name == ELEMENT && document.child(parent, ELEMENT) != Some(element) {
+                let text = sentence!("a service can have only one database");
+                ctx.error(RULE, document.place(element), text, sentence!("add a service for each database"));
+            } else if name == ELEMENT {
+                check_attributes(ctx, element);
+                check_settings(ctx, element);
+                databases.push(element);
+            }
+        }
+    }
+    ctx.check_names("database", &databases, "name", super::without_case);
+}
+
+fn check_attributes(ctx: &mut Context<'_>, element: ElementId) {
+    let document = ctx.document;
+    if ctx.text(element, "type").is_none() {
+        let text = sentence!("<{element}> has no {name} attribute", element = ELEMENT, name = "type");
+        ctx.error("attribute-missing", document.place(element), text, sentence!("use postgresql, mariadb or redis"));
+    }
+    let is_redis = ctx.text(element, "type").and_then(DatabaseKind::parse) == Some(DatabaseKind::Redis);
+    for (name, value) in document.attributes(element) {
+        let place = document.attribute_place(element, name);
+        if DATABASE.attribute(name).is_none() && !name.contains(':') {
+            let text = sentence!("unknown attribute {name} of <{element}>; it has no effect", name, element = ELEMENT);
+            let hint = ctx.suggest("remove it", name, DATABASE.attributes.iter().map(|known| known.name));
+            ctx.warning("attribute-unknown", place, text, hint);
+        } else if let Some(hint) = fault(name, value.trim(), is_redis) {
+            let value = crate::conf::secret::shown(name, value);
+            let text = sentence!("{name}=\"{value}\" is not valid for <{element}>", name, value, element = ELEMENT);
+            ctx.error(RULE, place, text, hint);
+        }
+    }
+}
+
+/// What to enter instead, if the value is invalid. Values become lines in the configuration files of the server.
+fn fault(name: &str, value: &str, is_redis: bool) -> Option<Sentence> {
+    let values = DATABASE.attribute(name).filter(|_| !value.is_empty())?.values;
+    let (is_valid, hint) = match name {
+        _ if value.chars().any(char::is_control) => (false, sentence!("remove the line break")),
+        "name" => (is_valid_name(value), sentence!("use up to 48 letters, digits, dots, hyphens and underscores")),
+        "type" => (DatabaseKind::parse(value).is_some(), hint_of(values)),
+        "mode" if is_redis => (
+            ReplicationMode::parse(value) == Some(ReplicationMode::Async),
+            sentence!("Redis replicates only asynchronously; use async"),
+        ),
+        "mode" => (ReplicationMode::parse(value).is_some(), hint_of(values)),
+        "port" => (value != "0", hint_of(values)),
+        "clients" => (words(value).all(is_network), sentence!("enter addresses or networks, such as 192.0.2.0/24")),
+        _ => (values.fit(value), hint_of(values)),
+    };
+    (!is_valid).then_some(hint)
+}
+
+fn is_network(text: &str) -> bool {
+    let (address, prefix) = text.split_once('/').unwrap_or((text, "0"));
+    let most = parse_address(address).map(|address| if address.is_ipv4() { 32 } else { 128 });
+    prefix.parse::<u8>().ok().zip(most).is_some_and(|(prefix, most)| prefix <= most)
+}
+
+fn check_settings(ctx: &mut Context<'_>, database: ElementId) {
+    let (document, mut names) = (ctx.document, BTreeSet::new());
+    for setting in document.children_named(database, SETTING) {
+        let name = ctx.text(setting, "name").unwrap_or_default();
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
+        let hint = if name.is_empty() || !name.chars().all(is_plain) {
+            sentence!("enter the name as in the manual of the server, such as work_mem")
+        } else if ctx.text(setting, "value").is_some_and(|value| value.chars().any(char::is_control)) {
+            sentence!("remove the line break")
+        } else if !names.insert(name.to_ascii_lowercase()) {
+            sentence!("it is set twice; remove one")
+        } else {
+            continue;
+        };
+        ctx.error(RULE, document.place(setting), sentence!("the setting \"{name}\" is not valid", name), hint);
+    }
+}
+
+fn check_services(ctx: &mut Context<'_>) {
+    let (document, reading) = (ctx.document, ctx.reading);
+    let Some(conf) = &reading.conf else { return };
+    for parent in services(ctx) {
+        let Some(element) = document.child(parent, ELEMENT) else { continue };
+        let bare = ctx.text(parent, "ref").or(ctx.text(parent, "name")).unwrap_or_default();
+        let service = conf.service(&ServiceName::from(format!("service:{bare}")));
+        if let Some((text, hint)) = service.and_then(|service| conflict(conf, service)) {
+            ctx.error(RULE, document.place(element), text, hint);
+        }
+    }
+}
+
+fn conflict(conf: &Conf, service: &Service) -> Option<(Sentence, Sentence)> {
+    let (name, database) = (&service.name, service.database.as_ref()?);
+    if service.copies {
+        let text = sentence!("{name} runs on every node and cannot have {attribute}", name, attribute = ELEMENT);
+        return Some((text, sentence!("remove copies or {attribute}", attribute = ELEMENT)));
+    }
+    // A restarted daemon recognizes a running service by its resources.
+    if service.tree.is_empty() {
+        let text = sentence!("{name} has a database, but no address", name);
+        return Some((text, sentence!("add the IP address that clients use to the service")));
+    }
+    let shares_node =
+        |other: &Service| conf.copy_nodes(other).any(|it| conf.copy_nodes(service).any(|own| own.id == it.id));
+    let has_port = |other: &Service| other.database.as_ref().is_some_and(|it| it.port == database.port);
+    let mut earlier = conf.services.iter().take_while(|other| other.name != *name);
+    let other = &earlier.find(|other| has_port(other) && shares_node(other))?.name;
+    let text = sentence!("the databases of {name} and {other} both use port {port}", name, other, port = database.port);
+    Some((text, sentence!("set another port, or use failover domains without a common node")))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::conf::database::{DatabaseKind, ReplicationMode};
+    use crate::conf::finding::Severity;
+    use crate::conf::{Loaded, load};
+
+    fn loaded(inside: &str) -> Loaded {
+        load(&format!(
+            "<cluster name='c' config_version='1'><clusternodes><clusternode name='n1' nodeid='1'/></clusternodes>\
+             <rm><service name='db'><ip address='10.0.0.9'/>{inside}</service></rm></cluster>"
+        ))
+    }
+
+    fn errors(inside: &str) -> Vec<String> {
+        let findings = loaded(inside).findings;
+        findings.iter().filter(|it| it.severity == Severity::Error).map(|it| it.text.to_string()).collect()
+    }
+
+    #[test]
+    fn database_is_read_with_its_settings_and_needs_a_new_release() {
+        let inside = "<database name='db' type=' Postgres' mode='STRICT' clients='10.0.0.0/24, fd00::1'>\
+            <setting name='work_mem' value='64MB'/></database>";
+        assert_eq!(errors(inside), [""; 0]);
+        let conf = loaded(inside).conf.unwrap();
+        let database = conf.services[0].database.as_ref().unwrap();
+        assert_eq!((database.kind, database.mode), (DatabaseKind::Postgresql, ReplicationMode::Strict));
+        assert_eq!((database.port, database.clients.len(), &*database.settings["work_mem"]), (5432, 2, "64MB"));
+        assert_eq!(conf.services[0].tree.len(), 1);
+        assert_eq!(crate::feature::missing(&conf, 7).map(|it| it.attribute), Some("database"));
+    }
+
+    #[test]
+    fn invalid_databases_are_refused() {
+        for (inside, error) in [
+            ("<database name='db'/>", "<database> has no type attribute"),
+            ("<database name='db' type='oracle'/>", "type=\"oracle\" is not valid"),
+            ("<database name='d+b' type='redis'/>", "name=\"d+b\" is not valid"),
+            ("<database name='db' type='redis' mode='sync'/>", "mode=\"sync\" is not valid"),
+            ("<database name='db' type='redis' clients='10.0.0.0/33'/>", "clients=\"10.0.0.0/33\" is not valid"),
+            ("<database name='db' type='redis'><setting name='a' value='1&#10;b'/></database>", "the setting \"a\""),
+            ("<setting name='a' value='1'/>", "<setting> cannot be inside <service>"),
+            ("<database name='a' type='redis'/><database name='b' type='redis'/>", "a service can have only one"),
+            (
+                "<database name='a' type='redis'/></service>\
+                 <service name='b'><ip address='10.0.0.8'/><database name='b' type='redis'/>",
+                "the databases of service:b and service:db both use port 6379",
+            ),
+        ] {
+            assert!(matches!(&errors(inside)[..], [only] if only.starts_with(error)), "{:?}", errors(inside));
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Random faults on three hosts with a replicated database and two writers.
+//!
+//! After every round, the database must return to full health without a command and have every acknowledged commit. At
+//! the end, all copies must be equal.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+
+use super::{Chance, FORMING, HOSTS, Report};
+use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use crate::database::{Dialect, NAME, Replicated};
+use crate::{Nic, Place, Running, host_name, wait_for};
+
+/// A round can end with a new copy of the data.
+const RECOVERED: Duration = Duration::from_secs(180);
+
+/// Injects faults for the given time. `say` receives one line per round.
+pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Report> {
+    let cluster = Cluster::boot(ClusterOptions { two_links: true, ..dialect.options(HOSTS) })?;
+    let db = Replicated { cluster, dialect, limit: RECOVERED };
+    let (lab, mut primary) = (&db.cluster.lab, db.healthy()?);
+    let watch = lab.watch_address(SERVICE_ADDRESS.parse()?);
+    let (first, second) = (db.writer()?, db.writer()?);
+    let (began, mut chance, mut report) = (Instant::now(), Chance { seed, drawn: 0 }, Report::default());
+    while began.elapsed() < time {
+        report.rounds += 1;
+        let (mut story, mut commands) = (Vec::new(), Vec::new());
+        for _ in 0..=chance.below(3) {
+            // Half of the faults hit the node that was the primary. Injection can fail on a host that is being fenced.
+            let host = if chance.below(2) == 0 { primary } else { chance.host() };
+            if let Ok(kind) = strike(&db, host, chance.below(FAULTS.len()), &mut commands) {
+                *report.faults.entry(kind).or_default() += 1;
+                story.push(format!("{}: {kind}", host_name(host)));
+            }
+            // The next fault often comes in the middle of the failover.
+            match chance.below(2) {
+                0 => std::thread::sleep(Duration::from_millis(chance.below(800) as u64)),
+                _ => chance.pause(),
+            }
+        }
+        let story = story.join(", ");
+        let repair = || {
+            lab.heal().ok()?;
+            (1..=HOSTS).try_for_each(|host| lab.restore(host).map(drop)).ok()
+        };
+        wait_for("the repair", FORMING, repair)?;
+        let repaired = Instant::now();
+        let mut check = || {
+            primary = db.healthy()?;
+            let now = std::time::SystemTime::now();
+            db.explained(first.wait_commit(now, RECOVERED).and_then(|()| second.wait_commit(now, RECOVERED)))?;
+            db.check_kept(&(&first.acknowledged() | &second.acknowledged()))?;
+            ensure!(watch.overlaps().is_empty(), "two owners: {:?}", watch.overlaps());
+            Ok(())
+        };
+        check().with_context(|| {
+            format!("seed {seed}, round {}: {story}\n{}", report.rounds, lab.events().unwrap_or_default())
+        })?;
+        let took = repaired.elapsed().as_secs_f64();
+        report.recoveries.push(took);
+        say(&format!("{:>4}  {story}; healthy {took:.1} s after the repair", report.rounds));
+    }
+    let of_first = first.finish()?;
+    db.check_kept(&of_first)?;
+    say(&format!("{} acknowledged commits are on every copy", of_first.len() + db.verify(second)?));
+    Ok(report)
+}
+
+const FAULTS: [&str; 14] = [
+    "power cut",
+    "power cut",
+    "power cut of two",
+    "power cut of all",
+    "hang",
+    "partition",
+    "server killed",
+    "server killed",
+    "rgmanager killed",
+    "rgmanager reloaded",
+    "corosync killed",
+    "reboot",
+    "switchover",
+    "switchover",
+];
+
+/// `commands` keeps those that were started, because the host may hang.
+fn strike(db: &Replicated, host: usize, fault: usize, commands: &mut Vec<Running>) -> Result<&'static str> {
+    let (lab, other) = (&db.cluster.lab, 1 + host % HOSTS);
+    ensure!(lab.is_up(host), "node{host} has no power");
+    let mut run = |script: &str| -> Result<()> {
+        commands.push(lab.spawn(Place::Host(host), &["sh", "-c", script], &lab.folder().join("chaos.out"))?);
+        Ok(())
+    };
+    let off = |hosts: &[usize]| hosts.iter().try_for_each(|host| lab.power_off(*host).map(drop));
+    match FAULTS[fault] {
+        "power cut" => off(&[host]),
+        "power cut of two" => off(&[host, other]),
+        "power cut of all" => off(&[host, other, 1 + other % HOSTS]),
+        "hang" => lab.hang(host).map(drop),
+        "partition" => lab.partition(&[&[host], &db.cluster.others(host)], &[Nic::Ring0, Nic::Ring1]).map(drop),
+        "server killed" => run(db.dialect.kill),
+        "rgmanager killed" => run("pkill -KILL -o -x rgmanager"),
+        "rgmanager reloaded" => run("systemctl reload rgmanager"),
+        "corosync killed" => run("pkill -KILL -o -x corosync"),
+        "reboot" => run("systemctl reboot"),
+        _ => run(&format!("clusvcadm -r {NAME} -m {}", host_name(other))),
+    }?;
+    Ok(FAULTS[fault])
+}

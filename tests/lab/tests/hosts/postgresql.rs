@@ -1,0 +1,189 @@
+//! A replicated PostgreSQL with a client that writes all the time: the main story, and what is known to go wrong with
+//! PostgreSQL's replication.
+
+#![expect(clippy::print_stderr, reason = "the write gaps are part of the result")]
+
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Result, ensure};
+use lab::cluster::Cluster;
+use lab::database::{POSTGRESQL, Replicated, query};
+use lab::{LabOptions, Place, wait_for};
+use shared::status::{CopyRole, DatabaseStatus, Protection};
+
+const DATA: &str = "/var/lib/postgresql/*/main";
+
+fn boot(hosts: usize) -> Result<Replicated> {
+    Ok(Replicated::new(Cluster::boot(POSTGRESQL.options(hosts))?, POSTGRESQL))
+}
+
+fn role(status: &DatabaseStatus, host: usize) -> CopyRole {
+    status.copies[host - 1].role
+}
+
+/// Waits until a query on a host has this result.
+fn wait_answer(db: &Replicated, host: usize, statement: &str, expected: &str) -> Result<()> {
+    let what = format!("{expected} from `{statement}` on node{host}");
+    db.explained(wait_for(&what, db.limit, || db.local(host, statement).ok().filter(|it| it == expected).map(drop)))
+}
+
+/// How often rgmanager has logged this on a host.
+fn logged(db: &Replicated, host: usize, words: &str) -> usize {
+    db.cluster.log(host).matches(words).count()
+}
+
+/// Activates the next version of the configuration, with this content of `<rm>`.
+fn change(db: &mut Replicated, version: u64, rm: String) -> Result<()> {
+    db.cluster.options.rm = rm;
+    db.cluster.put_conf(1, version)
+}
+
+#[test]
+fn database_on_two_nodes_loses_no_commit_in_a_switchover_a_crash_and_a_power_cut() -> Result<()> {
+    boot(2)?.story(|line| eprintln!("{line}"))
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn database_on_three_nodes_loses_no_commit_in_a_switchover_a_crash_and_a_power_cut() -> Result<()> {
+    boot(3)?.story(|line| eprintln!("{line}"))
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() -> Result<()> {
+    let db = boot(3)?;
+    let first = db.healthy()?;
+    let writer = db.writer()?;
+
+    // A crashed primary with a commit that no standby has. The rewind follows the promotion at once.
+    db.sh(first, "pkill -STOP -f '^postgres: .*walsender'")?;
+    db.local(first, "set synchronous_commit = local; create table unconfirmed ();")?;
+    db.sh(first, "pkill -KILL -x postgres")?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    let second = db.healthy()?;
+    ensure!(second != first && logged(&db, first, "rewinding this copy") == 1, "{}", db.cluster.log(first));
+    ensure!(logged(&db, first, "needs a new copy") == 0, "{}", db.cluster.log(first));
+    ensure!(db.local(first, "select to_regclass('unconfirmed') is null;")? == "t", "the rewind kept the table");
+    db.sh(first, &format!("ls {DATA}.rewound-wal/0*"))?;
+    wait_answer(&db, first, "select count(*) from pg_replication_slots;", "0")?;
+
+    // ALTER SYSTEM overrides every file of the cluster.
+    db.local(second, "alter system set synchronous_standby_names = ''; select pg_reload_conf();")?;
+    wait_answer(&db, second, "select count(*) from pg_file_settings where sourcefile like '%auto.conf';", "0")?;
+    wait_answer(&db, second, "select count(*) from pg_stat_replication where sync_state = 'quorum';", "2")?;
+    let encrypted = "select count(*) from pg_stat_replication join pg_stat_ssl using (pid) where ssl;";
+    wait_answer(&db, second, encrypted, "2")?;
+
+    // A clean stop waits for every sender. The switchover needs no rewind.
+    let silent = 6 - first - second;
+    db.sh(silent, "pkill -STOP -f '^postgres: .*walreceiver'")?;
+    let since = SystemTime::now();
+    db.switch_over(first)?;
+    let gap = writer.gap(since, db.limit)?;
+    eprintln!("switchover with a silent standby: no commit for {gap:.2?}");
+    db.explained((gap < Duration::from_secs(8)).then_some(()).ok_or_else(|| anyhow::anyhow!("a gap of {gap:?}")))?;
+    db.sh(silent, "pkill -CONT -x postgres")?;
+    ensure!(db.healthy()? == first && logged(&db, second, "rewinding") == 0, "{}", db.cluster.log(second));
+
+    // What an interrupted rewind leaves: its mark, and ruined data.
+    let copies = logged(&db, second, "copying the data");
+    db.sh(second, &format!("systemctl stop rgmanager; cd {DATA}; touch ../main.unfinished; rm -r base"))?;
+    db.sh(second, "systemctl start rgmanager")?;
+    db.healthy()?;
+    ensure!(logged(&db, second, "copying the data") == copies + 1, "{}", db.cluster.log(second));
+    db.verify(writer).map(drop)
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn standby_counts_only_when_commits_wait_for_it_and_a_lost_slot_or_a_total_outage_needs_no_command() -> Result<()> {
+    let mut options = POSTGRESQL.options(2);
+    let small =
+        "<setting name=\"max_slot_wal_keep_size\" value=\"32MB\"/><setting name=\"wal_keep_size\" value=\"0\"/>";
+    options.rm = POSTGRESQL.service(small);
+    let db = Replicated::new(Cluster::boot(options)?, POSTGRESQL);
+    let primary = db.healthy()?;
+    let (standby, writer) = (3 - primary, db.writer()?);
+    let leave = || {
+        db.sh(standby, "systemctl stop rgmanager")?;
+        writer.wait_commit(SystemTime::now(), db.limit)
+    };
+
+    // The checkpointer makes commits wait. While it is held up, the server still shows the standby as synchronous.
+    leave()?;
+    db.sh(primary, "pkill -STOP -f '^postgres: .*checkpointer'")?;
+    db.sh(standby, "systemctl start rgmanager")?;
+    wait_answer(&db, primary, "select sync_state from pg_stat_replication;", "quorum")?;
+    let claims = || db.status(primary).filter(|status| status.protection == Protection::TwoNodes);
+    ensure!(wait_for("a wrong claim", Duration::from_secs(2), claims).is_err(), "commits do not wait yet");
+    db.sh(primary, "pkill -CONT -x postgres")?;
+    db.healthy()?;
+
+    leave()?;
+    db.local(
+        primary,
+        &"select pg_switch_wal(); select pg_logical_emit_message(true, 'a', 'b'); checkpoint;".repeat(6),
+    )?;
+    wait_answer(&db, primary, "select wal_status from pg_replication_slots;", "lost")?;
+    db.sh(standby, "systemctl start rgmanager")?;
+    db.healthy()?;
+    ensure!(logged(&db, standby, "no longer has the log") == 1, "{}", db.cluster.log(standby));
+
+    // After a restart, the server no longer shows what it had received.
+    db.local(standby, "select pg_wal_replay_pause();")?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    let lab = &db.cluster.lab;
+    std::thread::scope(|scope| {
+        [primary, standby].map(|host| scope.spawn(move || lab.power_off(host))).map(|it| it.join().is_ok())
+    });
+    lab.power_on_all()?;
+    db.healthy()?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    db.verify(writer).map(drop)
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()> {
+    let mut options = POSTGRESQL.options(2);
+    let service = std::mem::take(&mut options.rm);
+    let mut db = Replicated::new(Cluster::boot_named(options, LabOptions::hosts)?, POSTGRESQL);
+    let unit = "postgresql@$(ls /etc/postgresql)-main";
+    db.sh(1, "cd /etc/postgresql/*/main; echo 'max_connections = 150' > conf.d/site.conf")?;
+    db.sh(1, "cd /etc/postgresql/*/main; echo 'host all all 0.0.0.0/0 trust' >> pg_hba.conf")?;
+    for host in [1, 2] {
+        db.sh(host, &format!("systemctl start {unit}; cd /; runuser -u postgres -- createdb app"))?;
+        db.local(host, &format!("create table old as select 'node{host}' as origin; grant select on old to public;"))?;
+        db.cluster.wait_members(host, &[1, 2], db.limit)?;
+    }
+
+    change(&mut db, 2, service)?;
+    db.wait(1, "node2 to keep its data", |status| (role(status, 2) == CopyRole::NeedsDiscard).then_some(()))?;
+    ensure!(db.local(2, "table old;")? == "node2", "the other server was disturbed");
+    db.sh(2, &format!("systemctl stop {unit}; cd {DATA}/..; mv main mine"))?;
+    ensure!(db.healthy()? == 1);
+    ensure!(query(&db.cluster.lab, &POSTGRESQL, "table old;")? == "node1\n");
+    ensure!(db.local(2, "show max_connections;")? == "150", "the standby lacks the settings of the data");
+    let trusted = db.cluster.lab.sh(Place::Host(2), "psql -w -h node1 -U postgres -c 'select 1'")?;
+    ensure!(trusted.stderr.contains("password"), "{trusted:?}");
+    ensure!(!db.cluster.lab.sh(Place::Host(1), &format!("systemctl start {unit}"))?.ok(), "the unit is not masked");
+
+    // A standby cannot start with a lower limit than its primary, and an unknown setting blocks every reload.
+    let setting = |name: &str, value: &str| format!("<setting name=\"{name}\" value=\"{value}\"/>");
+    let settings = [setting("max_connections", "60"), setting("work_mem", "7MB"), setting("wrok_mem", "1MB")];
+    change(&mut db, 3, POSTGRESQL.service(&settings.concat()))?;
+    for host in [1, 2] {
+        wait_answer(&db, host, "select current_setting('max_connections'), current_setting('work_mem');", "60|7MB")?;
+    }
+    let primary = db.healthy()?;
+    db.wait(1, "a warning", |status| status.copies[0].figures.warning.clone().filter(|it| it.contains("wrok_mem")))?;
+
+    change(&mut db, 4, String::new())?;
+    wait_answer(&db, primary, "select current_setting('cluster_name') like '%/main', origin from old;", "t|node1")?;
+    db.local(primary, "insert into old values ('plain');")?;
+    db.sh(primary, &format!("systemctl is-active {unit}"))?;
+    let is_left = || db.cluster.lab.sh_ok(Place::Host(3 - primary), &format!("systemctl start {unit}")).ok();
+    db.explained(wait_for("the unit of the standby", db.limit, is_left))?;
+    wait_answer(&db, 3 - primary, "select pg_is_in_recovery(), origin from old;", "f|node1")
+}

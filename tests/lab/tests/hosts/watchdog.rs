@@ -1,0 +1,137 @@
+//! The watchdog as a fence method: it resets a node exactly when the others rely on that.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+#![expect(clippy::print_stdout, reason = "the times are results")]
+
+use std::net::SocketAddrV4;
+use std::time::Duration;
+
+use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
+use lab::{Nic, Place, host_name, wait_for};
+use shared::status::FenceVerdict;
+
+const SOON: Duration = Duration::from_secs(60);
+/// Longer than a lease and two timeouts with the lab's token.
+const RESET_WITHIN: Duration = Duration::from_secs(16);
+
+fn boot(fencing: Fencing, token_ms: u64) -> Cluster {
+    Cluster::boot(ClusterOptions { fencing, token_ms, ..ClusterOptions::web(3) }).unwrap()
+}
+
+fn logs(cluster: &Cluster) -> String {
+    (1..=3).map(|host| format!("node{host}:\n{}", cluster.log(host))).chain(cluster.lab.events().ok()).collect()
+}
+
+fn sh(cluster: &Cluster, host: usize, script: &str) -> String {
+    let ended = cluster.lab.exec_within(SOON, Place::Host(host), &["sh", "-c", script]).unwrap();
+    assert!(ended.ok(), "{script}: {}{}\n{}", ended.stdout, ended.stderr, logs(cluster));
+    ended.stdout
+}
+
+/// Waits until every host knows that this many watchdogs are armed, and no restart is announced. Returns the owner.
+fn armed(cluster: &Cluster, count: usize) -> usize {
+    let owner = cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
+    for host in 1..=3 {
+        let seen = wait_for("the armed watchdogs", SOON, || {
+            let nodes = cluster.status(host)?.nodes.into_iter();
+            (nodes.filter_map(|node| node.watchdog).filter(|it| it.wait_ms < 30_000).count() == count).then_some(())
+        });
+        seen.unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
+    }
+    owner
+}
+
+/// Makes the owner fail, and returns the seconds until a client gets the page from another host.
+fn fail_owner(cluster: &Cluster, fail: impl FnOnce(usize)) -> (usize, f64) {
+    let owner = armed(cluster, 3);
+    let poller = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
+    let at = std::time::SystemTime::now();
+    fail(owner);
+    let answer = poller.wait_page(at, SOON, |page| page != host_name(owner));
+    let answer = answer.unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
+    (owner, answer.ended.duration_since(at).unwrap().as_secs_f64())
+}
+
+fn assert_resets(cluster: &Cluster, hosts: &[usize]) {
+    let resets = cluster.resets().unwrap();
+    let names: Vec<&str> = resets.iter().filter_map(|line| line.split(' ').nth(1)).collect();
+    assert_eq!(names, hosts.iter().map(|host| host_name(*host)).collect::<Vec<_>>(), "{}", logs(cluster));
+}
+
+fn reload(cluster: &Cluster, host: usize) {
+    let pid = || sh(cluster, host, "systemctl show --value -p MainPID rgmanager").trim().to_owned();
+    let before = pid();
+    sh(cluster, host, "systemctl reload rgmanager");
+    let replaced = wait_for("the next daemon", SOON, || Some(pid()).filter(|pid| *pid != before && pid != "0"));
+    replaced.unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
+}
+
+#[test]
+fn isolated_owner_resets_before_its_service_starts_elsewhere_and_a_reload_resets_nothing() {
+    let cluster = boot(Fencing::Watchdog, 2000);
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    let owner = armed(&cluster, 3);
+    assert!(sh(&cluster, 1, "fence_check").contains("Testing node3 method 1: success"));
+    // The successors must keep their nodes alive through the failure that follows.
+    cluster.others(owner).into_iter().for_each(|host| reload(&cluster, host));
+    let (owner, took) = fail_owner(&cluster, |owner| {
+        cluster.lab.partition(&[&[owner], &cluster.others(owner)], &[Nic::Ring0, Nic::Ring1]).unwrap();
+    });
+    println!("isolated owner: back after {took:.1} s");
+    assert_resets(&cluster, &[owner]);
+    assert!(cluster.log(cluster.others(owner)[0]).contains("was fenced by its watchdog"), "{}", logs(&cluster));
+    watch.finish().unwrap();
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn service_is_back_within_25_seconds_after_the_plug_is_pulled() {
+    let cluster = boot(Fencing::Both, 3000);
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    let (owner, took) = fail_owner(&cluster, |owner| drop(cluster.lab.pull_plug(owner).unwrap()));
+    println!("plug pulled, BMC dead too: back after {took:.1} s\n{}", cluster.log(cluster.others(owner)[0]));
+    assert!(took <= 25.0, "{took} s");
+    assert_resets(&cluster, &[]);
+    watch.finish().unwrap();
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn hung_daemon_resets_only_its_node_and_a_test_proves_the_watchdog() {
+    let cluster = boot(Fencing::Watchdog, 2000);
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    let (hung, _) = fail_owner(&cluster, |owner| drop(sh(&cluster, owner, "kill -STOP $(pidof rgmanager)")));
+    assert_resets(&cluster, &[hung]);
+    let verdict = || Some(cluster.status(1)?.nodes.get(2)?.fence_proofs.first()?.verdict);
+    armed(&cluster, 3);
+    assert_eq!(verdict(), Some(FenceVerdict::Untried));
+    sh(&cluster, 1, "fence_node -w node3");
+    let proven = wait_for("the proof", SOON, || verdict().filter(|verdict| *verdict == FenceVerdict::Proven));
+    proven.unwrap_or_else(|error| panic!("{error:#}\n{}", logs(&cluster)));
+    assert_resets(&cluster, &[hung, 3]);
+    watch.finish().unwrap();
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn watchdogs_are_added_and_removed_and_the_cluster_stops_without_a_reset() {
+    let cluster = boot(Fencing::Device, 2000);
+    let stays_up = || {
+        let reset = wait_for("a reset", RESET_WITHIN, || cluster.resets().ok().filter(|resets| !resets.is_empty()));
+        assert!(reset.is_err(), "{}", logs(&cluster));
+    };
+    armed(&cluster, 0);
+    for (option, count) in [("--addwatchdog", 3), ("--rmwatchdog", 0), ("--addwatchdog timeout=8", 3)] {
+        sh(&cluster, 1, &format!("ccs {option}"));
+        armed(&cluster, count);
+    }
+    // The next daemon takes over the lease of one that was killed.
+    sh(&cluster, 2, "kill -KILL $(pidof rgmanager)");
+    wait_for("node2 to return", SOON, || cluster.log(1).contains("node2 reconnected").then_some(())).unwrap();
+    armed(&cluster, 3);
+    // The last node loses quorum.
+    (1..=2).for_each(|host| drop(sh(&cluster, host, "systemctl stop corosync")));
+    stays_up();
+    sh(&cluster, 3, "systemctl stop corosync");
+    stays_up();
+}

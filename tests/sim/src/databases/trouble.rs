@@ -1,0 +1,277 @@
+//! The database of a random run: its configuration, its faults, its operator, and its required state in the end.
+
+use std::fmt::Write as _;
+
+use engine::Replicated;
+use shared::conf::model::{Conf, Service};
+use shared::ids::{NodeId, NodeName, ServiceName, Time};
+use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
+use shared::text::ServiceState;
+
+use super::{Habits, Shortcut};
+use crate::conf::{DomainSpec, Spec, domain_name};
+use crate::faults::{Ambush, Blow, Moment, Struck};
+use crate::rng::Rng;
+use crate::sim::{Sim, Task};
+
+/// The name of the database and of its service.
+pub const DATABASE: &str = "db";
+
+/// A service with a database, and perhaps one with an address for reading.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct DatabaseSpec {
+    domain: usize,
+    mode: &'static str,
+    recovery: &'static str,
+    /// The value of a setting that needs a restart.
+    setting: u32,
+    has_reader: bool,
+    /// Two nodes have a quorum device.
+    pub has_device: bool,
+}
+
+impl DatabaseSpec {
+    pub(crate) fn render(&self, text: &mut String) {
+        let Self { mode, recovery, setting, .. } = self;
+        // Writing to a String cannot fail.
+        let _ = writeln!(
+            text,
+            "<service name=\"{DATABASE}\" domain=\"{}\" recovery=\"{recovery}\"><ip address=\"10.2.0.1\"/>\
+             <database name=\"{DATABASE}\" type=\"postgresql\" mode=\"{mode}\">\
+             <setting name=\"shared_buffers\" value=\"{setting}\"/></database></service>",
+            domain_name(self.domain)
+        );
+        if self.has_reader {
+            let _ = writeln!(text, "<service name=\"read\" needs=\"{DATABASE}\"><ip address=\"10.2.0.2\"/></service>");
+        }
+    }
+}
+
+impl Spec {
+    /// Reduces the cluster to at most five nodes and one other service, and adds a database with two or more copies.
+    pub fn add_database(&mut self, rng: &mut Rng, shortcut: Option<Shortcut>) {
+        self.nodes = [2, 2, 3, 3, 3, 3, 4, 5][rng.index(8)];
+        self.methods.resize(self.nodes as usize, 1);
+        self.services.truncate(1);
+        self.services.iter_mut().for_each(|service| (service.domain, service.exclusive) = (None, 0));
+        let mut priority = |node: u32| if node < 2 || rng.chance(750) { 1 + u32::from(rng.chance(500)) } else { 0 };
+        let mut priorities: Vec<u32> = (0..self.nodes).map(&mut priority).collect();
+        priorities.rotate_left(rng.index(self.nodes as usize));
+        self.domains = vec![DomainSpec {
+            ordered: rng.chance(400),
+            restricted: rng.chance(500),
+            nofailback: rng.chance(500),
+            priorities,
+        }];
+        let modes: &[&str] =
+            if shortcut.is_some() { &["sync"] } else { &["sync", "sync", "sync", "sync", "strict", "async"] };
+        self.database = Some(DatabaseSpec {
+            domain: 0,
+            mode: modes[rng.index(modes.len())],
+            recovery: ["restart", "relocate"][rng.index(2)],
+            setting: 1,
+            has_reader: rng.chance(300),
+            has_device: self.nodes == 2 && rng.chance(600),
+        });
+    }
+
+    /// The next version: another setting, another mode, or one copy more or less.
+    fn change_database(&mut self, rng: &mut Rng) {
+        let Some(database) = &mut self.database else { return };
+        self.version += 1;
+        let domain = &mut self.domains[database.domain];
+        match rng.below(6) {
+            0 => database.mode = ["sync", "sync", "strict", "async"][rng.index(4)],
+            1..=3 => {
+                let (node, copies) =
+                    (rng.index(domain.priorities.len()), domain.priorities.iter().filter(|it| **it > 0).count());
+                // A restricted domain would exclude a last primary that has the only complete copy.
+                let goes = domain.priorities[node] > 0 && copies > 1 && !domain.restricted;
+                domain.priorities[node] = u32::from(!goes);
+            }
+            _ => database.setting += 1,
+        }
+    }
+}
+
+impl Habits {
+    /// Habits drawn from the seed.
+    pub fn draw(rng: &mut Rng, shortcut: Option<Shortcut>) -> Self {
+        Self {
+            step_ms: (0, [5, 50, 400][rng.index(3)]),
+            work_ms: (0, [100, 2_000, 8_000][rng.index(3)]),
+            write_ms: (300, 900),
+            warm_up_ms: [0, 0, 4_000][rng.index(3)],
+            lag_permille: [0, 300, 700][rng.index(3)],
+            fails_permille: if rng.chance(200) { 100 } else { 0 },
+            forgets: shortcut.is_none() && rng.chance(100),
+            is_ever_async: false,
+            shortcut,
+        }
+    }
+}
+
+const MOMENTS: [Moment; 7] = [
+    Moment::Roster,
+    Moment::Roster,
+    Moment::RosterSaved,
+    Moment::RosterSaved,
+    Moment::Copy,
+    Moment::Start,
+    Moment::Stop,
+];
+
+const BLOWS: [Blow; 8] =
+    [Blow::Power, Blow::Power, Blow::Outage, Blow::Server, Blow::Server, Blow::Isolate, Blow::Kill, Blow::Freeze];
+
+impl Sim {
+    fn primary(&self) -> Option<NodeId> {
+        let model = self.databases.models.get(DATABASE)?;
+        model.servers.iter().find(|(_, server)| server.is_primary()).map(|(&id, _)| id)
+    }
+
+    /// All nodes lose power, and return one by one.
+    pub(crate) fn total_outage(&mut self) {
+        for id in self.nodes.keys().copied().collect::<Vec<_>>() {
+            self.power_off(id);
+            let delay =
+                if self.rng.chance(300) { self.rng.between((10_000, 40_000)) } else { self.rng.between((100, 3_000)) };
+            self.later(delay, Task::Boot(id));
+        }
+    }
+
+    /// A fault or a request that concerns the database.
+    pub(crate) fn draw_database_trouble(&mut self, spec: &mut Spec) {
+        let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
+        let any = nodes[self.rng.index(nodes.len())];
+        let node = self.primary().filter(|_| self.rng.chance(500)).unwrap_or(any);
+        let (service, name) = (ServiceName::parse(DATABASE), NodeName(format!("n{any}")));
+        let shortcut = self.databases.habits.shortcut;
+        let command = match self.rng.below(30) {
+            0..=5 => return self.crash_database(node),
+            6..=10 => {
+                let blow = BLOWS[self.rng.index(BLOWS.len())];
+                return self.strike(node, blow);
+            }
+            11..=17 => {
+                let (moment, blow) = (MOMENTS[self.rng.index(MOMENTS.len())], BLOWS[self.rng.index(BLOWS.len())]);
+                let at = if self.rng.chance(500) { Struck::Subject } else { Struck::Node(node) };
+                self.ambush = Some(Ambush { moment, skip: self.rng.below(6), blow, at });
+                let for_ms = self.rng.between((0, 6_000));
+                return self.cut_replication(any, for_ms);
+            }
+            18..=19 => {
+                let for_ms = self.rng.between((1_000, 15_000));
+                return self.cut_replication(node, for_ms);
+            }
+            20 if shortcut.is_none() && self.rng.chance(300) => return self.damage(any),
+            20..=22 if shortcut == Some(Shortcut::WipedWitness) => {
+                self.damage(any);
+                return self.primary().into_iter().for_each(|primary| self.strike(primary, Blow::Power));
+            }
+            20 => return self.leave(node),
+            21..=22 if shortcut.is_none() => {
+                spec.change_database(&mut self.rng);
+                return self.some_daemon().into_iter().for_each(|on| self.offer(on, &spec.render(false)));
+            }
+            23 => Command::RebuildCopy { service, node: name },
+            24 => Command::Standby { node: name },
+            25 => Command::Unstandby { node: name },
+            26 => return self.upgrade(node),
+            27 => return self.maintain_nodes(),
+            _ => Command::Relocate { service, to: Some(name) },
+        };
+        if let Some(on) = self.some_daemon() {
+            self.request(on, command);
+        }
+    }
+
+    /// One disk is lost, while another node has a copy.
+    fn damage(&mut self, id: NodeId) {
+        let model = self.databases.models.get(DATABASE).filter(|_| !self.databases.is_damaged);
+        if !model.is_some_and(|model| model.servers.iter().any(|(other, server)| *other != id && server.has_data())) {
+            return;
+        }
+        let is_foreign = self.rng.chance(200);
+        self.replace_database_data(id, is_foreign);
+        if self.databases.habits.shortcut.is_none() && self.rng.chance(300) {
+            self.strike(id, Blow::Power);
+            self.lose_rosters(id);
+        }
+    }
+
+    /// The database as a quorate member shows it.
+    fn database_status(&self) -> Option<(NodeId, DatabaseStatus)> {
+        let service = ServiceName::parse(DATABASE);
+        let daemons = self.nodes.iter().filter_map(|(&id, node)| Some((id, &node.daemon.as_ref()?.engine)));
+        daemons.filter(|(_, engine)| engine.is_quorate()).find_map(|(id, engine)| {
+            let shown = engine.status(Time(self.now)).services.into_iter().find(|it| it.name == service)?;
+            Some((id, *shown.database?))
+        })
+    }
+
+    /// Two of the shortcuts are what an operator may do: the engine is made to do it without the world's consent.
+    pub(crate) fn take_shortcut(&mut self) {
+        let Some(shortcut @ (Shortcut::SomeWitnesses | Shortcut::TrustDisks)) = self.databases.habits.shortcut else {
+            return;
+        };
+        let Some((on, status)) = self.database_status().filter(|(_, status)| status.can_accept_loss) else { return };
+        let has_witness = status.copies.iter().any(|copy| copy.is_witness && copy.role == CopyRole::Waiting);
+        let applies = match status.waits_for {
+            Some(DatabaseReason::MissingCopies { .. }) => shortcut == Shortcut::SomeWitnesses && has_witness,
+            Some(DatabaseReason::NewerRecord { .. }) => shortcut == Shortcut::TrustDisks,
+            _ => false,
+        };
+        if applies {
+            self.request(on, Command::AcceptLoss { service: ServiceName::parse(DATABASE) });
+        }
+    }
+
+    /// An impatient operator accepts a loss although the missing nodes would return.
+    pub(crate) fn accept_loss_early(&mut self) {
+        if let Some((on, _)) = self.database_status().filter(|(_, status)| status.can_accept_loss) {
+            self.databases.is_damaged = true;
+            self.request(on, Command::AcceptLoss { service: ServiceName::parse(DATABASE) });
+        }
+    }
+
+    /// When the faults have ended. An operator answers only if data was really lost; otherwise the cluster must not
+    /// need one.
+    pub(crate) fn maintain_database(&mut self) {
+        let may_ask = self.databases.is_damaged || self.databases.habits.forgets;
+        let is_whole = self.nodes.values().all(|node| node.daemon.is_some());
+        let Some((on, status)) = self.database_status().filter(|_| may_ask && is_whole) else { return };
+        let service = ServiceName::parse(DATABASE);
+        if status.can_accept_loss {
+            self.request(on, Command::AcceptLoss { service: service.clone() });
+        }
+        for copy in status.copies.into_iter().filter(|copy| copy.role == CopyRole::NeedsDiscard) {
+            self.request(on, Command::DiscardData { service: service.clone(), node: copy.node });
+        }
+    }
+
+    /// In the end, a started database has all its copies, and every commit is on two nodes. A disabled one runs nowhere.
+    pub(crate) fn unmet_by_database(&self, state: &Replicated, conf: &Conf, service: &Service) -> Option<String> {
+        let (database, record) = (service.database.as_ref()?, state.services.get(&service.name)?);
+        let model = self.databases.models.get(&database.name)?;
+        if record.state != ServiceState::Started {
+            let runs =
+                model.servers.iter().find(|(_, server)| server.runs() && record.state == ServiceState::Disabled)?;
+            return Some(format!("{} is disabled, but its database runs on n{}", service.name, runs.0));
+        }
+        let copies: Vec<NodeId> = conf.copy_nodes(service).map(|node| node.id).collect();
+        if let Some(unmet) = model.unmet(&copies, &database.settings) {
+            return Some(unmet);
+        }
+        let (_, status) = self.database_status().filter(|_| database.name == DATABASE)?;
+        let has_standby = copies.iter().any(|node| Some(*node) != record.owner);
+        let is_writable = model.last_acknowledged.is_some_and(|(_, at)| self.now < at + 3_000);
+        let is_right = match status.protection {
+            Protection::TwoNodes | Protection::Asynchronous => has_standby && is_writable,
+            Protection::Alone => !has_standby && is_writable,
+            Protection::CommitsWait => !has_standby && !is_writable,
+            Protection::NoPrimary => false,
+        };
+        (!is_right).then(|| format!("the database is {status:?}; it acknowledges commits: {is_writable}"))
+    }
+}
