@@ -297,7 +297,7 @@ fn with_third_node(text: &str) -> String {
 
 fn applied(plan: &Plan, text: &str) -> String {
     let mut document = conf::load(text).document;
-    let edits = edits(plan, &document).unwrap();
+    let edits = edits(plan, &document, &[]).unwrap();
     conf::edit::apply_all(&mut document, &edits).unwrap();
     document.print()
 }
