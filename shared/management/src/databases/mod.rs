@@ -31,13 +31,29 @@ pub struct Offer {
 }
 
 /// The servers that have a driver.
-pub const OFFERS: &[Offer] = &[Offer {
-    kind: DatabaseKind::Postgresql,
-    server: Server::Postgresql,
-    check: CheckKind::Postgresql,
-    modes: &ReplicationMode::ALL,
-    has_user: true,
-}];
+pub const OFFERS: &[Offer] = &[
+    Offer {
+        kind: DatabaseKind::Postgresql,
+        server: Server::Postgresql,
+        check: CheckKind::Postgresql,
+        modes: &ReplicationMode::ALL,
+        has_user: true,
+    },
+    Offer {
+        kind: DatabaseKind::Mariadb,
+        server: Server::Mariadb,
+        check: CheckKind::Mysql,
+        modes: &ReplicationMode::ALL,
+        has_user: true,
+    },
+    Offer {
+        kind: DatabaseKind::Redis,
+        server: Server::Redis,
+        check: CheckKind::Redis,
+        modes: &[ReplicationMode::Async],
+        has_user: false,
+    },
+];
 
 impl Offer {
     /// `None` if the server has no driver.
