@@ -59,7 +59,14 @@ impl Engine {
     fn may_renew(&self) -> bool {
         let is_settled = !self.ring.stale && self.quorum.is_some_and(|report| report.ring_seq == self.ring.seq);
         let is_member = self.is_current_member(self.me, self.incarnation);
-        is_settled && is_member && (self.is_quorate() || !self.lease.is_parted)
+        is_settled && is_member && (self.has_sole_quorum() || !self.lease.is_parted)
+    }
+
+    /// Whether this ring is quorate and no other one can be. A corosync that has failed to reload its configuration may
+    /// still have `two_node`, which gives quorum to half of the votes.
+    fn has_sole_quorum(&self) -> bool {
+        let counted = self.quorum.and_then(|report| report.votes.zip(report.votes_expected));
+        self.is_quorate() && counted.is_none_or(|(votes, expected)| votes > expected / 2)
     }
 
     fn is_current_member(&self, node: NodeId, incarnation: Incarnation) -> bool {
@@ -87,7 +94,7 @@ impl Engine {
             return;
         };
         let is_away = joined.state.lost.iter().any(|(id, lost)| lost.boot.is_some() && !self.ring.members.contains(id));
-        self.lease.is_parted = is_away || (self.lease.is_parted && !self.is_quorate());
+        self.lease.is_parted = is_away || (self.lease.is_parted && !self.has_sole_quorum());
         let (promise, deadline) = (self.promise(), self.next_reset());
         let is_reported = self.lease.until.is_some() || joined.state.watchdogs.contains_key(&self.me);
         if !self.may_renew() || !(promise.is_some() || is_reported || deadline.is_some()) {
@@ -150,7 +157,7 @@ impl Engine {
     /// A node that has left cleanly needs no reset, unless its goodbye cannot have reached all members.
     pub(super) fn end_lease(&mut self, out: &mut Out) {
         let has_left = self.replicated().and_then(|state| state.members.get(&self.me)).is_some_and(|it| it.goodbye);
-        if has_left && (self.is_quorate() || !self.lease.is_parted) {
+        if has_left && (self.has_sole_quorum() || !self.lease.is_parted) {
             self.feed_until(None, out);
         }
     }
@@ -192,7 +199,7 @@ impl Engine {
         }
         *is_open = false;
         let (began, is_promised) = (round.began, round.promise.is_some());
-        if self.is_quorate() {
+        if self.has_sole_quorum() {
             self.countdown.confirmed = began;
         }
         if is_promised {

@@ -290,6 +290,8 @@ impl Replicated {
             self.account(at, conf, node, how, true, folded);
         } else if hello.claims.is_empty() && !(lost.victim && lost.boot.is_some()) && self.owes(node).is_none() {
             self.forgive(at, conf, node, hello, folded);
+            // The older release has not taken over the watchdog.
+            self.fold_promise(node, None);
         }
     }
 
