@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::agents::fence_targets::{FenceTarget, fence_target};
 use crate::agents::sbd::SbdUse;
 use crate::conf::model::{Conf, FenceInstance, FenceMethod, Node};
+use crate::conf::watchdog::QDEVICE_TIMEOUT_MS;
 use crate::conf::{corosync, watchdog};
 use crate::ids::NodeName;
 use crate::sentence::Sentence;
@@ -21,8 +22,6 @@ const KDUMP_TIMEOUT_S: u64 = 60;
 /// The names under which fence_ipmilan is installed.
 const IPMI_AGENTS: [&str; 7] =
     ["fence_idrac", "fence_ilo3", "fence_ilo4", "fence_ilo5", "fence_imm", "fence_ipmilan", "fence_ipmilanplus"];
-/// The default of corosync-qdevice(8).
-const QDEVICE_TIMEOUT_MS: u64 = 10_000;
 
 /// How a node fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -3,6 +3,7 @@
 
 use shared::conf::corosync::{RenderOptions, digest_of, render_corosync_conf};
 use shared::conf::model::Conf;
+use shared::conf::watchdog::{QDEVICE_TIMEOUT_MS, quorum_device};
 use shared::ids::NodeId;
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -66,7 +67,9 @@ impl Engine {
     /// If the nodes that are online would lose quorum under a new configuration: the reason, and what to do first.
     pub(crate) fn costs_quorum(&self, next: &Conf) -> Option<(Sentence, Sentence)> {
         let online = &self.ring.members;
-        let votes @ Votes { present, needed } = self.count_votes(next, online);
+        let keeps_vote =
+            self.device_votes_under(next) && !self.conf().is_some_and(|active| interrupts_vote(active, next));
+        let votes @ Votes { present, needed } = self.count(next, online, keeps_vote);
         if votes.is_quorate() || !self.reloads_corosync(next) {
             return None;
         }
@@ -92,6 +95,13 @@ impl Engine {
 
 fn device_address(conf: &Conf) -> Option<(&str, u16)> {
     conf.qdevice.as_ref().map(|device| (device.host.as_str(), device.port))
+}
+
+/// corosync applies a shorter `timeout` at once, but corosync-qdevice confirms its vote at the old interval until it
+/// restarts. Adding the watchdogs shortens the timeout, too.
+fn interrupts_vote(active: &Conf, next: &Conf) -> bool {
+    let timeout_ms = |conf: &Conf| quorum_device(conf).map(|device| device.timeout_ms.unwrap_or(QDEVICE_TIMEOUT_MS));
+    timeout_ms(next) < timeout_ms(active)
 }
 
 fn votes_of(conf: &Conf, nodes: &[NodeId]) -> u32 {

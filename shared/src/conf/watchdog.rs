@@ -31,8 +31,8 @@ pub const TIMEOUT_S_MAX: u64 = 600;
 /// The wait is this much longer, in percent, because the clocks of nodes and watchdogs differ in speed.
 pub const DRIFT_PERCENT: u64 = 5;
 
-/// Defaults of corosync-qdevice(8).
-const QDEVICE_TIMEOUT_MS: u64 = 10_000;
+/// The default `timeout` of corosync-qdevice(8).
+pub const QDEVICE_TIMEOUT_MS: u64 = 10_000;
 /// corosync-qdevice fails on a busy node with shorter timeouts.
 const QDEVICE_TIMEOUT_MS_MIN: u64 = 3_000;
 
