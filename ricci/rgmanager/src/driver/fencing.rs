@@ -1,5 +1,7 @@
 //! How the driver runs fence agents, for the engine and for operators.
 
+use std::collections::BTreeMap;
+
 use engine::{Event, FenceId, MethodTried};
 use shared::conf::model::{FenceInstance, FenceMethod};
 use shared::ids::NodeName;
@@ -16,7 +18,15 @@ use crate::warm_up::{self, Silence, WarmUp};
 /// The runs of fence agents.
 pub(super) struct Fencing {
     pub(super) warm_up: WarmUp,
-    pub(super) ended: mpsc::Sender<FenceEnded>,
+    ended: mpsc::Sender<FenceEnded>,
+    /// The running attempts on nodes that their watchdog may fence first.
+    overtakable: BTreeMap<FenceId, CancellationToken>,
+}
+
+impl Fencing {
+    pub(super) fn new(ended: mpsc::Sender<FenceEnded>) -> Self {
+        Self { warm_up: WarmUp::default(), ended, overtakable: BTreeMap::new() }
+    }
 }
 
 /// A fence method has been run for the engine.
@@ -52,8 +62,12 @@ impl Driver {
         if self.is_found_off(id.victim) && node.is_some_and(|node| warm_up::first_devices(node) == method.devices) {
             power_on::without_delay(&mut fence);
         }
+        let abort = CancellationToken::new();
+        if node.is_some_and(|node| node.watchdog_method().is_some()) {
+            self.fencing.overtakable.insert(id, abort.clone());
+        }
         self.tasks.spawn(async move {
-            let devices = agents.run(&fence, FenceAction::Fence, CancellationToken::new()).await;
+            let devices = agents.run(&fence, FenceAction::Fence, abort).await;
             let succeeded = fence::succeeded(&fence, &devices);
             log_devices(&victim, &devices);
             let word = if succeeded { "success" } else { "failed" };
@@ -63,6 +77,25 @@ impl Driver {
             if succeeded {
                 switch_on(&agents, &victim, &power_on).await;
             }
+        });
+    }
+
+    pub(super) fn take_fence(&mut self, FenceEnded { id, succeeded, devices }: FenceEnded) {
+        self.fencing.overtakable.remove(&id);
+        self.happen(Event::FenceFinished { id, succeeded, devices });
+    }
+
+    /// A slow agent must not switch off a node that has reset and joined again. Until then it keeps running, because it
+    /// may have to switch the node on.
+    pub(super) fn cancel_overtaken_fencing(&mut self) {
+        let Some(state) = self.engine.replicated() else { return };
+        self.fencing.overtakable.retain(|id, abort| {
+            let is_back = state.members.contains_key(&id.victim);
+            if is_back {
+                tracing::info!("node ID {} has rebooted and joined; its fence agent is canceled", id.victim);
+                abort.cancel();
+            }
+            !is_back
         });
     }
 

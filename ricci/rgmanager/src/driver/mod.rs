@@ -50,7 +50,6 @@ use crate::options::{Options, StartError};
 use crate::publish::Feed;
 use crate::started::Started;
 use crate::targets::{Seen, Targets};
-use crate::warm_up::WarmUp;
 use crate::watchdog::Watchdog;
 use crate::{pauses, qdevice, reboot, times};
 
@@ -236,7 +235,7 @@ impl Driver {
             options,
             connection: Connection::new(NodeId(0)),
             conf: ActiveConf::default(),
-            fencing: Fencing { warm_up: WarmUp::default(), ended: fence_ended },
+            fencing: Fencing::new(fence_ended),
             hurry: Hurrying::new(heartbeats),
             clients: Clients::serve(listener, feed, ask),
             shutdown: Shutdown::default(),
@@ -295,6 +294,7 @@ impl Driver {
             self.report_watchdog();
             self.settle();
             self.follow_view();
+            self.cancel_overtaken_fencing();
             // Only here: the watchdog must be updated only while the loop runs.
             if !self.shutdown.starving {
                 self.watchdog.feed(Instant::now());
@@ -356,9 +356,7 @@ impl Driver {
         match woken {
             Woken::Corosync(event) => self.take_corosync(event, reports),
             Woken::Run(finished) => self.take_run(finished),
-            Woken::Fence(FenceEnded { id, succeeded, devices }) => {
-                self.happen(Event::FenceFinished { id, succeeded, devices });
-            }
+            Woken::Fence(ended) => self.take_fence(ended),
             Woken::Databases => self.events.extend(self.databases.events()),
             Woken::Disk(done) => self.take_disk(done),
             Woken::Question(question) | Woken::Beside(Beside::Asked(question)) => self.take_question(question),
