@@ -14,6 +14,8 @@ const CLASS: &str = "sys/class/watchdog";
 const SOFTDOG: &str = "Software Watchdog";
 /// `WDIOF_MAGICCLOSE`. Without it, the device stops when rgmanager is killed.
 const MAGIC_CLOSE: u32 = 0x0100;
+/// `WDIOF_ALARMONLY`. The device raises an alarm instead of a reset.
+const ALARM_ONLY: u32 = 0x0400;
 /// `/dev/watchdog`, the older name of `/dev/watchdog0` (Documentation/admin-guide/devices.txt).
 const FIRST_WATCHDOG: (u32, u32) = (10, 130);
 
@@ -100,7 +102,11 @@ impl Found {
     /// Sets the timeout of the open device, and returns the one that it has: some devices cannot change it.
     pub(super) fn prepare(&self, device: &File, timeout_s: u64) -> Result<u64, Unfit> {
         let listed = || u32::from_str_radix(attribute(&self.folder, "options")?.trim_start_matches("0x"), 16).ok();
-        if node::watchdog::options(device).ok().or_else(listed).is_none_or(|options| options & MAGIC_CLOSE == 0) {
+        let options = node::watchdog::options(device).ok().or_else(listed).unwrap_or(0);
+        if options & ALARM_ONLY != 0 {
+            return Err(Unfit::NotWatchdog(self.path.clone()));
+        }
+        if options & MAGIC_CLOSE == 0 {
             return Err(Unfit::StopsOnClose(self.path.clone()));
         }
         node::watchdog::set_timeout_s(device, timeout_s).or_else(|error| {

@@ -193,7 +193,7 @@ impl Watchdog {
     pub(super) fn lease(&mut self, until: Option<Instant>) {
         self.until = until;
         if self.may_feed(Instant::now()) && std::mem::take(&mut self.has_ended) {
-            tracing::info!("this node is a confirmed member again; the watchdog does not reset it");
+            tracing::info!("quorum is confirmed; the watchdog is fed again");
         }
         if let Err(error) = record::write(&self.record, self.fencing.as_ref(), until) {
             self.fail(Unfit::failed(&self.record, &error));
@@ -224,7 +224,8 @@ impl Watchdog {
     pub(super) fn feed(&mut self, now: Instant) {
         if !self.may_feed(now) {
             if !std::mem::replace(&mut self.has_ended, true) {
-                tracing::error!("this node cannot confirm that it is in the quorate group: the watchdog will reset it");
+                // Also the survivors of a failure can get here, just before corosync has formed their membership.
+                tracing::warn!("the watchdog is no longer fed; it resets this node unless quorum is confirmed in time");
             }
             return;
         }

@@ -100,6 +100,7 @@ fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
         (true, &[SOFT][..], false, Err("softdog pauses")),
         (false, &[][..], true, Err("it has no watchdog")),
         (false, &[("odd", "0x8080")][..], false, Err("stops if rgmanager is killed")),
+        (false, &[("alarm", "0x8580")][..], false, Err("is not a watchdog")),
     ] {
         let root = machine(is_virtual, devices);
         let mut watchdog = daemon(&root);
