@@ -252,7 +252,7 @@ impl Spec {
     pub fn render(&self, wrong_password: bool) -> ConfText {
         let mut text = format!("<cluster name=\"sim\" config_version=\"{}\">\n", self.version);
         let mut devices = String::new();
-        if self.database.as_ref().is_some_and(|database| database.has_device) {
+        if self.database.as_ref().is_some_and(|database| database.has_device) || (self.watchdogs && self.nodes == 2) {
             text.push_str("<qdevice host=\"arbiter.example.com\" algorithm=\"ffsplit\" tls=\"off\"/>\n");
         } else if self.nodes == 2 {
             text.push_str("<cman two_node=\"1\" expected_votes=\"1\"/>\n");

@@ -52,7 +52,7 @@ pub struct Options {
     pub databases: bool,
     /// With `databases`: the protocol is simplified in this way.
     pub shortcut: Option<Shortcut>,
-    /// Watchdogs are the last or only fence method, and clocks run at different speeds.
+    /// Watchdogs are the last or only fence method, two nodes have a quorum device, and clocks run at different speeds.
     pub watchdogs: bool,
     /// With `watchdogs`: they expire this much later than they report, which makes the wait too short.
     pub watchdogs_late_ms: u64,
@@ -94,7 +94,7 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
         spec.add_database(&mut rng, options.shortcut);
     }
     if options.watchdogs {
-        (spec.watchdogs, spec.nodes) = (true, spec.nodes.max(3));
+        spec.watchdogs = true;
         spec.methods.resize(spec.nodes as usize, 0);
         spec.methods.iter_mut().for_each(|methods| *methods *= u32::from(seed.is_multiple_of(3)));
     }
@@ -115,6 +115,7 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
         sim.databases.habits = Habits::draw(&mut sim.rng, options.shortcut);
         sim.databases.has_device = database.has_device;
     }
+    sim.databases.has_device |= options.watchdogs && spec.nodes == 2;
     // The comparison doubles the run time of a seed.
     sim.compares = seed.is_multiple_of(4);
     sim.hidden_need = options.hides_needs.then(|| ServiceName::parse(STORE));

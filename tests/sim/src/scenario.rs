@@ -365,6 +365,7 @@ impl Stage<'_> {
             ["disk", node, "slow"] => {
                 sim.slow_disks.insert(parse_node(node)?);
             }
+            ["witness", "votes"] => sim.databases.has_device = true,
             ["watchdog", node, "missing"] => {
                 sim.nodes.get_mut(&parse_node(node)?).context("there is no such node")?.watchdog.is_missing = true;
             }

@@ -677,6 +677,9 @@ impl Sim {
                 self.later(delay, Task::FormRing(node));
             }
         }
+        if self.uses_watchdogs() {
+            self.poll_device();
+        }
     }
 
     fn form_ring(&mut self, node: NodeId) {
@@ -750,8 +753,9 @@ impl Sim {
             daemon.quorate_told = quorate;
         }
         self.note(|| format!("  n{node} is told ring {ring_seq} is {}quorate", if quorate { "" } else { "not " }));
-        let expected = u32::try_from(self.nodes.len()).ok();
-        let (votes, votes_expected) = (Some(votes), expected);
+        let has_device = self.databases.has_device;
+        let expected = u32::try_from(self.nodes.len() + usize::from(has_device)).ok();
+        let (votes, votes_expected) = (Some(votes + u32::from(has_device && quorate)), expected);
         self.happen(node, Event::QuorumChanged { ring_seq, quorate, votes, votes_expected, members: Vec::new() });
     }
 

@@ -313,7 +313,7 @@ impl Sim {
         Some(self.databases.device_holder.is_none_or(|holder| members.contains(&holder)))
     }
 
-    fn poll_device(&mut self) {
+    pub(crate) fn poll_device(&mut self) {
         if !self.databases.has_device || self.databases.device_holder.is_some_and(|holder| self.cpg.is_up(holder)) {
             return;
         }
