@@ -23,6 +23,10 @@ pub const FIRST_DAEMON: &str = "/etc/systemd/system/rgmanager.service.d/lab.conf
 /// Where hosts have the rgmanager of an earlier release.
 pub const OLD_DAEMON: &str = "/opt/release/rgmanager";
 
+/// `-s on` admits nodes without certificates.
+const START_WITNESS: &str =
+    "echo 'COROSYNC_QNETD_OPTIONS=\"-s on\"' >/etc/default/corosync-qnetd; systemctl restart corosync-qnetd";
+
 /// A cluster forms within seconds; the margin is for loaded machines.
 const FORMING: Duration = Duration::from_secs(120);
 /// Response timeout on the control socket.
@@ -50,6 +54,8 @@ pub struct ClusterOptions {
     /// The content of `<rm>`.
     pub rm: String,
     pub fencing: Fencing,
+    /// The console's machine is the quorum device, without certificates.
+    pub witness: bool,
     /// Attributes of the fence device instance of a host, e.g. ` delay="2"`.
     pub fence_extra: Vec<String>,
     /// The password the fence devices are configured with.
@@ -78,6 +84,7 @@ impl ClusterOptions {
             two_links: false,
             rm: web_service(""),
             fencing: Fencing::Device,
+            witness: false,
             fence_extra: vec![String::new(); hosts],
             fence_password: BMC_PASSWORD.to_owned(),
             fence_by_name: false,
@@ -140,9 +147,13 @@ impl ClusterOptions {
                 self.hosts + number
             );
         }
-        let two_node = if self.hosts == 2 { "  <cman two_node=\"1\" expected_votes=\"1\"/>\n" } else { "" };
+        let quorum = match (self.witness, self.hosts) {
+            (true, _) => "  <qdevice host=\"luci\" tls=\"off\"/>\n",
+            (false, 2) => "  <cman two_node=\"1\" expected_votes=\"1\"/>\n",
+            (false, _) => "",
+        };
         format!(
-            "<?xml version=\"1.0\"?>\n<cluster name=\"lab\" config_version=\"{version}\">\n{two_node}  \
+            "<?xml version=\"1.0\"?>\n<cluster name=\"lab\" config_version=\"{version}\">\n{quorum}  \
              <totem token=\"{}\"/>\n  <fence_daemon {}/>\n  <clusternodes>\n{nodes}  </clusternodes>\n  \
              <fencedevices>\n{devices}  </fencedevices>\n  <rm>\n{}  </rm>\n</cluster>\n",
             self.token_ms, self.fence_daemon, self.rm,
@@ -181,6 +192,9 @@ impl Cluster {
     pub fn boot_named(options: ClusterOptions, lab_options: impl FnOnce(usize) -> LabOptions) -> Result<Self> {
         let cluster = Self::prepare(options, lab_options)?;
         cluster.lab.power_on_all()?;
+        if cluster.options.witness {
+            cluster.lab.sh_ok(Place::Luci, START_WITNESS)?;
+        }
         Ok(cluster)
     }
 
@@ -193,8 +207,10 @@ impl Cluster {
         }
         let compiled = loaded.conf.context("the lab's own cluster.conf cannot be read")?;
         let corosync = shared::conf::corosync::render_corosync_conf(&compiled, &Default::default());
+        let machines = lab_options(options.hosts);
+        let machines = if options.witness { machines.with_console() } else { machines };
         let lab = Lab::create(
-            lab_options(options.hosts)
+            machines
                 .powered_off()
                 .enable("rgmanager.service")
                 .file(FIRST_DAEMON, options.drop_in("/usr/sbin/rgmanager"), 0o644)
@@ -272,6 +288,15 @@ impl Cluster {
     pub fn fencings(&self) -> Result<Vec<String>> {
         let events = self.lab.events()?;
         Ok(events.lines().filter(|line| line.contains("bmc: set power")).map(str::to_owned).collect())
+    }
+
+    /// Waits until every host has the vote of the witness.
+    pub fn wait_witness(&self) -> Result<()> {
+        let script = "corosync-qdevice-tool -s | grep -q 'State:.*Connected' && corosync-quorumtool -s | grep -q 'A,V'";
+        (1..=self.options.hosts).try_for_each(|host| {
+            let votes = wait_for("the vote of the witness", FORMING, || self.lab.sh_ok(Place::Host(host), script).ok());
+            votes.map(drop).with_context(|| self.log(host))
+        })
     }
 
     /// The resets by the watchdogs of hosts in namespaces.

@@ -112,7 +112,10 @@ fn busy_nodes_stay_members(hosts: usize, default_detection_s: &str, (token_ms, c
 
 #[test]
 fn power_cut_is_checked_early_and_not_recorded_as_a_pause() {
-    let cluster = Cluster::boot(ClusterOptions { token_ms: 5000, ..ClusterOptions::web(3) }).unwrap();
+    let mut options = ClusterOptions { token_ms: 5000, ..ClusterOptions::web(3) };
+    // Fast detection would end the wait for the token, and make the query itself.
+    options.fence_daemon += " fast_detection=\"0\"";
+    let cluster = Cluster::boot(options).unwrap();
     cluster.formed().unwrap();
     // An idle token rests for 0.94 s, so this delays it by 0.3 to 1.5 s.
     cluster.lab.sh_ok(Place::Host(3), "pkill -STOP -x corosync; sleep 1.5; pkill -CONT -x corosync; sleep 1").unwrap();

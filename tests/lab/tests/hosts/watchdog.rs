@@ -4,7 +4,7 @@
 #![expect(clippy::print_stdout, reason = "the times are results")]
 
 use std::net::SocketAddrV4;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
 use lab::{Nic, Place, host_name, wait_for};
@@ -19,7 +19,10 @@ fn boot(fencing: Fencing, token_ms: u64) -> Cluster {
 }
 
 fn logs(cluster: &Cluster) -> String {
-    (1..=3).map(|host| format!("node{host}:\n{}", cluster.log(host))).chain(cluster.lab.events().ok()).collect()
+    (1..=cluster.options.hosts)
+        .map(|host| format!("node{host}:\n{}", cluster.log(host)))
+        .chain(cluster.lab.events().ok())
+        .collect()
 }
 
 fn sh(cluster: &Cluster, host: usize, script: &str) -> String {
@@ -31,22 +34,22 @@ fn sh(cluster: &Cluster, host: usize, script: &str) -> String {
 /// Waits until every host knows that this many watchdogs are armed, and no restart is announced. Returns the owner.
 fn armed(cluster: &Cluster, count: usize) -> usize {
     let owner = cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
-    for host in 1..=3 {
+    for host in 1..=cluster.options.hosts {
         let seen = wait_for("the armed watchdogs", SOON, || {
             let nodes = cluster.status(host)?.nodes.into_iter();
-            (nodes.filter_map(|node| node.watchdog).filter(|it| it.wait_ms < 30_000).count() == count).then_some(())
+            (nodes.filter_map(|node| node.watchdog).filter(|it| it.wait_ms < 40_000).count() == count).then_some(())
         });
         seen.unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
     }
     owner
 }
 
-/// Makes the owner fail, and returns the seconds until a client gets the page from another host.
-fn fail_owner(cluster: &Cluster, fail: impl FnOnce(usize)) -> (usize, f64) {
-    let owner = armed(cluster, 3);
+/// Makes the owner fail, and returns the seconds until a client gets the page from another host. `fail` returns the
+/// time of the failure.
+fn fail_owner(cluster: &Cluster, fail: impl FnOnce(usize) -> SystemTime) -> (usize, f64) {
+    let owner = armed(cluster, cluster.options.hosts);
     let poller = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
-    let at = std::time::SystemTime::now();
-    fail(owner);
+    let at = fail(owner);
     let answer = poller.wait_page(at, SOON, |page| page != host_name(owner));
     let answer = answer.unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
     (owner, answer.ended.duration_since(at).unwrap().as_secs_f64())
@@ -56,6 +59,11 @@ fn assert_resets(cluster: &Cluster, hosts: &[usize]) {
     let resets = cluster.resets().unwrap();
     let names: Vec<&str> = resets.iter().filter_map(|line| line.split(' ').nth(1)).collect();
     assert_eq!(names, hosts.iter().map(|host| host_name(*host)).collect::<Vec<_>>(), "{}", logs(cluster));
+}
+
+fn wait_log(cluster: &Cluster, host: usize, text: &str) {
+    let found = wait_for(text, SOON, || cluster.log(host).contains(text).then_some(()));
+    found.unwrap_or_else(|error| panic!("{error:#}\n{}", logs(cluster)));
 }
 
 fn reload(cluster: &Cluster, host: usize) {
@@ -75,7 +83,7 @@ fn isolated_owner_resets_before_its_service_starts_elsewhere_and_a_reload_resets
     // The successors must keep their nodes alive through the failure that follows.
     cluster.others(owner).into_iter().for_each(|host| reload(&cluster, host));
     let (owner, took) = fail_owner(&cluster, |owner| {
-        cluster.lab.partition(&[&[owner], &cluster.others(owner)], &[Nic::Ring0, Nic::Ring1]).unwrap();
+        cluster.lab.partition(&[&[owner], &cluster.others(owner)], &[Nic::Ring0, Nic::Ring1]).unwrap()
     });
     println!("isolated owner: back after {took:.1} s");
     assert_resets(&cluster, &[owner]);
@@ -88,7 +96,7 @@ fn isolated_owner_resets_before_its_service_starts_elsewhere_and_a_reload_resets
 fn service_is_back_within_25_seconds_after_the_plug_is_pulled() {
     let cluster = boot(Fencing::Both, 3000);
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
-    let (owner, took) = fail_owner(&cluster, |owner| drop(cluster.lab.pull_plug(owner).unwrap()));
+    let (owner, took) = fail_owner(&cluster, |owner| cluster.lab.pull_plug(owner).unwrap());
     println!("plug pulled, BMC dead too: back after {took:.1} s\n{}", cluster.log(cluster.others(owner)[0]));
     assert!(took <= 25.0, "{took} s");
     assert_resets(&cluster, &[]);
@@ -97,10 +105,43 @@ fn service_is_back_within_25_seconds_after_the_plug_is_pulled() {
 
 #[test]
 #[ignore = "`cargo xtask test --all` runs it"]
+fn survivor_of_two_nodes_with_a_witness_takes_over_after_the_plug_is_pulled() {
+    let options = ClusterOptions { fencing: Fencing::Both, witness: true, token_ms: 3000, ..ClusterOptions::web(2) };
+    let cluster = Cluster::boot(options).unwrap();
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    cluster.wait_witness().unwrap();
+    let (owner, took) = fail_owner(&cluster, |owner| cluster.lab.pull_plug(owner).unwrap());
+    println!("plug pulled, two nodes and a witness: back after {took:.1} s\n{}", cluster.log(3 - owner));
+    assert!((32.0..42.0).contains(&took), "{took} s");
+    assert_resets(&cluster, &[]);
+    watch.finish().unwrap();
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn slow_fence_agent_does_not_switch_off_a_node_that_has_reset_and_joined() {
+    let fence_extra = vec![" delay=\"35\"".to_owned(); 3];
+    let options = ClusterOptions { fencing: Fencing::Both, fence_extra, ..ClusterOptions::web(3) };
+    let cluster = Cluster::boot(options).unwrap();
+    armed(&cluster, 3);
+    cluster.lab.partition(&[&[3], &[1, 2]], &[Nic::Ring0, Nic::Ring1]).unwrap();
+    wait_log(&cluster, 1, "node3 was fenced by its watchdog");
+    cluster.lab.heal().unwrap();
+    wait_log(&cluster, 1, "fence node3 failed");
+    assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new(), "{}", logs(&cluster));
+    armed(&cluster, 3);
+    assert_resets(&cluster, &[3]);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
 fn hung_daemon_resets_only_its_node_and_a_test_proves_the_watchdog() {
     let cluster = boot(Fencing::Watchdog, 2000);
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
-    let (hung, _) = fail_owner(&cluster, |owner| drop(sh(&cluster, owner, "kill -STOP $(pidof rgmanager)")));
+    let hung = armed(&cluster, 3);
+    sh(&cluster, hung, "kill -STOP $(pidof rgmanager)");
+    // A host of the lab boots so quickly that it may get its service back.
+    wait_log(&cluster, cluster.others(hung)[0], "Service service:web is recovering");
     assert_resets(&cluster, &[hung]);
     let verdict = || Some(cluster.status(1)?.nodes.get(2)?.fence_proofs.first()?.verdict);
     armed(&cluster, 3);
@@ -127,7 +168,7 @@ fn watchdogs_are_added_and_removed_and_the_cluster_stops_without_a_reset() {
     }
     // The next daemon takes over the lease of one that was killed.
     sh(&cluster, 2, "kill -KILL $(pidof rgmanager)");
-    wait_for("node2 to return", SOON, || cluster.log(1).contains("node2 reconnected").then_some(())).unwrap();
+    wait_log(&cluster, 1, "node2 reconnected");
     armed(&cluster, 3);
     // The last node loses quorum.
     (1..=2).for_each(|host| drop(sh(&cluster, host, "systemctl stop corosync")));

@@ -14,7 +14,7 @@ pub(crate) enum Fault {
     Corosync,
     /// The node hangs, and its BMC reports it as on.
     Hang,
-    /// The node and its BMC lose power. Needs three hosts, and leaves Pacemaker out: only the watchdog can fence.
+    /// The node and its BMC lose power. Only the watchdog can fence, so two hosts get a witness. Leaves Pacemaker out.
     Plug,
 }
 
@@ -24,7 +24,9 @@ impl Fault {
             Self::Power => "The owner is switched off",
             Self::Corosync => "corosync of the owner is killed",
             Self::Hang => "The owner hangs",
-            Self::Plug => "The owner and its BMC lose power; the watchdog is the second fence method",
+            Self::Plug => {
+                "The owner and its BMC lose power; the watchdog is the second fence method; two hosts have a witness"
+            }
         }
     }
 

@@ -154,7 +154,7 @@ fn failover(wanted: &Cuts) -> Result<()> {
     if compares && !with_pacemaker {
         println!("The hosts have no Pacemaker to compare with; use: cargo xtask bench failover");
     }
-    for &hosts in wanted.hosts.iter().filter(|hosts| wanted.fault != Fault::Plug || **hosts > 2) {
+    for &hosts in &wanted.hosts {
         let mut tables = vec![("ours", ours::measure(hosts, wanted)?)];
         if with_pacemaker {
             tables.push(("Pacemaker", pacemaker::measure(hosts, wanted)?));

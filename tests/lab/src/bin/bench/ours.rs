@@ -36,7 +36,7 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
         options.fence_daemon += " fast_detection=\"0\"";
     }
     if wanted.fault == Fault::Plug {
-        options.fencing = Fencing::Both;
+        (options.fencing, options.witness) = (Fencing::Both, hosts == 2);
     }
     let is_watched = !wanted.without_fast_detection && options.token_ms >= shared::fast_detection::TOKEN_MS_MIN;
     options.log_level = "info,rgmanager=debug".to_owned();
@@ -48,6 +48,9 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
         let owner = settled(&cluster, &poller)?;
         if wanted.always_ready {
             cluster.wait_ready(1, "web", FORMING)?;
+        }
+        if cluster.options.witness {
+            cluster.wait_witness()?;
         }
         if is_watched {
             cluster.wait_watched(owner, FORMING)?;
