@@ -1,6 +1,7 @@
 //! What members of a cluster can do, by name. Members report a protocol number; this is the only table that says
 //! which features it stands for. The cluster uses a feature only while every member supports it.
 
+use crate::agents::mapping;
 use crate::conf::client_check;
 use crate::conf::model::Conf;
 use crate::placement::rules;
@@ -39,7 +40,7 @@ pub enum Feature {
     StartRetry,
     /// The result of a request is remembered if its service is removed.
     RemovedOutcome,
-    /// `instance`: a service keeps running when it is renamed.
+    /// `instance` and `__instance`: agents see another name, so that a service keeps running when it is renamed.
     Renaming,
     /// A node whose release lacks a feature of cluster.conf is not admitted.
     UpgradeRequired,
@@ -96,6 +97,10 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     let renamed = Requirement { attribute: "instance", feature: Feature::Renaming };
     if conf.services.iter().any(|service| service.instance.is_some()) && !renamed.feature.is_in(protocol) {
         return Some(renamed);
+    }
+    let mut resources = conf.services.iter().flat_map(crate::tree::start_order);
+    if !renamed.feature.is_in(protocol) && resources.any(|resource| mapping::instance(resource).is_some()) {
+        return Some(Requirement { attribute: mapping::INSTANCE, ..renamed });
     }
     if !Feature::Watchdog.is_in(protocol) && crate::conf::watchdog::is_used(conf) {
         return Some(Requirement { attribute: crate::conf::watchdog::AGENT, feature: Feature::Watchdog });

@@ -98,6 +98,8 @@ pub struct RunSpec {
     /// The name of the service for the agent and its cgroup.
     pub instance: ServiceName,
     pub resource: ResourceName,
+    /// `__instance`. Without it, `OCF_RESOURCE_INSTANCE` is made from `instance` and `resource`.
+    pub agent_instance: Option<String>,
     pub operation: Operation,
     pub runner: Runner,
     /// The parameters, under the names that the agent uses.
@@ -466,12 +468,13 @@ impl Inner {
         let path = self.places.ocf_root.join("resource.d").join(provider).join(kind);
         check_executable(&path)?;
         let operation = spec.operation.name();
+        let agent_instance = spec.agent_instance.clone().unwrap_or_else(|| instance(&spec.instance, &spec.resource));
         let mut environment = essentials();
         for (name, value) in [
             ("OCF_ROOT", self.places.ocf_root.to_string_lossy().into_owned()),
             ("OCF_RA_VERSION_MAJOR", "1".into()),
             ("OCF_RA_VERSION_MINOR", "1".into()),
-            ("OCF_RESOURCE_INSTANCE", instance(&spec.instance, &spec.resource)),
+            ("OCF_RESOURCE_INSTANCE", agent_instance),
             ("OCF_RESOURCE_TYPE", kind.to_owned()),
             ("OCF_RESOURCE_PROVIDER", provider.to_owned()),
             ("OCF_CHECK_LEVEL", spec.depth.to_string()),

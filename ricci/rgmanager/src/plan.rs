@@ -41,6 +41,7 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         service: run.service.clone(),
         instance: run.instance.clone(),
         resource: resource.name.clone(),
+        agent_instance: mapping::instance(resource).map(str::to_owned),
         operation: run.operation,
         runner,
         parameters: mapped.parameters,
@@ -162,6 +163,13 @@ mod tests {
         assert_eq!(spec.runner, Runner::Ocf { provider: "heartbeat".into(), kind: "IPaddr2".into() });
         assert_eq!(spec.parameters.get("ip").map(String::as_str), Some("10.0.0.1"));
         assert_eq!(spec.timeout_ms, Some(DEFAULT_TIMES.start_timeout_ms));
+    }
+
+    #[test]
+    fn configured_instance_is_passed_but_is_no_parameter() {
+        let run = run("ocf", &[("name", "lb"), ("type", "azure-lb"), ("__instance", "nc_HA1")], Operation::Start);
+        let spec = plan(RunId(1), &run, false, &Times::default()).unwrap();
+        assert_eq!((spec.agent_instance.as_deref(), spec.parameters.len()), (Some("nc_HA1"), 0));
     }
 
     #[test]

@@ -80,6 +80,7 @@ fn spec(operation: Operation) -> RunSpec {
         service: ServiceName::parse("web"),
         instance: ServiceName::parse("web"),
         resource: ResourceName::from("ocf:a"),
+        agent_instance: None,
         operation,
         runner: Runner::Ocf { provider: "test".into(), kind: "Agent".into() },
         parameters: BTreeMap::new(),
@@ -284,6 +285,14 @@ async fn agent_gets_the_ocf_environment_and_inherits_nothing() {
             "{line} leaked"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_sees_the_configured_instance() {
+    let mut stage = Stage::new();
+    stage.agent("echo $OCF_RESOURCE_INSTANCE");
+    let spec = RunSpec { agent_instance: Some("nc_HA1".into()), ..spec(Operation::Monitor) };
+    assert_eq!(stage.run(spec).await.output.trim(), "nc_HA1");
 }
 
 #[tokio::test(flavor = "multi_thread")]

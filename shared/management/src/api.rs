@@ -66,6 +66,8 @@ pub mod path {
     pub const BALANCER_NETWORK: &str = "/v1/load-balancer/network";
     /// GET → `HeartbeatFiles`: the configuration of Heartbeat on this node, without `authkeys`.
     pub const HEARTBEAT: &str = "/v1/heartbeat";
+    /// GET → `PacemakerFiles`: the saved CIB and the corosync.conf of this node.
+    pub const PACEMAKER: &str = "/v1/pacemaker";
     /// GET → `ClusterStatus`; 503 `cluster-not-running` if rgmanager is not running.
     pub const STATUS: &str = "/v1/status";
     /// GET → an endless stream of `StreamItem` JSON lines. Query: `stream`, `sequence` to resume.

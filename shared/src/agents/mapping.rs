@@ -106,6 +106,19 @@ const PAUSE_GUEST: &str = "--timeout 1 --timeout-suspend";
 /// …): `OCF_RESKEY_name="x"`, as the agent sees it.
 pub const RESKEY: &str = "OCF_RESKEY_";
 
+/// The attribute that sets `OCF_RESOURCE_INSTANCE`.
+pub const INSTANCE: &str = "__instance";
+
+/// Whether a text can be an instance. Agents build file names from it.
+pub fn is_instance(text: &str) -> bool {
+    is_file_name(text) && (1..=200).contains(&text.len())
+}
+
+/// The name that the agent sees, if cluster.conf sets one.
+pub fn instance(resource: &Resource) -> Option<&str> {
+    value(resource, INSTANCE).filter(|text| is_instance(text))
+}
+
 /// Looks up a resource type; `None` if it is unknown.
 pub fn kind(name: &str) -> Option<&'static Kind> {
     KINDS.iter().find(|kind| kind.name == name)
@@ -219,7 +232,7 @@ pub fn map(resource: &Resource) -> Result<Mapped, MappingError> {
     let mut parameters: BTreeMap<String, String> =
         kind.fixed.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     for (name, text) in &resource.attributes {
-        if text.is_empty() {
+        if text.is_empty() || name == INSTANCE {
             continue;
         }
         match kind.attribute(name).map(|attribute| attribute.becomes) {

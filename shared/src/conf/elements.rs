@@ -282,6 +282,7 @@ pub const OF_RESOURCES: &[Attribute] = &[
          runs on all nodes of the failover domain, ready for a failover.",
     )
     .default("no"),
+    text("__instance", "OCF_RESOURCE_INSTANCE for the agent. Changing it restarts the resource."),
 ];
 
 /// `<action>` below a resource or a service.

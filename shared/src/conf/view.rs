@@ -631,9 +631,9 @@ fn effective(
         let attribute = mapping::kind(kind).and_then(|kind| kind.attribute(name));
         attribute.is_some_and(|attribute| matches!(attribute.becomes, Becomes::Known | Becomes::Ignored(_)))
     };
-    let kept = attributes
-        .iter()
-        .filter(|(name, _)| !name.starts_with("__") && *name != "ref" && (!unused(name) || keep(name)));
+    // An agent with another instance cannot find what it started, so that change needs a restart.
+    let is_mark = |name: &str| name.starts_with("__") && name != mapping::INSTANCE;
+    let kept = attributes.iter().filter(|(name, _)| !is_mark(name) && *name != "ref" && (!unused(name) || keep(name)));
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 

@@ -3,6 +3,7 @@
 //! Called by `load` for every text, and before a configuration is replaced (`check_successor`). RHEL 6 silently dropped
 //! many invalid entries (rhel6.md#domain-attributes, #references); here an error rejects the version.
 
+mod agent_instances;
 mod client_checks;
 mod cluster;
 mod connectivity;
@@ -59,6 +60,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         resources::RULES,
         mounts::RULES,
         drbd::RULES,
+        agent_instances::RULES,
         overlap::RULES,
         copies::RULES,
         databases::RULES,
