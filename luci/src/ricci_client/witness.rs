@@ -1,14 +1,19 @@
 //! The witness of a cluster, on one node.
 
+use std::time::Duration;
+
 use management::api::{ProblemCode, path};
 use management::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
 use reqwest::Method;
 
 use super::{QUICK, Result, Ricci, RicciError, SLOW};
 
+/// ricci's own timeout is 120 s.
+const IMPORT: Duration = Duration::from_secs(130);
+
 impl Ricci {
     pub async fn probe_witness(&self, probe: &ProbeWitness) -> Result<WitnessProbe> {
-        self.call(Method::POST, path::WITNESS_PROBE, Some(probe), SLOW).await
+        self.patient()?.call(Method::POST, path::WITNESS_PROBE, Some(probe), SLOW).await
     }
 
     /// `None` if the quorum device was set up by hand.
@@ -21,7 +26,7 @@ impl Ricci {
     }
 
     pub async fn put_witness_certificate(&self, certificate: &WitnessCertificate) -> Result<()> {
-        self.patient()?.send(Method::PUT, path::WITNESS, Some(certificate), SLOW).await.map(|_| ())
+        self.patient()?.send(Method::PUT, path::WITNESS, Some(certificate), IMPORT).await.map(|_| ())
     }
 
     pub async fn delete_witness_certificate(&self) -> Result<()> {

@@ -225,7 +225,7 @@ pub(super) fn table() -> Vec<Route> {
             .takes::<RepairNode>()
             .gives::<Repaired>(200),
         route(Get, path::STORAGE, "Disks, volume groups and iSCSI sessions of this node.", handlers::storage)
-            .within(25)
+            .within(WITH_SYSTEMD_S)
             .gives::<NodeStorage>(200),
         route(Get, path::STORAGE_TARGETS, "The iSCSI targets of `portal`.", handlers::storage_targets)
             .within(40)
@@ -324,7 +324,7 @@ pub(super) fn table() -> Vec<Route> {
             .takes::<api::FailService>()
             .gives::<Answer>(200),
         route(Delete, path::CLUSTER, "Remove this node from its cluster.", handlers::leave_cluster)
-            .within(30)
+            .within(WITH_SYSTEMD_S)
             .gives_nothing(204),
         route(Get, path::FENCE_KEY, "The fence_xvm key.", handlers::fence_key).gives::<api::FenceKey>(200),
         route(Put, path::FENCE_KEY, "Save the fence_xvm key.", handlers::put_fence_key)
@@ -336,7 +336,7 @@ pub(super) fn table() -> Vec<Route> {
         route(Get, path::WITNESS, "The certificate of the witness, to copy it to another node.", witness::read)
             .gives::<WitnessCertificate>(200),
         route(Put, path::WITNESS, "Install the certificate of the witness.", witness::put)
-            .within(WITH_SYSTEMD_S)
+            .within(120)
             .takes::<WitnessCertificate>()
             .gives_nothing(204),
         route(Delete, path::WITNESS, "Delete the certificate of the witness.", witness::delete).gives_nothing(204),

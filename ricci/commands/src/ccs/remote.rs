@@ -128,7 +128,7 @@ impl Remote {
     }
 
     fn pair_if_needed(&self, credentials: &Credentials) -> Result<(), Fault> {
-        match self.call::<NodeReport>(Method::GET, path::NODE, None::<&()>, QUICK) {
+        match self.call::<NodeReport>(Method::GET, path::NODE, None::<&()>, SLOW) {
             Ok(_) => return Ok(()),
             Err(error) if error.code() == Some(ProblemCode::NotPaired) => {}
             Err(error) => return Err(error.into_fault(&self.host)),

@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::net::{ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use management::api::{ProblemCode, path};
 use management::witness::{self, CERTIFICATE_BYTES_MAX, ProbeWitness, WitnessCertificate, WitnessVote};
@@ -26,6 +27,8 @@ use crate::console::complain;
 
 pub(super) const COMMANDS: [&str; 2] = ["setwitness", "rmwitness"];
 const PROGRAM: &str = "/usr/sbin/cluster-witness";
+/// ricci itself gives up after 120 s.
+const IMPORT: Duration = Duration::from_secs(130);
 
 /// A cluster whose nodes are all online.
 struct Cluster {
@@ -96,7 +99,7 @@ impl Cluster {
             complain(&format!("ccs: warning: {warning}"));
         }
         for (_, remote) in &self.nodes {
-            let _: Option<()> = remote.fetch(Method::PUT, path::WITNESS, Some(&certificate), SLOW)?;
+            let _: Option<()> = remote.fetch(Method::PUT, path::WITNESS, Some(&certificate), IMPORT)?;
         }
         self.change(Some(&host))?;
         let mut said = String::new();
@@ -169,7 +172,7 @@ fn is_this_machine(host: &str) -> bool {
 /// `--sync`: copies the certificate to a node that lacks it, or has another one.
 pub(super) fn hand_on(from: &Remote, to: &Remote) -> Result<(), Fault> {
     match from.call::<WitnessCertificate>(Method::GET, path::WITNESS, None::<&()>, QUICK) {
-        Ok(certificate) => to.fetch::<Option<()>>(Method::PUT, path::WITNESS, Some(&certificate), SLOW).map(drop),
+        Ok(certificate) => to.fetch::<Option<()>>(Method::PUT, path::WITNESS, Some(&certificate), IMPORT).map(drop),
         // The quorum device was set up by hand.
         Err(error) if error.code() == Some(ProblemCode::NotFound) => Ok(()),
         Err(error) => Err(error.into_fault(&from.host)),

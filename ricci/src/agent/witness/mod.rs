@@ -31,8 +31,10 @@ const UNIT: &str = "corosync-qdevice.service";
 /// The certificate as it was received, for nodes that are added later. It also marks the database as ours.
 const ORIGINAL: &str = "cluster-witness.txt";
 const RUN_WAIT: Duration = Duration::from_secs(10);
-/// corosync-qdevice gives up a connection after 8 s, and tries again within 5 s.
-const VOTE_WAIT: Duration = Duration::from_secs(25);
+/// pk12util computes 1.8 million hashes: half a second on a fast processor, far longer on a small and busy one.
+const IMPORT_WAIT: Duration = Duration::from_secs(90);
+/// corosync-qdevice gives up a connection after 8 s, and tries again within 5 s. This allows for three attempts.
+const VOTE_WAIT: Duration = Duration::from_secs(40);
 /// Polling interval: corosync does not signal a vote that leaves quorum as it is.
 const VOTE_POLL: Duration = Duration::from_millis(100);
 const ASK_WAIT: Duration = Duration::from_secs(2);
@@ -99,7 +101,7 @@ pub(super) async fn put(
     tracing::info!(who = %manager, "certificate of the witness saved");
     // It reads the database only when it starts.
     if matches!(app.host, Host::Systemd(_)) {
-        run("systemctl", &["try-restart", UNIT]).await?;
+        run_within(IMPORT_WAIT, "systemctl", &["try-restart", UNIT]).await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }
@@ -117,7 +119,7 @@ async fn import(folder: &str) -> Result<(), ApiError> {
         ("pk12util", &["-d", folder, "-W", "", "-i", &key]),
     ];
     for (program, arguments) in commands {
-        let ended = run(program, arguments).await?;
+        let ended = run_within(IMPORT_WAIT, program, arguments).await?;
         if ended.code != Some(0) {
             return Err(ApiError::bad_request(unusable(ended.stderr.lines().next().unwrap_or(program))));
         }
@@ -136,7 +138,11 @@ fn replace(database: &Path, new: &Path, is_ours: bool) -> Result<(), FileError> 
         rename(database, &old)?;
     }
     files::remove_all(database)?;
-    rename(new, database)
+    rename(new, database)?;
+    // cluster.conf will require the certificate, also after a power cut.
+    let folder = database.parent().unwrap_or(Path::new("/"));
+    let synced = std::fs::File::open(folder).and_then(|folder| folder.sync_all());
+    synced.map_err(|source| FileError { doing: "write", path: folder.to_owned(), source })
 }
 
 pub(super) async fn delete(
@@ -182,5 +188,9 @@ async fn has_vote() -> bool {
 }
 
 async fn run(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
-    Ok(Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait: RUN_WAIT }.end().await?)
+    run_within(RUN_WAIT, program, arguments).await
+}
+
+async fn run_within(wait: Duration, program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
+    Ok(Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait }.end().await?)
 }
