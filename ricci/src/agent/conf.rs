@@ -14,7 +14,7 @@ use shared::sentence;
 use shared::socket::{Ask, PutConf as PutResult, Reply, STORE_LIMIT};
 
 use super::app::App;
-use super::host::Daemon;
+use super::host::{Daemon, Host};
 use super::problem::ApiError;
 use super::socket::{SocketError, unexpected};
 use super::{corosync_key, legacy, operations, takeover};
@@ -294,6 +294,9 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     }
     app.host.set_enabled(false).await.map_err(|error| ApiError::internal(&error))?;
     super::witness::forget(app, who).await?;
+    if matches!(app.host, Host::Systemd(_)) {
+        super::storage::remove_sbd().await?;
+    }
     // Delete cluster.conf last. While it exists, the node belongs to the cluster and the request can be retried.
     let of_rgmanager = &app.options.cluster_state_dir;
     let [new_key, draft] = legacy::new_cluster(app);

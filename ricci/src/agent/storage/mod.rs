@@ -32,6 +32,7 @@ pub(super) use claims::users;
 pub(super) use disk::{is_empty, make_local_file_system};
 pub(super) use inspection::inspect;
 pub(super) use iscsi::targets;
+pub(super) use sbd::remove as remove_sbd;
 
 /// Identifies the node to iSCSI targets.
 const INITIATOR: &str = "/etc/iscsi/initiatorname.iscsi";

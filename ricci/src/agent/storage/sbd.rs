@@ -15,6 +15,7 @@ use node::process::Run;
 
 /// Replaces the unit of the package, which stops with corosync: a node that has lost corosync may still run services.
 const UNIT: &str = "/etc/systemd/system/sbd.service";
+const UNIT_HEAD: &str = "# Written by ricci.";
 const WATCHDOG: &str = "/dev/watchdog";
 /// The kernel gives the name /dev/watchdog to the first watchdog.
 const WATCHDOG_FACTS: &str = "/sys/class/watchdog/watchdog0";
@@ -166,6 +167,16 @@ pub(super) async fn start(disks: &[String], slot: &str) -> Result<Sentence, ApiE
     Ok(sentence!("sbd is running with the slot {slot}", slot))
 }
 
+/// Ends the daemon that ricci has set up. Otherwise a node that has left its cluster resets when it loses the disks.
+pub(in crate::agent) async fn remove() -> Result<(), ApiError> {
+    if files::read(Path::new(UNIT))?.is_some_and(|text| text.starts_with(UNIT_HEAD.as_bytes())) {
+        run("systemctl", &["disable", "--now", "sbd"]).await?;
+        files::remove(Path::new(UNIT))?;
+        run("systemctl", &["daemon-reload"]).await?;
+    }
+    Ok(())
+}
+
 /// `None` if a word is not safe in a unit file.
 fn unit(paths: &[String], slot: &str, module: Option<&str>) -> Option<String> {
     let is_plain = |word: &str| {
@@ -178,7 +189,7 @@ fn unit(paths: &[String], slot: &str, module: Option<&str>) -> Option<String> {
     let disks = paths.join(" -d ");
     let load = module.map(|module| format!("ExecStartPre=-/sbin/modprobe {module}\n")).unwrap_or_default();
     Some(format!(
-        "# Written by ricci. /etc/default/sbd and /etc/sysconfig/sbd are not read.
+        "{UNIT_HEAD} /etc/default/sbd and /etc/sysconfig/sbd are not read.
 [Unit]
 Description=Fencing through shared disks (sbd)
 Documentation=man:sbd(8)
