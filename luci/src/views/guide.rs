@@ -2,6 +2,7 @@
 //! a step done elsewhere also counts.
 
 use askama::Template;
+use shared::agents::sbd;
 use shared::conf::model::Conf;
 use shared::conf::watchdog;
 use shared::sentence;
@@ -166,14 +167,17 @@ impl Found<'_> {
 
     fn fencing_choices(&self) -> Vec<GuideChoice> {
         let devices = self.conf.map(|conf| conf.fence_devices.as_slice()).unwrap_or_default();
-        let has_device = devices.iter().any(|device| device.agent != watchdog::AGENT);
+        let has_device = devices.iter().any(|device| ![watchdog::AGENT, sbd::AGENT].contains(&device.agent.as_str()));
+        let has_sbd = devices.iter().any(|device| device.agent == sbd::AGENT);
         let has_watchdog = self.conf.is_some_and(watchdog::is_used);
         let device = self.way("Add fence device", "/add-fence-device");
         let watchdog = match self.conf.is_some_and(watchdog::allows_two_quorums) {
             true => self.way("Set up witness", "/witness"),
             false => self.way("Set up watchdog", "/watchdog"),
         };
-        let watchdog = (!has_watchdog).then_some(watchdog);
+        // sbd and rgmanager cannot use the same watchdog.
+        let is_watchdog_free = !has_watchdog && !has_sbd;
+        let watchdog = is_watchdog_free.then_some(watchdog);
         vec![
             GuideChoice {
                 id: "device",
@@ -198,6 +202,14 @@ impl Found<'_> {
                 text: "The device recovers services within seconds. If it does not respond, the watchdog takes over.",
                 in_use: has_device && has_watchdog,
                 ways: (!has_device).then_some(device).into_iter().chain(watchdog).collect(),
+            },
+            GuideChoice {
+                id: "sbd",
+                title: "Shared disk (SBD)",
+                text: "A node resets when it finds a message on a small shared disk, or loses that disk. This covers \
+                    the same failures as the watchdog and replaces it. Two nodes need no witness.",
+                in_use: has_sbd,
+                ways: is_watchdog_free.then(|| self.way("Set up SBD", "/storage?sbd=true")).into_iter().collect(),
             },
         ]
     }

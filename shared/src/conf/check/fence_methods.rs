@@ -312,6 +312,11 @@ fn check_sbd(ctx: &mut Context<'_>) {
                 ctx.warning("sbd-incomplete", place, text, "set up SBD on the Storage page, or with ccs --addsbd");
                 continue;
             };
+            // The agent reports a node as off as soon as its slot has a message, and then does not wait.
+            if one.action().as_deref() == Some("off") {
+                let text = sentence!("with action off, a second attempt to fence {node} does not wait for sbd", node);
+                ctx.warning("sbd-off", place.clone(), text, "remove the action, so that sbd resets the node");
+            }
             let other = *slots.entry((disks.to_owned(), plug.to_ascii_lowercase())).or_insert(node);
             if other != node {
                 let text = sentence!("fencing {node} resets {other}: both use the SBD slot {plug}", node, other, plug);
@@ -324,9 +329,12 @@ fn check_sbd(ctx: &mut Context<'_>) {
     let hint = "remove one of them; sbd also resets a node that hangs";
     let text = || sentence!("sbd and rgmanager cannot use the same watchdog");
     let used: Vec<Use<'_>> = methods(ctx).into_iter().flat_map(|(_, method)| uses(ctx, &devices, method)).collect();
-    if used.iter().any(|one| one.agent == crate::conf::watchdog::AGENT) {
+    let of_rm = document.select("/cluster/rm").into_iter().find_map(|rm| ctx.text(rm, "watchdog"));
+    // Both are names of the first watchdog, which sbd uses by default.
+    let is_first = of_rm.is_some_and(|path| matches!(path.trim(), "/dev/watchdog" | "/dev/watchdog0"));
+    if is_first || used.iter().any(|one| one.agent == crate::conf::watchdog::AGENT) {
         ctx.error("sbd-watchdog", document.place(first), text(), hint);
-    } else if document.select("/cluster/rm").into_iter().any(|rm| ctx.text(rm, "watchdog").is_some()) {
+    } else if of_rm.is_some() {
         // A node can have a second watchdog for sbd.
         ctx.warning("sbd-watchdog", document.place(first), text(), hint);
     }
@@ -350,6 +358,7 @@ mod tests {
             "fence-address-missing",
             "fence-number-invalid",
             "sbd-incomplete",
+            "sbd-off",
         ];
         let findings = crate::conf::load(&text).findings.into_iter();
         let told = findings.filter(|one| rules.contains(&one.rule.as_str()));
@@ -393,7 +402,15 @@ mod tests {
              </clusternodes><fencedevices>{sbd}</fencedevices><rm watchdog='/dev/watchdog'/></cluster>",
             slot("a")
         );
-        assert!(crate::conf::load(&text).findings.iter().any(|one| one.rule == "sbd-watchdog"));
+        let severity = |text: &str| {
+            crate::conf::load(text).findings.into_iter().find(|one| one.rule == "sbd-watchdog").map(|one| one.severity)
+        };
+        assert_eq!(severity(&text), Some(crate::conf::Severity::Error));
+        assert_eq!(severity(&text.replace("/dev/watchdog", "/dev/watchdog1")), Some(crate::conf::Severity::Warning));
+        assert_eq!(
+            said(sbd, &method("<device name='sbd' plug='a' action='Off'/>"), ""),
+            ["Warning: with action off, a second attempt to fence a does not wait for sbd"]
+        );
     }
 
     #[test]
