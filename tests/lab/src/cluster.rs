@@ -40,6 +40,8 @@ pub enum Fencing {
     Watchdog,
     /// Its BMC, then its watchdog.
     Both,
+    /// For a test that sets up fencing itself.
+    Absent,
 }
 
 /// Cluster settings.
@@ -124,11 +126,12 @@ impl ClusterOptions {
                 Fencing::Device => power,
                 Fencing::Watchdog => watchdog.to_owned(),
                 Fencing::Both => power + watchdog,
+                Fencing::Absent => String::new(),
             };
             nodes += &format!(
                 "    <clusternode name=\"{name}\" nodeid=\"{host}\">{altname}<fence>{methods}</fence></clusternode>\n"
             );
-            if self.fencing == Fencing::Watchdog {
+            if matches!(self.fencing, Fencing::Watchdog | Fencing::Absent) {
                 continue;
             }
             devices += &format!(
@@ -138,7 +141,7 @@ impl ClusterOptions {
                 self.fence_password,
             );
         }
-        if self.fencing != Fencing::Device {
+        if matches!(self.fencing, Fencing::Watchdog | Fencing::Both) {
             devices += "    <fencedevice name=\"watchdog\" agent=\"fence_watchdog\"/>\n";
         }
         for number in 1..=self.absent {

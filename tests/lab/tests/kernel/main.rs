@@ -89,6 +89,24 @@ fn wait_sh(cluster: &Cluster, host: usize, script: &str) {
         .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(host)));
 }
 
+/// Prints the journals of both nodes if the test fails.
+struct Journals<'a>(&'a Cluster);
+
+impl Drop for Journals<'_> {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        let script =
+            "journalctl -q -o short-precise -n 250 -u ricci -u rgmanager -u corosync -u corosync-qdevice -u sbd";
+        for host in [1, 2] {
+            let journal = self.0.lab.sh_ok(Place::Host(host), script).unwrap_or_else(|error| format!("{error:#}"));
+            let console = self.0.lab.folder().join("hosts").join(host_name(host)).join("console");
+            println!("node{host}:\n{journal}\n{}", std::fs::read_to_string(console).unwrap_or_default());
+        }
+    }
+}
+
 fn power_cuts(cluster: &Cluster) -> usize {
     cluster.fencings().unwrap().iter().filter(|line| line.ends_with("set power 0")).count()
 }

@@ -1,16 +1,17 @@
 //! Two nodes without a fence device, with their watchdogs and the console's machine as witness.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use lab::cluster::Cluster;
-use lab::{Nic, Place, host_name, wait_for};
+use lab::cluster::{Cluster, Fencing};
+use lab::{Nic, Place, wait_for};
 
-use crate::{LISTENER, SOON, boot, ccs, pair, sh, wait_sh};
+use crate::{Journals, LISTENER, SOON, boot, ccs, pair, sh, wait_sh};
 
 /// A writer that does not end when its service is stopped. Only a reset of its node ends it.
-const WRITER: &str = r#"#!/bin/sh
+const WRITER: &str = r#"#!/bin/bash
 case $1 in
-start) systemd-run --unit writer bash -c 'while sleep 0.2; do hostname >/dev/udp/10.77.0.200/7000; done' ;;
+start) systemd-run --unit writer /usr/local/bin/writer write ;;
+write) exec 3<> <(:); while :; do echo $HOSTNAME >/dev/udp/10.77.0.200/7000; read -t 0.2 -u 3; done ;;
 status) systemctl --quiet is-active writer || exit 3 ;;
 esac
 "#;
@@ -20,6 +21,7 @@ const SERVICE: &str =
 fn on_witness(cluster: &Cluster, script: &str) {
     let done = cluster.lab.exec_within(SOON, Place::Luci, &["sh", "-ec", script]).unwrap();
     assert!(done.ok(), "{script}: {}{}", done.stdout, done.stderr);
+    println!("{script}: {:.1?}", done.took);
 }
 
 fn wait_votes(cluster: &Cluster, votes: u32) {
@@ -43,14 +45,11 @@ fn wait_complete(cluster: &Cluster) {
 fn two_nodes_with_a_witness_survive_a_power_cut_and_a_split_without_a_fence_device() {
     let mut options = pair(SERVICE);
     options.token_ms = 5000;
+    options.fencing = Fencing::Absent;
     options.files.push(("/usr/local/bin/writer".to_owned(), WRITER.to_owned(), 0o755));
     options.files.push(("/etc/modules-load.d/watchdog.conf".to_owned(), "i6300esb\n".to_owned(), 0o644));
     let cluster = boot(options, |lab| lab.with_console());
-    let lab = &cluster.lab;
-    for node in [1, 2].map(host_name) {
-        ccs(&cluster, 1, &format!("--rmmethod power {node}"));
-        ccs(&cluster, 1, &format!("--rmfencedev bmc-{node}"));
-    }
+    let (lab, _journals) = (&cluster.lab, Journals(&cluster));
     on_witness(&cluster, "cluster-witness setup; HOME=/root ccs -h node1 -p westos --setwitness luci");
     ccs(&cluster, 1, "--addwatchdog timeout=10");
     wait_complete(&cluster);
@@ -75,9 +74,10 @@ fn two_nodes_with_a_witness_survive_a_power_cut_and_a_split_without_a_fence_devi
     let (before, since) = (boot_ids(), cluster.service(1, "log").unwrap());
     on_witness(&cluster, "systemctl stop corosync-qnetd");
     wait_votes(&cluster, 2);
-    // A node that had stopped feeding its watchdog would reset within 50 s; this is more than 60 s of rows.
-    let enough = lines().len() + 300;
-    wait_for("rows without the witness", SOON, || (lines().len() >= enough).then_some(())).unwrap();
+    // A node that had stopped feeding its watchdog would reset within 50 s.
+    std::thread::sleep(Duration::from_secs(55));
+    let written = lines().len();
+    wait_for("a row without the witness", SOON, || (lines().len() > written).then_some(())).unwrap();
     on_witness(&cluster, "systemctl start corosync-qnetd");
     wait_complete(&cluster);
     assert_eq!(boot_ids(), before);
@@ -94,8 +94,11 @@ fn two_nodes_with_a_witness_survive_a_power_cut_and_a_split_without_a_fence_devi
     // Both nodes still reach the witness, which prefers the lowest node ID.
     let (before, begun) = (boot_ids(), Instant::now());
     lab.partition(&[&[1], &[2]], &Nic::ALL).unwrap();
+    let written = lines().len();
     assert_eq!(wait_turns(3, 1), ["node1", "node2", "node1"]);
-    println!("split: {:.1?}", begun.elapsed());
+    let isolated = lines()[written..].iter().filter(|name| *name == "node2").count();
+    println!("split: {:.1?}, {isolated} rows from the isolated node", begun.elapsed());
+    assert!(isolated >= 10, "the split hides the rows of node2, so that two writers would go unnoticed");
     wait_for("a new boot ID of node2", SOON, || lab.boot_id(2).ok().filter(|id| *id != before[1])).unwrap();
     lab.heal().unwrap();
     wait_complete(&cluster);

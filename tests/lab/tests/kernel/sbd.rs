@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use lab::cluster::Cluster;
+use lab::cluster::{Cluster, ClusterOptions, Fencing};
 use lab::{Nic, Place, wait_for};
 use shared::status::FenceVerdict;
 
-use crate::{SOON, boot, ccs, pair, power_cuts, sh, try_ccs};
+use crate::{Journals, SOON, boot, ccs, pair, power_cuts, sh, try_ccs};
 
 const SERVICE: &str = r#"<service name="web"><ip address="10.77.0.100/24" sleeptime="0"/></service>"#;
 const SET_UP: &str = "--addsbd a,b,c softdog=1";
@@ -17,9 +17,6 @@ fn refusal(cluster: &Cluster, words: &str, expected: &str) {
 }
 
 fn set_up(cluster: &Cluster) {
-    for node in ["node1", "node2"] {
-        ccs(cluster, 1, &format!("--rmmethod power {node}"));
-    }
     // node2 gets softdog. No signature marks the data on the last disk.
     sh(cluster, 1, "modprobe i6300esb; echo rows | dd of=/dev/disk/by-id/virtio-c conv=sync oflag=direct");
     refusal(cluster, "--addsbd a,b,c", "node2 is a virtual machine without a watchdog device");
@@ -39,8 +36,9 @@ fn assert_ready(cluster: &Cluster) {
 #[test]
 #[ignore = "`cargo xtask test --all` runs it"]
 fn sbd_fences_after_a_split_and_a_pulled_plug() {
-    let cluster = boot(pair(SERVICE), |lab| lab.disk("a", 8).disk("b", 8).disk("c", 8));
-    let lab = &cluster.lab;
+    let options = ClusterOptions { fencing: Fencing::Absent, ..pair(SERVICE) };
+    let cluster = boot(options, |lab| lab.disk("a", 8).disk("b", 8).disk("c", 8));
+    let (lab, _journals) = (&cluster.lab, Journals(&cluster));
     set_up(&cluster);
     sh(&cluster, 1, "clusvcadm -r web -m node2 || true; sync");
     sh(&cluster, 2, "sync");
@@ -57,8 +55,8 @@ fn sbd_fences_after_a_split_and_a_pulled_plug() {
     lab.heal().unwrap();
     cluster.wait_members(1, &[1, 2], SOON).unwrap();
     assert_eq!(lab.boot_id(1).unwrap(), boot_ids[0]);
-    let status = cluster.status(1).unwrap();
-    assert_eq!(status.nodes[1].fence_proofs[0].verdict, FenceVerdict::Proven, "{:?}", status.nodes[1]);
+    let verdict = || Some(cluster.status(1)?.nodes.get(1)?.fence_proofs.first()?.verdict);
+    wait_for("the proof", SOON, || verdict().filter(|verdict| *verdict == FenceVerdict::Proven)).unwrap();
     // The daemon and softdog are back after the boot, and a repetition changes nothing.
     assert_ready(&cluster);
     assert!(!ccs(&cluster, 1, SET_UP).contains("header written"));
@@ -71,8 +69,16 @@ fn sbd_fences_after_a_split_and_a_pulled_plug() {
     lab.pull_plug(1).unwrap();
     cluster.wait_owner(2, "web", 2, SOON).unwrap();
     println!("pulled plug: recovered after {:?}", begun.elapsed());
+    lab.restore(1).unwrap();
+    cluster.wait_members(2, &[1, 2], SOON).unwrap();
+    stop_daemons(&cluster);
+    assert_eq!(power_cuts(&cluster), 0);
+}
 
-    sh(&cluster, 2, "systemctl disable --now sbd; systemctl is-active corosync rgmanager");
+fn stop_daemons(cluster: &Cluster) {
+    let boot_ids = || [1, 2].map(|host| cluster.lab.boot_id(host).unwrap());
+    let before = boot_ids();
+    sh(cluster, 2, "systemctl disable --now sbd; systemctl is-active corosync rgmanager");
     let has_alarm = || {
         let alarms = cluster.status(2)?.nodes.pop()?.alarms;
         alarms.into_iter().find(|alarm| alarm.cause.text().starts_with("sbd is not running on node2"))
@@ -80,10 +86,14 @@ fn sbd_fences_after_a_split_and_a_pulled_plug() {
     wait_for("the alarm", SOON, has_alarm).unwrap();
     // A node does not stay in the cluster without its daemon.
     let states = sh(
-        &cluster,
+        cluster,
         2,
         "systemctl enable --now sbd; systemctl stop sbd; systemctl is-active corosync rgmanager || true",
     );
     assert_eq!(states, "inactive\ninactive\n");
-    assert_eq!(power_cuts(&cluster), 0);
+    // A node that is removed from its cluster no longer depends on the disks.
+    ccs(cluster, 1, "--destroycluster lab");
+    let left = "pidof sbd || true; find /etc/systemd/system -name sbd.service; cat /sys/class/watchdog/watchdog0/state";
+    assert_eq!([1, 2].map(|host| sh(cluster, host, left)), ["inactive\n"; 2]);
+    assert_eq!(boot_ids(), before);
 }
