@@ -51,14 +51,16 @@ pub(super) fn is_outdated(old: &Conf, new: &Conf) -> bool {
     old.qdevice.is_some() && section(old) != section(new)
 }
 
-/// Ends an outdated daemon; `follow` starts the new one. The vote is missing in between.
-pub(super) async fn replace(wanted: bool) {
+/// Ends an outdated daemon; `follow` starts the new one. The vote is missing in between, so this returns `false`
+/// and does nothing while quorum depends on it.
+pub(super) async fn replace(wanted: bool) -> bool {
     if !super::systemd::is_running() {
-        return;
+        return true;
     }
     if !wanted {
         // It is not active: it exits with an error when corosync drops the device, and systemd tries to restart it.
-        return stop().await;
+        stop().await;
+        return true;
     }
     let has_quorum_without = query::votes(ASK_WAIT).await.is_ok_and(|votes| {
         votes.nodes.iter().filter(|node| node.is_member).map(|node| node.votes).sum::<u32>() >= votes.quorum
@@ -66,11 +68,9 @@ pub(super) async fn replace(wanted: bool) {
     if has_quorum_without {
         systemctl(&["stop", UNIT]).await;
     } else {
-        tracing::warn!(
-            "corosync-qdevice keeps its old settings, because quorum depends on its vote. When all nodes are online, \
-             run: systemctl restart corosync-qdevice"
-        );
+        tracing::warn!("corosync-qdevice keeps its old settings until the nodes have quorum without its vote");
     }
+    has_quorum_without
 }
 
 async fn systemctl(arguments: &[&str]) -> bool {

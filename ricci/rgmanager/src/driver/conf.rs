@@ -1,6 +1,7 @@
 //! How the driver validates, saves and activates configurations.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use engine::{ConfText, Event};
 use shared::conf::model::Conf;
@@ -24,6 +25,8 @@ pub(super) struct ActiveConf {
     units_prepared: Option<JoinHandle<()>>,
     /// corosync-qdevice must end after the next reload of corosync.
     qdevice_outdated: bool,
+    /// It still runs with old settings, because quorum depended on its vote.
+    qdevice_postponed: Arc<AtomicBool>,
 }
 
 /// The result of validating a new configuration with the agents.
@@ -120,6 +123,7 @@ impl Driver {
         let corosync_conf = self.options.paths.corosync_conf.clone();
         let has_device = self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some());
         let is_outdated = std::mem::take(&mut self.conf.qdevice_outdated);
+        let postponed = Arc::clone(&self.conf.qdevice_postponed);
         let ring_seq = self.connection.ring_seq();
         let beside = self.beside.clone();
         self.tasks.spawn(async move {
@@ -129,7 +133,7 @@ impl Driver {
             }
             accepted.into_iter().for_each(|accepted| accepted.answer(followed.as_ref().err().map(String::as_str)));
             if is_outdated && followed.is_ok() {
-                qdevice::replace(has_device).await;
+                postponed.store(!qdevice::replace(has_device).await, Ordering::Relaxed);
             }
             qdevice::follow(has_device).await;
             // The votes may differ although the members are the same.
@@ -137,6 +141,18 @@ impl Driver {
                 count_votes(ring_seq, beside).await;
             }
         });
+    }
+
+    /// Called when the members change: corosync-qnetd rejects a returning node whose settings differ from this one's.
+    pub(super) fn retry_qdevice(&mut self) {
+        let has_device = self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some());
+        let postponed = Arc::clone(&self.conf.qdevice_postponed);
+        if postponed.swap(false, Ordering::Relaxed) {
+            self.tasks.spawn(async move {
+                postponed.fetch_or(!qdevice::replace(has_device).await, Ordering::Relaxed);
+                qdevice::follow(has_device).await;
+            });
+        }
     }
 
     /// Has the agents validate a new configuration before it is sent to the other members.

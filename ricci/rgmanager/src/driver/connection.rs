@@ -133,6 +133,7 @@ impl Driver {
                 (self.connection.quorum, self.connection.votes) = (Some(event), None);
                 self.happen(Event::QuorumChanged { ring_seq, quorate, votes: None, votes_expected: None, members });
                 self.ask_votes();
+                self.retry_qdevice();
             }
             corosync::Event::Lost { reason } => {
                 tracing::error!("lost the connection to corosync: {reason}");
