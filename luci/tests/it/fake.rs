@@ -1009,7 +1009,7 @@ fn sbd_of(world: &World, name: &str) -> management::storage::sbd::NodeSbd {
 /// Only `/var/www/html` of node2 contains files.
 /// Servers as their packages install them, and a blank disk. Any unit or script exists, unless it is called `nosuch`.
 async fn inspect_server(State(server): State<Server>, Json(asked): Json<InspectServer>) -> Response {
-    use servers::Server::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba};
+    use servers::Server::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Valkey};
     let world = server.fake.world.lock().expect("lock");
     if world.nodes[&server.name].is_old {
         return no_path(path::SERVER_INSPECTION);
@@ -1020,6 +1020,7 @@ async fn inspect_server(State(server): State<Server>, Json(asked): Json<InspectS
         Postgresql => ("postgresql", 5432, Some("/var/lib/postgresql")),
         Mariadb => ("mariadb", 3306, Some("/var/lib/mysql")),
         Redis => ("redis", 6379, Some("/var/lib/redis")),
+        Valkey => ("valkey", 6379, Some("/var/lib/valkey")),
         Samba => ("smbd", 445, None),
         Nfs => ("nfs-server", 2049, None),
     });

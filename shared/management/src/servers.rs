@@ -18,6 +18,7 @@ pub enum Server {
     Postgresql,
     Mariadb,
     Redis,
+    Valkey,
     Samba,
     Nfs,
 }

@@ -45,8 +45,8 @@ pub enum DatabaseKind {
     #[default]
     Postgresql,
     Mariadb,
-    /// Also Valkey.
     Redis,
+    Valkey,
 }
 
 /// What a commit waits for.
@@ -64,9 +64,9 @@ pub enum ReplicationMode {
 
 impl DatabaseKind {
     /// In the order of `NAMES`.
-    pub const ALL: [Self; 3] = [Self::Postgresql, Self::Mariadb, Self::Redis];
+    pub const ALL: [Self; 4] = [Self::Postgresql, Self::Mariadb, Self::Redis, Self::Valkey];
     /// The keywords in cluster.conf.
-    pub const NAMES: [&'static str; 3] = ["postgresql", "mariadb", "redis"];
+    pub const NAMES: [&'static str; 4] = ["postgresql", "mariadb", "redis", "valkey"];
 
     /// The keyword in cluster.conf.
     pub fn name(self) -> &'static str {
@@ -75,7 +75,7 @@ impl DatabaseKind {
 
     /// The name of the product.
     pub fn title(self) -> &'static str {
-        ["PostgreSQL", "MariaDB", "Redis"][self as usize]
+        ["PostgreSQL", "MariaDB", "Redis", "Valkey"][self as usize]
     }
 
     /// Ignores case, and knows the other common names of the servers.
@@ -83,14 +83,18 @@ impl DatabaseKind {
         match text.trim().to_ascii_lowercase().as_str() {
             "postgres" | "pgsql" => Some(Self::Postgresql),
             "mysql" => Some(Self::Mariadb),
-            "valkey" => Some(Self::Redis),
             word => Self::ALL.into_iter().find(|kind| kind.name() == word),
         }
     }
 
     /// The well-known port.
     pub fn port(self) -> u16 {
-        [5432, 3306, 6379][self as usize]
+        [5432, 3306, 6379, 6379][self as usize]
+    }
+
+    /// Redis or Valkey. They replicate only asynchronously, and have no rules for the networks of clients.
+    pub fn is_like_redis(self) -> bool {
+        matches!(self, Self::Redis | Self::Valkey)
     }
 }
 
@@ -153,7 +157,7 @@ impl Reader<'_> {
         Some(Database {
             name: self.text(element, "name").filter(|name| is_valid_name(name))?.to_owned(),
             kind,
-            mode: if kind == DatabaseKind::Redis { ReplicationMode::Async } else { mode },
+            mode: if kind.is_like_redis() { ReplicationMode::Async } else { mode },
             port,
             source: self.text(element, "source").map(NodeName::from),
             clients: self.text(element, "clients").into_iter().flat_map(words).map(str::to_owned).collect(),

@@ -304,7 +304,8 @@ pub const DATABASE: Element = element(
     "A replicated database. Every node of the service's failover domain has a copy; the owner has the primary.",
     &[
         text("name", "Unique in the cluster. Another name means another database.").required(),
-        attribute("type", Values::Words(&DatabaseKind::NAMES), "The server. redis also stands for Valkey.").required(),
+        attribute("type", Values::Words(&DatabaseKind::NAMES), "The server. redis and valkey are always asynchronous.")
+            .required(),
         attribute(
             "mode",
             Values::Words(&ReplicationMode::NAMES),

@@ -199,7 +199,7 @@ fn mode_field(offer: &Offer, value: String) -> Field {
 pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) -> Vec<Field> {
     let text = |name: &str, label: &str, words| field(name, label, words, value(name));
     let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.to_string()));
-    vec![
+    let fields = vec![
         Field { required: true, ..text("name", "Service name", ("", "")) },
         Field { required: true, ..text("address", "IP address", ("It follows the primary.", "192.0.2.83/24")) },
         clients_field("They log in with a password. Default: the network of the address.", value("clients")),
@@ -210,7 +210,13 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
             ..text("source", "Use the data of", ("Default: the only node that has data, or an empty server.", ""))
         },
         text("read_address", "Address for reading", ("Optional. It follows an up-to-date standby.", "")),
-    ]
+    ];
+    offered(offer, fields)
+}
+
+/// Without the fields that the server has no use for.
+fn offered(offer: &Offer, fields: Vec<Field>) -> Vec<Field> {
+    fields.into_iter().filter(|field| field.name != "clients" || !offer.kind.is_like_redis()).collect()
 }
 
 /// The fields of an existing database.
@@ -218,11 +224,12 @@ pub fn settings_fields(offer: &Offer, [clients, mode, settings]: [String; 3]) ->
     let help =
         "One name = value per line, for all copies. If a setting needs a restart, the copies restart one by one.";
     let settings = field("settings", "Server settings", (help, ""), settings);
-    vec![
+    let fields = vec![
         clients_field("They log in with a password.", clients),
         mode_field(offer, mode),
         Field { widget: Widget::Lines, ..settings },
-    ]
+    ];
+    offered(offer, fields)
 }
 
 #[derive(Debug, Template)]

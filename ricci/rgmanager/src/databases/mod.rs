@@ -115,7 +115,9 @@ impl Databases {
         let reporter = Reporter::new(Arc::clone(&self.wake));
         let task = match database.kind {
             DatabaseKind::Postgresql => self.keep(database, postgresql::Postgresql::default(), &reporter, received),
-            DatabaseKind::Mariadb | DatabaseKind::Redis => tokio::spawn(refuse(reporter.clone(), received)),
+            DatabaseKind::Mariadb | DatabaseKind::Redis | DatabaseKind::Valkey => {
+                tokio::spawn(refuse(reporter.clone(), received))
+            }
         };
         self.copies.insert(database.name.clone(), Running { kind: database.kind, orders, reporter, task });
     }

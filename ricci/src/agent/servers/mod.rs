@@ -41,6 +41,7 @@ fn packaging(server: Server) -> (&'static [&'static str], [&'static str; 2]) {
         Server::Postgresql => (&["postgresql.service"], ["postgresql", "postgresql-server"]),
         Server::Mariadb => (&["mariadb.service"], ["mariadb-server", "mariadb-server"]),
         Server::Redis => (&["redis-server.service", "redis.service"], ["redis-server", "redis"]),
+        Server::Valkey => (&["valkey-server.service", "valkey.service"], ["valkey-server", "valkey"]),
         Server::Samba => (&["smbd.service", "smb.service"], ["samba", "samba"]),
         Server::Nfs => (&["nfs-server.service"], ["nfs-kernel-server", "nfs-utils"]),
     }
@@ -78,7 +79,7 @@ async fn settings(server: Server, unit: &str) -> Result<Settings, ApiError> {
         Server::Nginx => Ok(web::nginx().await),
         Server::Postgresql => postgresql::settings(unit).await,
         Server::Mariadb => mariadb::settings().await,
-        Server::Redis => redis::settings(unit).await,
+        Server::Redis | Server::Valkey => redis::settings(unit).await,
         Server::Samba => samba::settings().await,
         Server::Nfs => Ok(Settings {
             config: "/etc/nfs.conf".into(),

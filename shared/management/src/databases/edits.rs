@@ -131,8 +131,9 @@ pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &Cha
     let (_, _, offer) = find(conf, name)?;
     let mut resources = ServiceSpec::read(document, name).map(|service| service.resources).unwrap_or_default();
     let own = resources.iter_mut().find(|child| child.kind == database::ELEMENT).ok_or_else(|| no_database(name))?;
-    if let Some(text) = &change.clients {
-        own.attributes.insert("clients".into(), wanted::clients(text)?.join(" "));
+    let clients = change.clients.as_ref().map(|text| wanted::clients(offer, text)).transpose()?;
+    if let Some(clients) = clients.filter(|_| !offer.kind.is_like_redis()) {
+        own.attributes.insert("clients".into(), clients.join(" "));
     }
     if let Some(text) = &change.mode {
         own.attributes.insert("mode".into(), wanted::mode(offer, text)?.name().into());

@@ -53,6 +53,13 @@ pub const OFFERS: &[Offer] = &[
         modes: &[ReplicationMode::Async],
         has_user: false,
     },
+    Offer {
+        kind: DatabaseKind::Valkey,
+        server: Server::Valkey,
+        check: CheckKind::Redis,
+        modes: &[ReplicationMode::Async],
+        has_user: false,
+    },
 ];
 
 impl Offer {

@@ -155,6 +155,7 @@ pub fn review_database(wanted: &Wanted, conf: &Conf, reports: &[Report], unique:
         None
     });
     let network = reports.iter().find_map(|report| report.facts.as_ref().ok()?.network.clone());
+    let network = network.filter(|_| !wanted.offer.kind.is_like_redis());
     let clients = if wanted.clients.is_empty() { network.unwrap_or_default() } else { wanted.clients.join(" ") };
     findings.sort_by_key(|finding| finding.severity != Severity::Error);
     let mut review = Review { findings, ..Review::default() };
@@ -175,7 +176,10 @@ pub fn review_database(wanted: &Wanted, conf: &Conf, reports: &[Report], unique:
         true => sentence!("Create the user and database {user}, with a generated password", user = account.user),
         false => sentence!("Set a generated password"),
     });
-    if !clients.is_empty() {
+    if wanted.offer.kind.is_like_redis() {
+        review.change(sentence!("Let clients in any network log in with that password, without encryption"));
+        review.change(sentence!("Turn on the append-only file; the server's own configuration file no longer applies"));
+    } else if !clients.is_empty() {
         review.change(sentence!("Let clients in {clients} log in with a password", clients));
     }
     if review.has_errors() {

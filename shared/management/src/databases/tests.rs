@@ -75,6 +75,23 @@ fn invalid_entries_name_their_option() {
 }
 
 #[test]
+fn redis_and_valkey_record_the_accepted_loss_and_get_a_password_but_no_client_networks() {
+    for kind in ["redis", "valkey"] {
+        let wanted = NewDatabase { kind: kind.to_uppercase(), ..entries() };
+        let text = edited(EMPTY, &review(&wanted, |_, _| ()).1.unwrap().edits);
+        let added = database(&text);
+        assert_eq!(
+            (added.kind.name(), added.attribute("mode"), added.attribute("clients")),
+            (kind, Some("async"), None)
+        );
+        assert!(added.attribute("user_password").is_some_and(|it| it.starts_with("secret:")), "{text}");
+        let refused = |wrong: NewDatabase| wrong.parse(&conf(EMPTY)).err().map(|error| error.field);
+        assert_eq!(refused(NewDatabase { mode: "sync".into(), ..wanted.clone() }), Some("mode"));
+        assert_eq!(refused(NewDatabase { clients: "10.0.0.0/24".into(), ..wanted }), Some("clients"));
+    }
+}
+
+#[test]
 fn faults_of_a_node_prevent_the_database() {
     type Case = (fn(&mut Installed), &'static str);
     let cases: [Case; 5] = [

@@ -98,7 +98,11 @@ fn network(field: &'static str, text: &str) -> Result<String, Invalid> {
 }
 
 /// The networks of the option `clients`.
-pub(super) fn clients(text: &str) -> Result<Vec<String>, Invalid> {
+pub(super) fn clients(offer: &Offer, text: &str) -> Result<Vec<String>, Invalid> {
+    if offer.kind.is_like_redis() && items(text).next().is_some() {
+        let text = sentence!("Redis and Valkey cannot limit the networks of clients; use a firewall instead");
+        return Err(invalid("clients", text));
+    }
     items(text).map(|item| network("clients", item)).collect()
 }
 
@@ -154,7 +158,7 @@ impl NewDatabase {
             _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
         };
         Ok(Wanted {
-            clients: clients(&self.clients)?,
+            clients: clients(offer, &self.clients)?,
             mode: mode(offer, &self.mode)?,
             replace: nodes(conf, "replace", &self.replace)?,
             nodes: copies,

@@ -50,9 +50,14 @@ fn check_attributes(ctx: &mut Context<'_>, element: ElementId) {
     let document = ctx.document;
     if ctx.text(element, "type").is_none() {
         let text = sentence!("<{element}> has no {name} attribute", element = ELEMENT, name = "type");
-        ctx.error("attribute-missing", document.place(element), text, sentence!("use postgresql, mariadb or redis"));
+        ctx.error(
+            "attribute-missing",
+            document.place(element),
+            text,
+            sentence!("use postgresql, mariadb, redis or valkey"),
+        );
     }
-    let is_redis = ctx.text(element, "type").and_then(DatabaseKind::parse) == Some(DatabaseKind::Redis);
+    let is_redis = ctx.text(element, "type").and_then(DatabaseKind::parse).is_some_and(DatabaseKind::is_like_redis);
     for (name, value) in document.attributes(element) {
         let place = document.attribute_place(element, name);
         if DATABASE.attribute(name).is_none() && !name.contains(':') {
@@ -76,10 +81,13 @@ fn fault(name: &str, value: &str, is_redis: bool) -> Option<Sentence> {
         "type" => (DatabaseKind::parse(value).is_some(), hint_of(values)),
         "mode" if is_redis => (
             ReplicationMode::parse(value) == Some(ReplicationMode::Async),
-            sentence!("Redis replicates only asynchronously; use async"),
+            sentence!("Redis and Valkey replicate only asynchronously; use async"),
         ),
         "mode" => (ReplicationMode::parse(value).is_some(), hint_of(values)),
         "port" => (value != "0", hint_of(values)),
+        "clients" if is_redis => {
+            (false, sentence!("Redis and Valkey cannot limit the networks of clients; use a firewall instead"))
+        }
         "clients" => (words(value).all(is_network), sentence!("enter addresses or networks, such as 192.0.2.0/24")),
         _ => (values.fit(value), hint_of(values)),
     };
@@ -181,7 +189,8 @@ mod tests {
             ("<database name='db' type='oracle'/>", "type=\"oracle\" is not valid"),
             ("<database name='d+b' type='redis'/>", "name=\"d+b\" is not valid"),
             ("<database name='db' type='redis' mode='sync'/>", "mode=\"sync\" is not valid"),
-            ("<database name='db' type='redis' clients='10.0.0.0/33'/>", "clients=\"10.0.0.0/33\" is not valid"),
+            ("<database name='db' type='mariadb' clients='10.0.0.0/33'/>", "clients=\"10.0.0.0/33\" is not valid"),
+            ("<database name='db' type='valkey' clients='10.0.0.0/24'/>", "clients=\"10.0.0.0/24\" is not valid"),
             ("<database name='db' type='redis'><setting name='a' value='1&#10;b'/></database>", "the setting \"a\""),
             ("<setting name='a' value='1'/>", "<setting> cannot be inside <service>"),
             ("<database name='a' type='redis'/><database name='b' type='redis'/>", "a service can have only one"),
