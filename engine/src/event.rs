@@ -172,8 +172,8 @@ pub struct Run {
     pub still_used_by: Option<ServiceName>,
     /// For a start: the service has never run, so its addresses may be in use elsewhere.
     pub is_first: bool,
-    /// For a stop: the service moves, and its overlapping resources run on the next node. Clients are not
-    /// interrupted.
+    /// For a stop: the service moves, and its overlapping resources or a copy of its database run on the next node.
+    /// New connections wait for that node.
     pub hands_over: bool,
 }
 

@@ -76,7 +76,8 @@ impl Local {
         let id = agents.run(&self.service, &resource, operation, 0, sequence.peer.as_ref());
         if let Some(run) = agents.last_run() {
             run.is_first = starts && self.is_untried;
-            run.hands_over = sequence.overlapping.is_some();
+            let has_standbys = operation == Operation::Stop && self.service.database.is_some();
+            run.hands_over = sequence.overlapping.is_some() || has_standbys;
         }
         sequence.current = Some((id, resource));
         reports.extend(epoch.map(|epoch| self.progress(epoch)));

@@ -401,6 +401,8 @@ impl<S: Server> Keeper<S> {
     async fn lead(&mut self, ctx: &Context, acknowledgers: &BTreeSet<NodeName>, waits: bool) -> Outcome<()> {
         let begun = Instant::now();
         let (mut needed, mut is_settled, mut tended) = (None, false, None::<Instant>);
+        // Only standbys report this time, and an old one would mislead an operator who accepts a loss.
+        ctx.reporter.note(|figures| figures.last_commit = None);
         loop {
             let Seen { state, needs_restart, .. } = self.server.look(ctx).await?;
             let State::Primary { offset, standbys } = state else {

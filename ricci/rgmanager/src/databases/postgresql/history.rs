@@ -15,7 +15,8 @@ pub(super) struct History {
     pub(super) system: String,
     pub(super) timeline: u64,
     pub(super) end: u64,
-    /// The earlier timelines, each with the position at which the next one began.
+    /// The earlier timelines, each with the position at which the next one began. After an interrupted promotion,
+    /// `timeline` is among them.
     pub(super) forks: Vec<(u64, u64)>,
     /// A random word for each of the last promotions. Two promotions from one position get the same timeline and fork,
     /// which misleads `pg_rewind`.
@@ -130,6 +131,11 @@ mod tests {
             ("later timeline", own(4, 0x600_0000, "a b"), "copy"),
             ("same timeline from another promotion", own(3, 0x600_0000, "a c"), "copy"),
             ("other fork", History { forks: vec![(1, 8)], ..own(2, 0x300_0000, "a") }, "copy"),
+            (
+                "interrupted promotion",
+                History { forks: vec![(1, 0x150_0000), (2, 8)], ..own(2, 0x300_0000, "a") },
+                "copy",
+            ),
             ("other data", History { system: "78".into(), ..own(3, 0x600_0000, "a b") }, "copy"),
         ] {
             assert_eq!(word(&source, &own), expected, "{case}");

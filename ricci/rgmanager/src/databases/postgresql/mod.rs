@@ -75,6 +75,8 @@ pub(super) struct Postgresql {
     files: Option<Files>,
     session: Option<Session>,
     is_down: bool,
+    /// The last query got no answer in time.
+    is_hung: bool,
     /// The final position of a frozen standby, and the end of its last complete record.
     frozen: Option<(Position, u64)>,
     /// The checkpointer has noticed that commits must wait.
@@ -124,7 +126,9 @@ impl Postgresql {
             let rows = session.query(statements).await?;
             Ok::<_, String>((session, rows))
         };
-        let (session, rows) = timeout(wait, asked).await.map_err(|_| silent(wait))??;
+        let answer = timeout(wait, asked).await;
+        self.is_hung = answer.is_err() && wait == ANSWER_WAIT;
+        let (session, rows) = answer.map_err(|_| silent(wait))??;
         self.session = Some(session);
         Ok(rows)
     }
@@ -199,7 +203,7 @@ impl Postgresql {
     }
 
     async fn launch(&mut self, files: &Files, options: &[&str]) -> Outcome<()> {
-        (self.is_down, self.frozen, self.session) = (false, None, None);
+        (self.is_down, self.is_hung, self.frozen, self.session) = (false, false, None, None);
         let properties = [
             "User=postgres",
             // A fast shutdown. Sessions may be killed for lack of memory, but not the main process.
@@ -270,11 +274,14 @@ impl Postgresql {
         let row = self.ask(files, &format!("select system_identifier, {PROMOTIONS} from pg_control_system()")).await?;
         // This function shows the unsigned identifier as a signed number.
         let system = row.text(0).parse::<i64>().map_err(text)?.cast_unsigned().to_string();
+        // The server replays towards its latest history file, even if it has no record of that timeline yet.
+        let histories = (timeline.max(2)..u64::from(u32::MAX))
+            .map_while(|number| files.read(&format!("pg_wal/{number:08X}.history")));
         Ok(History {
             system,
             timeline,
             end: self.frozen.map_or(offset, |(_, replayed)| replayed),
-            forks: history::forks(&files.read(&format!("pg_wal/{timeline:08X}.history")).unwrap_or_default()),
+            forks: history::forks(&histories.last().unwrap_or_default()),
             promotions: row.text(1).split_whitespace().map(str::to_owned).collect(),
         })
     }
@@ -371,7 +378,14 @@ impl Server for Postgresql {
         }
         let files = self.files(&ctx.job.database).await?;
         let was_primary = files.part() == Part::Primary;
-        if was_primary && self.session.is_some() {
+        if self.session.is_none() && !self.is_hung && files.postmaster().is_some_and(|it| it.status == "ready") {
+            drop(self.query_within(&files, "select", ANSWER_WAIT).await);
+        }
+        if self.is_hung {
+            // A clean stop would hold up the failover until the timeout of the unit. systemd kills the other processes.
+            tracing::warn!("database {}: killing the server because it does not respond", ctx.job.database.name);
+            unit::signal(&files.unit, "SIGKILL").await;
+        } else if was_primary && self.session.is_some() {
             // Clients can still write now, but not during the checkpoint of the stop.
             drop(self.query_within(&files, "checkpoint", CHECKPOINT_WAIT).await);
         }

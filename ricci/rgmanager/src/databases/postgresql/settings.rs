@@ -131,7 +131,8 @@ impl Sources<'_> {
         text += &line("cluster_name", &self.job.database.name);
         text + "ssl = on\nhot_standby = on\nwal_log_hints = on\nfull_page_writes = on\nrestart_after_crash = off\n\
             wal_receiver_status_interval = 1s\nrecovery_min_apply_delay = 0\nrecovery_target_timeline = latest\n\
-            restore_command = ''\n"
+            restore_command = ''\nrecovery_target = ''\nrecovery_target_lsn = ''\nrecovery_target_name = ''\n\
+            recovery_target_time = ''\nrecovery_target_xid = ''\n"
     }
 }
 
