@@ -96,8 +96,10 @@ impl ServiceView<'_> {
     fn acknowledgers(&self, view: DatabaseView<'_>, roster: &Roster, now: Time) -> BTreeSet<NodeId> {
         let replication = view.replication;
         let grace = replication.promotion.map(|it| it.at.plus_ms(CONNECT_GRACE_MS)).filter(|until| now < *until);
+        let restarts = view.next_restart();
         let is_fit = |node: &NodeId| {
             if *node == roster.primary
+                || Some(*node) == restarts
                 || !view.wants_copy(*node)
                 || view.needs_repair(*node)
                 || replication.is_unusable(*node)
@@ -106,7 +108,10 @@ impl ServiceView<'_> {
             }
             if !roster.acknowledgers.contains(node) {
                 // The primary may not have noticed yet that the node was gone.
-                let follows = replication.report(*node).is_some_and(|report| report.purpose == Purpose::Follow);
+                let follows = replication.report(*node).is_some_and(|report| {
+                    report.purpose == Purpose::Follow
+                        && matches!(report.observation.condition, Condition::Standby { .. })
+                });
                 return follows && view.is_current(*node);
             }
             if !view.is_current(*node) {

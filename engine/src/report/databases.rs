@@ -128,7 +128,8 @@ impl DatabaseView<'_> {
                 standby(if has_caught_up || has_all { self.predicted_end() } else { Position::default() })
             }
         };
-        let report = CopyReport { term: replication.term(), purpose, observation: Observation::from(condition) };
+        let (term, conf_version) = (replication.term(), self.conf.version);
+        let report = CopyReport { term, conf_version, purpose, observation: Observation::from(condition) };
         (before != Some(&report)).then_some(DatabaseNews::Copy(report))
     }
 

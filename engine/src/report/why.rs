@@ -180,8 +180,11 @@ impl Surroundings<'_> {
         if exclusive_matters {
             tests.push(Test::Exclusive { with, rival: self.load.rival(id, self.service).cloned() });
         }
-        tests.extend(self.load.vetoes(id, self.service).filter_map(Veto::test));
-        if self.state.database(self.conf, &self.service.name).is_some_and(|database| database.has_data(id)) {
+        // The copy of an absent node is unknown, and may be the best one.
+        let is_known = |test: &Test| member.is_some() || !matches!(test, Test::DatabaseCopy { .. });
+        tests.extend(self.load.vetoes(id, self.service).filter_map(Veto::test).filter(is_known));
+        let database = self.state.database(self.conf, &self.service.name);
+        if member.is_some() && database.is_some_and(|database| database.has_data(id)) {
             tests.push(Test::DatabaseCopy { is_current: true });
         }
         if let Some(node) = self.record.owner.filter(|owner| self.record.is_stuck() && *owner != id) {

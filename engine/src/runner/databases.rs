@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeId, Time};
+use shared::ids::{ConfVersion, NodeId, Time};
 
 use crate::database::{Condition, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
 use crate::event::Action;
@@ -363,12 +363,18 @@ impl LocalCopy {
             // A copy is not promoted before its node has saved the new term. Another copy can be.
             (Some((roster, why)), Some(given)) if given.job.term < roster.term => CopyReport {
                 term: roster.term,
+                conf_version: view.conf.version,
                 purpose: Purpose::Lead(roster.version),
                 observation: Condition::Failed(why.clone()).into(),
             },
             (_, given) => {
                 let given = given.as_ref()?;
-                CopyReport { term: given.job.term, purpose: given.purpose, observation: given.observation.clone()? }
+                CopyReport {
+                    term: given.job.term,
+                    conf_version: if given.job.database == *view.database { view.conf.version } else { ConfVersion(0) },
+                    purpose: given.purpose,
+                    observation: given.observation.clone()?,
+                }
             }
         };
         // With the position of this copy the others could continue, although its disk says that they cannot.

@@ -93,21 +93,37 @@ impl DatabaseView<'_> {
         }
     }
 
-    /// The standbys that should be up to date: they are wanted, and nothing is wrong with them.
-    fn healthy_standbys(&self, roster: &Roster) -> Vec<NodeId> {
-        let is_healthy =
-            |node: &NodeId| *node != roster.primary && self.wants_copy(*node) && !self.replication.is_unusable(*node);
-        self.copy_nodes().into_iter().filter(is_healthy).collect()
+    /// The standbys that should be up to date.
+    fn wanted_standbys(&self, roster: &Roster) -> Vec<NodeId> {
+        let is_wanted = |node: &NodeId| *node != roster.primary && self.wants_copy(*node) && !self.needs_discard(*node);
+        self.copy_nodes().into_iter().filter(is_wanted).collect()
     }
 
-    /// The copy that restarts next for changed settings: one standby at a time, and the primary last.
+    /// The copy that restarts next for changed settings: one standby at a time, and the primary last. A standby leaves
+    /// the acknowledgers first, and stays the next one until it has restarted. A setting with which a standby does not
+    /// start reaches no other copy.
     pub(crate) fn next_restart(&self) -> Option<NodeId> {
-        let roster = self.replication.in_force()?;
-        let needs_restart =
-            |node: &NodeId| self.replication.report(*node).is_some_and(|it| it.observation.needs_restart);
-        let standbys = self.healthy_standbys(roster);
-        let are_ready = standbys.iter().all(|node| needs_restart(node) || self.is_current(*node));
-        standbys.into_iter().chain([roster.primary]).find(needs_restart).filter(|_| are_ready)
+        let replication = self.replication;
+        let roster = replication.in_force()?;
+        let needs_restart = |node: &NodeId| replication.report(*node).is_some_and(|it| it.observation.needs_restart);
+        let mut standbys = self.wanted_standbys(roster);
+        standbys.sort_by_key(|node| roster.acknowledgers.contains(node));
+        let next = standbys.iter().copied().chain([roster.primary]).find(needs_restart)?;
+        let is_spare = next != roster.primary && !roster.acknowledgers.contains(&next);
+        let is_ready = |node: &NodeId| {
+            let runs = replication.report(*node).is_some_and(|report| {
+                report.conf_version == self.conf.version
+                    && matches!(report.observation.condition, Condition::Standby { .. })
+            });
+            runs && (is_spare || (roster.acknowledgers.contains(node) && self.is_current(*node)))
+        };
+        standbys.iter().filter(|node| **node != next).all(is_ready).then_some(next)
+    }
+
+    /// Commits never wait for a restart, except for the only standby of a database with always two copies.
+    fn may_restart(&self, node: NodeId, roster: &Roster) -> bool {
+        let is_required = self.database.mode == ReplicationMode::Strict && self.wanted_standbys(roster) == [node];
+        self.next_restart() == Some(node) && (is_required || !roster.witnesses.contains(&node))
     }
 
     /// What the copy of a member must be. `None`: it stays as it is for now.
@@ -142,7 +158,7 @@ impl DatabaseView<'_> {
                     (true, true) => Repair::Replace,
                     (true, false) => Repair::SetAside,
                 },
-                may_restart: self.next_restart() == Some(node),
+                may_restart: self.may_restart(node, roster),
             },
         };
         Some((role, Purpose::Follow))

@@ -65,6 +65,8 @@ pub struct Promotion {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CopyReport {
     pub term: u64,
+    /// The configuration whose settings the copy was given; 0 if that is not the active one.
+    pub conf_version: ConfVersion,
     pub purpose: Purpose,
     pub observation: Observation,
 }
@@ -356,7 +358,11 @@ impl DatabaseView<'_> {
             let is_counted = self.replication.vacancy.as_ref().is_some_and(|it| it.positions.contains_key(node));
             is_counted && self.replication.position(*node).is_some()
         };
-        let mut nodes = self.names(roster.informants().into_iter().filter(|node| !is_there(node)));
+        // Waiting for a copy without data is useless.
+        let is_gone = |node: &NodeId| {
+            roster.term > 0 && matches!(self.replication.condition(*node), Some(Condition::Empty | Condition::Foreign))
+        };
+        let mut nodes = self.names(roster.informants().into_iter().filter(|node| !is_there(node) && !is_gone(node)));
         if nodes.is_empty() {
             nodes = self.names(roster.informants());
         }

@@ -367,7 +367,7 @@ fn with_database(state: ServiceState, owner: Option<NodeId>, replication: Replic
 }
 
 fn report(purpose: Purpose, condition: Condition) -> CopyReport {
-    CopyReport { term: 1, purpose, observation: condition.into() }
+    CopyReport { term: 1, conf_version: ConfVersion(1), purpose, observation: condition.into() }
 }
 
 #[test]

@@ -16,6 +16,9 @@ const LINK_TIMEOUT_MS: u64 = 2_000;
 /// A standby that lacks more records is not current.
 const LAG_MAX: usize = 8;
 
+/// No server starts with this value of a setting.
+const FATAL_VALUE: &str = "1TB";
+
 /// A commit, or the record of a promotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Entry {
@@ -324,7 +327,8 @@ impl Model {
             upstream.filter(|upstream| upstream.is_primary()).map(|it| (it.data.clone(), it.entries().to_vec()));
         let may_repair = repair != Repair::Never;
         let until = now + around.rng.between(around.habits.work_ms);
-        let fails = around.rng.chance(around.habits.fails_permille);
+        let fails = around.rng.chance(around.habits.fails_permille)
+            || job.database.settings.values().any(|value| value == FATAL_VALUE);
         let server = self.servers.entry(id).or_default();
         let is_own = matches!(server.data, Data::Log { lineage, .. } if lineage == job.lineage);
         match (&server.process, upstream) {
