@@ -108,7 +108,7 @@ async fn every_fault_is_found_and_told_once_and_so_is_its_end() {
     let metrics = stage.browser.get("/metrics").await.body;
     assert!(metrics.contains("ha_check_problems{cluster=\"alpha\",check=\"fencing\"} 2"), "{metrics}");
 
-    for language in ["zh-CN", "zh-TW", ""] {
+    for language in ["zh-Hans", "zh-Hant", ""] {
         stage.done("/account", "/account/preferences", &[("language", language)]).await;
         let page = stage.browser.get(PAGE).await.body;
         let panel = page.split_once("panel-checks").expect("the results").1;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use luci::repo::users::Role;
+use luci::tasks::deliver::problems::{HOLD_MS, Reporter};
 use management::databases::Contents;
 use serde_json::json;
 use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
@@ -146,6 +147,17 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
         assert!(metrics.lines().any(|other| other == line), "{line}");
     }
 
+    let (app, mut reporter) = (stage.luci.app.clone(), Reporter::default());
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}/", listener.local_addr().expect("an address"));
+    let channel = [("kind", "webhook"), ("name", "ops"), ("url", &url), ("severity", "warning")];
+    stage.done("/add-notification", "/add-notification", &channel).await;
+    for later in [0, HOLD_MS] {
+        reporter.pass(&app, luci::clock::now_ms() + later).await.expect("reported");
+    }
+    let notices = format!("{:?}", app.repo.recent_notices(9).await.expect("messages"));
+    assert!(notices.contains("only on node1") && notices.contains("clusvcadm --discard db -m node2"), "{notices}");
+
     let (service, node) = (shared::ids::ServiceName::parse("db"), shared::ids::NodeName::from("node2"));
     for (verb, name, command) in [
         ("discard-data", Some("node2"), Command::DiscardData { service: service.clone(), node: node.clone() }),
@@ -168,7 +180,7 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
     });
     let overview = stage.browser.wait_for("/clusters/alpha", "/accept-loss").await.text();
     assert!(overview.contains("Bring node1 back"), "{overview}");
-    for language in ["zh-CN", "zh-TW"] {
+    for language in ["zh-Hans", "zh-Hant"] {
         stage.done("/account", "/account/preferences", &[("language", language)]).await;
         for path in [DB.to_owned(), format!("{DB}/accept-loss"), format!("{DB}/database"), FORM.to_owned()] {
             let page = stage.browser.get(&path).await.text();

@@ -11,8 +11,9 @@ use crate::fake::{FakeRgmanager, Ran, Say, run, three_nodes};
 use shared::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
 use shared::socket::{Ask, Reply};
 use shared::status::{
-    ClusterStatus, Command, Failure, FenceOutcome, FenceProof, FenceVerdict, FencedHow, FencingStatus, FencingStep,
-    NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState, ResourceStatus, TargetStatus,
+    ClusterStatus, Command, CopyStatus, DatabaseStatus, Failure, FenceOutcome, FenceProof, FenceVerdict, FencedHow,
+    FencingStatus, FencingStep, NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState, ResourceStatus,
+    TargetStatus,
 };
 use shared::watch::{Source, Watch};
 
@@ -217,6 +218,7 @@ fn full_status() -> ClusterStatus {
         "probes": [{ "node": "node1", "at": at, "failure": { "text": "refused" } }],
     });
     service.checks = vec![serde_json::from_value(check).unwrap()];
+    service.database = Some(Box::new(DatabaseStatus { copies: vec![CopyStatus::default()], ..Default::default() }));
     status
 }
 
