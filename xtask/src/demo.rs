@@ -51,6 +51,6 @@ pub(crate) fn pictures(debian: Suite) -> Result<()> {
     image::build(debian, Profile::Dev)?;
     let cargo = run::cargo_path();
     let mut words = vec!["UPDATE_EXPECT=1", &cargo, "test", "--package", "browser", "--test", "hosts", "--"];
-    words.extend(["--include-ignored", "tour::", "walkthrough::"]);
+    words.extend(["--include-ignored", "tour::", "walkthrough::", "databases::one_form"]);
     run::program("env", &words)
 }
