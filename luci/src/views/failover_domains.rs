@@ -5,6 +5,7 @@ use shared::conf::model::{Conf, Domain};
 use shared::ids::NodeName;
 use shared::placement::course::Course;
 use shared::placement::losses::{Fate, Loss};
+use shared::sentence;
 use shared::sentence::Text;
 
 use super::Shell;
@@ -58,7 +59,7 @@ pub struct DomainPage {
     /// Where the domain's services run after one or two nodes fail.
     pub losses: Vec<LossLine>,
     /// Notes about settings that may not work as intended.
-    pub notes: Vec<String>,
+    pub notes: Vec<Text>,
     /// Nodes whose failure can be simulated.
     pub members: Vec<String>,
     /// The predicted result of the form values or of a node failure.
@@ -157,20 +158,22 @@ pub struct FateLine {
 }
 
 /// Notes about a domain that may not work as intended.
-pub fn domain_notes(conf: &Conf, domain: &Domain, used: bool) -> Vec<String> {
-    let mut notes = Vec::new();
+pub fn domain_notes(conf: &Conf, domain: &Domain, used: bool) -> Vec<Text> {
+    let mut notes: Vec<Text> = Vec::new();
     let present = domain.nodes.iter().filter(|(name, _)| conf.node(name).is_some()).count();
     let gone = domain.nodes.iter().filter(|(name, _)| conf.node(name).is_none());
-    notes.extend(gone.map(|(name, _)| format!("{name} is no longer in this cluster. Remove it from the domain.")));
+    notes.extend(gone.map(|(name, _)| {
+        Text::from(sentence!("{name} is no longer in this cluster. Remove it from the domain.", name))
+    }));
     if domain.restricted && present == 1 {
-        notes.push("Restricted to one node: if it fails, the services stay down.".to_owned());
+        notes.push("Restricted to one node: if it fails, the services stay down.".into());
     }
     if domain.restricted && present == 0 {
-        notes.push("Restricted domain without nodes: the services cannot run.".to_owned());
+        notes.push("Restricted domain without nodes: the services cannot run.".into());
     }
     let first = domain.nodes.first().map(|(_, priority)| priority);
     if domain.ordered && present > 1 && domain.nodes.iter().all(|(_, priority)| Some(priority) == first) {
-        notes.push("All nodes have the same priority, so prioritizing has no effect.".to_owned());
+        notes.push("All nodes have the same priority, so prioritizing has no effect.".into());
     }
     let uses = |service: &&shared::conf::model::Service| {
         service.domain.as_ref().is_some_and(|name| name.as_str().eq_ignore_ascii_case(domain.name.as_str()))
@@ -178,10 +181,17 @@ pub fn domain_notes(conf: &Conf, domain: &Domain, used: bool) -> Vec<String> {
     let exclusive = conf.services.iter().filter(uses).filter(|service| service.exclusive > 0).count();
     let places = if domain.restricted { present } else { conf.nodes.len() };
     if exclusive > places {
-        notes.push(format!("Not enough nodes: {exclusive} exclusive services, but only {places} available."));
+        notes.push(
+            sentence!(
+                "Not enough nodes: {exclusive} exclusive services, but only {places} available.",
+                exclusive,
+                places
+            )
+            .into(),
+        );
     }
     if !used && !domain.name.as_str().is_empty() {
-        notes.push("No service uses this domain.".to_owned());
+        notes.push("No service uses this domain.".into());
     }
     notes
 }

@@ -50,8 +50,8 @@ pub struct HeadPanel {
     pub cluster: String,
     pub health: Health,
     pub votes: Text,
-    pub conf_version: String,
-    pub age: String,
+    pub conf_version: Text,
+    pub age: Text,
     /// The most serious problem, with its buttons.
     pub first: Option<Trouble>,
     /// Whether that problem is a risk and no failure; only the overview shows it then.
@@ -86,9 +86,9 @@ impl HeadPanel {
             votes: votes.into(),
             conf_version: conf_spread(snapshot),
             age: match &snapshot.link {
-                Link::Live { from } => format!("live from {from}"),
-                Link::NotRunning { since } => format!("not running since {}", time(*since)),
-                Link::Lost { since, .. } => format!("unknown since {}", time(*since)),
+                Link::Live { from } => sentence!("live from {from}", from).into(),
+                Link::NotRunning { since } => sentence!("not running since {time}", time = time(*since)).into(),
+                Link::Lost { since, .. } => sentence!("unknown since {time}", time = time(*since)).into(),
             },
             is_latent: first.as_ref().is_some_and(|first| first.problem.kind.can_be_accepted()),
             steps: first.as_ref().map(|first| steps(&first.problem, snapshot)).unwrap_or_default(),
@@ -103,12 +103,18 @@ impl HeadPanel {
 }
 
 /// "version 42 active on 3 of 3 nodes".
-fn conf_spread(snapshot: &Snapshot) -> String {
+fn conf_spread(snapshot: &Snapshot) -> Text {
     let Some(status) = &snapshot.status else { return "version unknown".into() };
     let Some(conf) = &status.conf else { return "no active configuration".into() };
     let members: Vec<&NodeStatus> = status.nodes.iter().filter(|node| node.member == Membership::Member).collect();
     let same = members.iter().filter(|node| snapshot.conf_version_of(node) == Some(conf.version)).count();
-    format!("version {} active on {same} of {} nodes", conf.version, members.len())
+    sentence!(
+        "version {version} active on {same} of {nodes} nodes",
+        version = conf.version,
+        same,
+        nodes = members.len()
+    )
+    .into()
 }
 
 /// A step of the recovery from the failure of a node.

@@ -38,7 +38,7 @@ const COLUMNS: usize = 6;
 pub struct Column {
     pub name: NodeName,
     pub badge: Badge,
-    pub note: String,
+    pub note: Text,
     /// Number of its services; `None` if that is unknown.
     pub services: Option<usize>,
     pub meters: Option<Meters>,
@@ -102,7 +102,7 @@ pub struct Row {
     pub owner: Named,
     pub flags: Vec<&'static str>,
     pub why: Text,
-    pub request: Option<String>,
+    pub request: Option<Text>,
     pub failure: Option<Text>,
     pub cells: Vec<Cell>,
     /// The downtime of a move, as far as it was measured.
@@ -265,20 +265,14 @@ fn bare_columns(snapshot: &Snapshot) -> Vec<Column> {
     snapshot
         .nodes
         .keys()
-        .map(|name| Column { name: name.clone(), badge, note: String::new(), services: None, meters: None })
+        .map(|name| Column { name: name.clone(), badge, note: Text::default(), services: None, meters: None })
         .collect()
 }
 
 fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
     let silent = snapshot.nodes.get(&node.name).and_then(|seen| seen.silent_since);
-    let mut note = fencing_note(node);
-    if let Some(since) = silent {
-        note.push_str(&format!(
-            "{}ricci not responding since {}",
-            if note.is_empty() { "" } else { "; " },
-            time(since)
-        ));
-    }
+    let silent = silent.map(|since| Text::from(sentence!("ricci not responding since {time}", time = time(since))));
+    let note = Text::clauses(Some(fencing_note(node)).filter(|note| !note.is_empty()).into_iter().chain(silent));
     let is_here = |service: &&ServiceStatus| service.running_on().contains(&&node.name);
     let services = snapshot.live().map(|status| status.services.iter().filter(is_here).count());
     Column {
@@ -340,10 +334,9 @@ fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &A
         owner: owner_text(service),
         flags,
         why: why(service),
-        request: service
-            .request
-            .as_ref()
-            .map(|request| format!("{} requested by {}", request.command.verb(), request.origin)),
+        request: service.request.as_ref().map(|request| {
+            sentence!("{verb} requested by {origin}", verb = request.command.verb(), origin = request.origin).into()
+        }),
         failure: service
             .failure
             .as_ref()
@@ -405,13 +398,14 @@ fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers:
     let own = conf.and_then(|conf| Some((conf, conf.service(&service.name)?)));
     let (priority, domain) = domain_of(own, node);
     if own.is_some_and(|(conf, own)| !is_allowed(conf, own, node.id)) {
-        let text = format!("the restricted failover domain {domain} does not include {}", node.name);
+        let text =
+            sentence!("the restricted failover domain {domain} does not include {node}", domain, node = node.name);
         return make(CellKind::Forbidden, text.into(), None);
     }
     if node.member != Membership::Member {
         return make(
             CellKind::Word(badge::node(node).word),
-            format!("{} is not in the cluster", node.name).into(),
+            sentence!("{node} is not in the cluster", node = node.name).into(),
             None,
         );
     }
@@ -425,8 +419,8 @@ fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers:
         _ => None,
     };
     let text = match priority {
-        Some(priority) => format!("can run here; priority {priority} in {domain}"),
-        None => "can run here".into(),
+        Some(priority) => sentence!("can run here; priority {priority} in {domain}", priority, domain),
+        None => sentence!("can run here"),
     };
     let was = service.owner.is_none() && service.last_owner.as_ref() == Some(&node.name);
     let is_ready = service.ready.iter().any(|other| other.node == node.name && other.state == ReadyState::Ready);

@@ -5,6 +5,7 @@ use management::api::NodeReport;
 use management::health::telling_line;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
+use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{FencedHow, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice};
 use shared::watch::Watch;
@@ -34,9 +35,9 @@ pub struct NodeLine {
     pub id: String,
     pub votes: String,
     pub badge: Badge,
-    pub note: String,
+    pub note: Text,
     pub ricci: Badge,
-    pub ricci_note: String,
+    pub ricci_note: Text,
     pub address: String,
     pub conf_version: String,
     pub services: Vec<String>,
@@ -121,13 +122,18 @@ fn line(name: NodeName, row: Option<&Node>, snapshot: &Snapshot, conf: Option<&C
 }
 
 /// Whether ricci on the node responds.
-fn ricci_state(seen: Option<&NodeSeen>) -> (Badge, String) {
+fn ricci_state(seen: Option<&NodeSeen>) -> (Badge, Text) {
     match seen {
-        None => (Badge { kind: Kind::Warn, word: "not managed by luci" }, String::new()),
-        Some(seen) if !seen.paired => (Badge { kind: Kind::Warn, word: "not paired" }, String::new()),
+        None => (Badge { kind: Kind::Warn, word: "not managed by luci" }, Text::default()),
+        Some(seen) if !seen.paired => (Badge { kind: Kind::Warn, word: "not paired" }, Text::default()),
         Some(NodeSeen { silent_since: Some(since), silent_why, .. }) => (
             Badge { kind: Kind::Bad, word: "not responding" },
-            format!("since {}: {}", time(*since), silent_why.as_deref().unwrap_or("reason unknown")),
+            sentence!(
+                "since {time}: {why}",
+                time = time(*since),
+                why = silent_why.as_deref().unwrap_or("reason unknown")
+            )
+            .into(),
         ),
         Some(NodeSeen { report: Some(report), .. }) => {
             (Badge { kind: Kind::Ok, word: "responding" }, operation_note(report).unwrap_or_default())
@@ -137,7 +143,7 @@ fn ricci_state(seen: Option<&NodeSeen>) -> (Badge, String) {
 }
 
 /// Result of the last start, stop or reboot of the node.
-fn operation_note(report: &NodeReport) -> Option<String> {
+fn operation_note(report: &NodeReport) -> Option<Text> {
     use management::api::HostOperationKind;
     let operation = report.operation.as_ref()?;
     let word = match operation.kind {
@@ -146,8 +152,10 @@ fn operation_note(report: &NodeReport) -> Option<String> {
         HostOperationKind::Reboot => "reboot",
     };
     match (&operation.failure, operation.ended_ms) {
-        (Some(failure), _) => Some(format!("{word} failed: {failure}")),
-        (None, None) => Some(format!("{word} in progress, requested by {}", operation.origin)),
+        (Some(failure), _) => Some(sentence!("{word} failed: {failure}", word, failure).into()),
+        (None, None) => {
+            Some(sentence!("{word} in progress, requested by {origin}", word, origin = operation.origin).into())
+        }
         (None, Some(_)) => None,
     }
 }
@@ -197,14 +205,14 @@ pub struct NodePanel {
     pub daemons: Vec<DaemonLine>,
     /// Failure detection mechanisms; empty if rgmanager is not running or has not reported them.
     pub watches: Vec<WatchLine>,
-    pub daemons_age: String,
+    pub daemons_age: Text,
     pub uptime: String,
     pub boot_id: String,
     pub hostname: String,
-    pub disk_conf: String,
-    pub last_fenced: Option<String>,
+    pub disk_conf: Text,
+    pub last_fenced: Option<Text>,
     pub fencing_advice: Option<Text>,
-    pub fencing_last: Option<String>,
+    pub fencing_last: Option<Text>,
     /// What rgmanager on the node has found, and the remedy.
     pub alarms: Vec<(Text, Text)>,
     pub fingerprint: String,
@@ -236,17 +244,25 @@ impl NodePanel {
             daemons: report.map(|report| daemons(report, seen.silent_since.is_some())).unwrap_or_default(),
             watches: report.map(|report| watches(report, seen.silent_since.is_some())).unwrap_or_default(),
             daemons_age: match (seen.silent_since, seen.report_at) {
-                (Some(_), Some(at)) => format!("last reported at {}", time(at)),
-                (_, Some(at)) => format!("as of {}", time(at)),
+                (Some(_), Some(at)) => sentence!("last reported at {time}", time = time(at)).into(),
+                (_, Some(at)) => sentence!("as of {time}", time = time(at)).into(),
                 (_, None) => "never responded".into(),
             },
             uptime: report.map_or_else(unknown, |r| duration_text(i64::try_from(r.uptime_s).unwrap_or(0) * 1000)),
             boot_id: report.map_or_else(unknown, |report| report.boot_id.to_string()),
             hostname: report.map_or_else(unknown, |report| report.hostname.clone()),
-            disk_conf: report.map_or_else(unknown, |report| match &report.conf {
-                Some(conf) => format!("{}, version {}", conf.cluster, conf.version),
-                None => "none".into(),
-            }),
+            disk_conf: report.map_or_else(
+                || Text::from("unknown"),
+                |report| match &report.conf {
+                    Some(conf) => sentence!(
+                        "{cluster}, version {version}",
+                        cluster = conf.cluster.to_string(),
+                        version = conf.version
+                    )
+                    .into(),
+                    None => "none".into(),
+                },
+            ),
             last_fenced: status.and_then(last_fenced),
             fencing_advice: status.and_then(|node| Some(advice(node, node.fencing.as_ref()?))),
             fencing_last: status.and_then(last_attempt),
@@ -263,7 +279,7 @@ impl NodePanel {
     }
 }
 
-fn last_attempt(node: &NodeStatus) -> Option<String> {
+fn last_attempt(node: &NodeStatus) -> Option<Text> {
     let last = node.fencing.as_ref()?.last.as_ref()?;
     let result = if last.succeeded { "succeeded" } else { "failed" };
     let devices: Vec<String> = last
@@ -274,7 +290,17 @@ fn last_attempt(node: &NodeStatus) -> Option<String> {
             format!("{} ({}): {code}, {} ms. {}", run.device, run.agent, run.duration_ms, telling_line(&run.output))
         })
         .collect();
-    Some(format!("attempt {} by {} with method {} {result}. {}", last.attempt, last.by, last.method, devices.join(" ")))
+    Some(
+        sentence!(
+            "attempt {attempt} by {by} with method {method} {result}. {devices}",
+            attempt = last.attempt,
+            by = last.by,
+            method = last.method,
+            result,
+            devices = devices.join(" ")
+        )
+        .into(),
+    )
 }
 
 /// The last report about the daemons is outdated when the node no longer responds.
@@ -355,7 +381,7 @@ pub fn node_badge(node: Option<&NodeStatus>, snapshot: &Snapshot) -> Badge {
 }
 
 /// Flags of a node besides its membership: fencing, standby.
-pub fn fencing_note(node: &NodeStatus) -> String {
+pub fn fencing_note(node: &NodeStatus) -> Text {
     if let Some(fencing) = &node.fencing {
         let step = match fencing.step {
             FencingStep::Waiting => "waiting",
@@ -364,16 +390,18 @@ pub fn fencing_note(node: &NodeStatus) -> String {
             FencingStep::NoQuorum => "no quorum",
             FencingStep::Unwitnessed => "not confirmed",
         };
-        if fencing.attempt == 0 {
-            return format!("fencing: {step}");
-        }
-        let method = fencing.method.as_ref().map_or_else(String::new, |method| format!(", method {method}"));
-        return format!("fencing attempt {}: {step}{method}", fencing.attempt);
+        return Text::from(match (fencing.attempt, &fencing.method) {
+            (0, _) => sentence!("fencing: {step}", step),
+            (attempt, None) => sentence!("fencing attempt {attempt}: {step}", attempt, step),
+            (attempt, Some(method)) => {
+                sentence!("fencing attempt {attempt}: {step}, method {method}", attempt, step, method)
+            }
+        });
     }
     if node.standby {
         return "in standby: runs no services".into();
     }
-    String::new()
+    Text::default()
 }
 
 /// What to do about the fencing of a node. The pages have a button for the command that the engine suggests.
@@ -388,14 +416,14 @@ pub fn beside_button(mut advice: Sentence) -> Text {
 }
 
 /// The last fencing of a node.
-pub fn last_fenced(node: &NodeStatus) -> Option<String> {
+pub fn last_fenced(node: &NodeStatus) -> Option<Text> {
     let outcome = node.last_fenced.as_ref()?;
     let at = time(i64::try_from(outcome.at.0).unwrap_or(0));
     let how = match &outcome.how {
-        FencedHow::Agent { by, method } => format!("fenced by {by} with method {method}"),
-        FencedHow::Acknowledged { origin } => format!("confirmed off by {origin}"),
-        FencedHow::Rebooted => "the node rebooted on its own".into(),
-        FencedHow::Assumed => "assumed to be off (clean_start or skip_undefined)".into(),
+        FencedHow::Agent { by, method } => sentence!("fenced by {by} with method {method}", by, method),
+        FencedHow::Acknowledged { origin } => sentence!("confirmed off by {origin}", origin),
+        FencedHow::Rebooted => sentence!("the node rebooted on its own"),
+        FencedHow::Assumed => sentence!("assumed to be off (clean_start or skip_undefined)"),
     };
     let witness = match (outcome.witnessed_gone, outcome.witnessed_reboot) {
         (_, Some(true)) => "proven: the node rebooted",
@@ -403,5 +431,5 @@ pub fn last_fenced(node: &NodeStatus) -> Option<String> {
         (true, None) => "the node disappeared from corosync",
         (false, None) => "not confirmed yet",
     };
-    Some(format!("{at}: {how}; {witness}"))
+    Some(sentence!("{at}: {how}; {witness}", at, how, witness).into())
 }

@@ -159,7 +159,7 @@ pub struct NodeWhyPage {
 #[derive(Debug)]
 pub struct ChangeLine {
     pub service: String,
-    pub from: String,
+    pub from: Text,
     pub to: Badge,
     pub on: Text,
     pub because: Text,
@@ -210,10 +210,10 @@ impl Predicted {
     }
 }
 
-fn place((state, owner): &(ServiceState, Option<NodeName>)) -> String {
+fn place((state, owner): &(ServiceState, Option<NodeName>)) -> Text {
     match (state, owner) {
         (ServiceState::Uninitialized, None) => "not configured".into(),
-        (state, Some(owner)) => format!("{} on {owner}", state.name()),
+        (state, Some(owner)) => sentence!("{state} on {owner}", state = state.name(), owner).into(),
         (state, None) => state.name().into(),
     }
 }

@@ -9,6 +9,8 @@ use shared::conf::elements::{Attribute, Values, row};
 use shared::conf::model::Conf;
 use shared::conf::qdevice::{self, Algorithm};
 use shared::pauses::Detection;
+use shared::sentence;
+use shared::sentence::Text;
 
 use super::Shell;
 use super::fields::{Field, Group, Widget};
@@ -255,45 +257,43 @@ pub struct TargetRow {
 /// Explains the effect of the votes.
 #[derive(Debug, Clone)]
 pub struct QuorumCard {
-    pub facts: Vec<String>,
+    pub facts: Vec<Text>,
 }
 
 impl QuorumCard {
     pub fn new(conf: &Conf) -> Self {
         let nodes = conf.nodes.len();
-        let mut facts = Vec::new();
+        let mut facts: Vec<Text> = Vec::new();
         let waits = conf.cman.wait_for_all.unwrap_or(conf.cman.two_node && conf.qdevice.is_none());
         match &conf.qdevice {
             None if conf.cman.two_node => facts.push(
                 "Two-node mode: one vote is enough for quorum. If the nodes lose contact, the first to fence the \
                     other continues. To choose the survivor, set a delay on the fence device of that node; without a \
                     delay, the node with fewer services waits."
-                    .to_owned(),
+                    .into(),
             ),
             device => {
                 let votes = conf.cman.votes_expected.unwrap_or_else(|| conf.votes());
                 let quorum = votes / 2 + 1;
-                facts.push(format!("Expected votes: {votes}. Votes needed for quorum: {quorum}."));
+                facts.push(
+                    sentence!("Expected votes: {votes}. Votes needed for quorum: {quorum}.", votes, quorum).into(),
+                );
                 match device {
                     None => facts.push(survivors(conf, quorum)),
-                    Some(device) if device.algorithm == Algorithm::Ffsplit => facts.push(format!(
-                        "If the cluster splits into two halves, the quorum device on {} decides which half continues.",
-                        device.host
-                    )),
-                    Some(device) => facts.push(format!(
-                        "With the quorum device on {}, a single node can continue as long as it can reach the device.",
-                        device.host
-                    )),
+                    Some(device) if device.algorithm == Algorithm::Ffsplit => facts.push(sentence!("If the cluster splits into two halves, the quorum device on {host} decides which half continues.", host = device.host).into()),
+                    Some(device) => facts.push(sentence!("With the quorum device on {host}, a single node can continue as long as it can reach the device.", host = device.host).into()),
                 }
             }
         }
         if waits {
-            facts.push(format!("After a full cluster start, services start only when all {nodes} nodes have joined."));
+            facts.push(
+                sentence!("After a full cluster start, services start only when all {nodes} nodes have joined.", nodes)
+                    .into(),
+            );
         }
         if nodes == 2 && !conf.cman.two_node && conf.qdevice.is_none() {
             facts.push(
-                "If either node fails, all services stop. Use two-node mode or a quorum device to avoid this."
-                    .to_owned(),
+                "If either node fails, all services stop. Use two-node mode or a quorum device to avoid this.".into(),
             );
         }
         Self { facts }
@@ -301,11 +301,11 @@ impl QuorumCard {
 }
 
 /// Number of nodes that can fail, starting with those with the most votes.
-fn survivors(conf: &Conf, quorum: u32) -> String {
+fn survivors(conf: &Conf, quorum: u32) -> Text {
     let mut votes: Vec<u32> = conf.nodes.iter().map(|node| node.votes).collect();
     votes.sort_unstable();
     let mut left: u32 = votes.iter().sum();
-    let mut lost = 0;
+    let mut lost: u32 = 0;
     while let Some(most) = votes.pop() {
         left = left.saturating_sub(most);
         if left < quorum {
@@ -314,9 +314,9 @@ fn survivors(conf: &Conf, quorum: u32) -> String {
         lost += 1;
     }
     match lost {
-        0 => "If the node with the most votes fails, the cluster loses quorum and all services stop.".to_owned(),
-        1 => "The cluster tolerates the failure of any one node.".to_owned(),
-        lost => format!("The cluster tolerates the failure of any {lost} nodes."),
+        0 => "If the node with the most votes fails, the cluster loses quorum and all services stop.".into(),
+        1 => "The cluster tolerates the failure of any one node.".into(),
+        lost => sentence!("The cluster tolerates the failure of any {lost} nodes.", lost).into(),
     }
 }
 

@@ -148,7 +148,7 @@ pub struct StepLine {
 pub struct NodeProgress {
     pub row: i64,
     pub name: String,
-    pub host: String,
+    pub host: Text,
     pub fingerprint: Option<String>,
     pub steps: Vec<StepLine>,
     /// The node needs its password again.
@@ -276,7 +276,9 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
             None if row == app::tasks::WHOLE_CLUSTER => "the cluster".into(),
             None => destroyed.map_or_else(|| "a deleted node".into(), |(_, name)| name.0),
         },
-        host: node.map_or_else(String::new, |node| format!("{} port {}", node.host, node.port)),
+        host: node.map_or_else(Text::default, |node| {
+            sentence!("{host} port {port}", host = node.host, port = node.port).into()
+        }),
         fingerprint: node.and_then(|node| node.fingerprint.as_deref()).map(spoken_fingerprint),
         needs_secret: failed_pair,
         correction: node.filter(|_| own.iter().any(|step| app::tasks::is_correctable(task, step))).map(correction),

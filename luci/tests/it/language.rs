@@ -230,7 +230,7 @@ fn formatted() -> BTreeSet<String> {
 
 #[test]
 fn text_with_values_is_a_sentence_or_stands_in_a_template() {
-    const FORMATTED_MAX: usize = 63;
+    const FORMATTED_MAX: usize = 30;
     let mut allowed = formatted();
     assert!(allowed.len() <= FORMATTED_MAX, "locales/formatted.txt only shrinks: use sentence!");
     allowed.extend(all_sentences());
@@ -326,8 +326,6 @@ const NOT_SHOWN: &[&str] = &[
     // Fragments of longer texts; see locales/formatted.txt.
     ", waiting: {}",
     "; running on {owner}",
-    "{}ricci not responding since {}",
-    "fencing attempt {}: {step}{method}",
     "cluster a cluster",
     // The command in the engine's advice, and its replacement.
     "run: fence_ack_manual {name}",

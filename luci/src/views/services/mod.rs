@@ -149,7 +149,7 @@ pub struct ServicePanel {
     pub resource_summary: Option<Text>,
     pub since: String,
     pub restarts: u32,
-    pub request: Option<String>,
+    pub request: Option<Text>,
     pub failure: Option<(Text, String)>,
     /// The other nodes that keep resources of the service ready, and their readiness.
     pub ready: Vec<(NodeName, Text)>,
@@ -216,9 +216,9 @@ impl ServicePanel {
                 .and_then(|status| status.last_transition)
                 .map_or_else(|| "never changed".into(), |at| time(i64::try_from(at.0).unwrap_or(0))),
             restarts: status.map_or(0, |status| status.restarts),
-            request: status
-                .and_then(|status| status.request.as_ref())
-                .map(|request| format!("{} requested by {}", request.command.verb(), request.origin)),
+            request: status.and_then(|status| status.request.as_ref()).map(|request| {
+                sentence!("{verb} requested by {origin}", verb = request.command.verb(), origin = request.origin).into()
+            }),
             failure: status.and_then(|status| status.failure.as_ref()).map(|failure| {
                 let at = time(i64::try_from(failure.at.0).unwrap_or(0));
                 let text =

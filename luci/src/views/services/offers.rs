@@ -7,6 +7,7 @@ use shared::admission::{Admission, Standing};
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, ServiceName};
 use shared::placement::rules::{Usage, Veto, veto};
+use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ServiceStatus};
 use shared::text::ServiceState;
@@ -63,14 +64,15 @@ impl<'a> Occupancy<'a> {
     /// Why the cluster would not start a service on this node or move it there; `None` if it would.
     pub fn obstacle(&self, service: &ServiceName, node: &NodeStatus, conf: Option<&Conf>) -> Option<Text> {
         if node.member != Membership::Member {
-            return Some(format!("{} is not in the cluster", node.name).into());
+            return Some(sentence!("{node} is not in the cluster", node = node.name).into());
         }
         let Some((conf, own)) = conf.and_then(|conf| Some((conf, conf.service(service)?))) else {
             return node.standby.then(|| Veto::Standby.sentence(&node.name).into());
         };
         Some(match (veto(conf, own, node.id, self)?, &own.domain) {
             (Veto::OutsideDomain, Some(domain)) => {
-                format!("the restricted failover domain {domain} does not include {}", node.name).into()
+                sentence!("the restricted failover domain {domain} does not include {node}", domain, node = node.name)
+                    .into()
             }
             (veto, _) => veto.sentence(&node.name).into(),
         })
