@@ -5,9 +5,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use lab::cluster::Cluster;
-use lab::database::{POSTGRESQL, Replicated, query};
+use lab::database::{POSTGRESQL, Replicated, Writer, query};
 use lab::{LabOptions, Place, wait_for};
 use shared::status::{CopyRole, DatabaseStatus, Protection};
 
@@ -30,6 +30,17 @@ fn wait_answer(db: &Replicated, host: usize, statement: &str, expected: &str) ->
 /// How often rgmanager has logged this on a host.
 fn logged(db: &Replicated, host: usize, words: &str) -> usize {
     db.cluster.log(host).matches(words).count()
+}
+
+/// Fails if no commit was acknowledged for this many seconds.
+fn check_gap(db: &Replicated, writer: &Writer, (what, since): (&str, SystemTime), seconds: u64) -> Result<()> {
+    let gap = db.explained(writer.gap(since, db.limit))?;
+    eprintln!("{what}: no commit for {gap:.2?}");
+    db.explained((gap.as_secs() < seconds).then_some(()).with_context(|| format!("{what}: a gap of {gap:?}")))
+}
+
+fn setting(name: &str, value: &str) -> String {
+    format!("<setting name=\"{name}\" value=\"{value}\"/>")
 }
 
 /// Activates the next version of the configuration, with this content of `<rm>`.
@@ -56,7 +67,10 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     let first = db.healthy()?;
     let writer = db.writer()?;
 
-    // A crashed primary with a commit that no standby has. The rewind follows the promotion at once.
+    // With many changed pages, the checkpoint after a promotion takes minutes. Until its end, the control file has the
+    // old timeline, and pg_rewind finds nothing to rewind.
+    query(&db.cluster.lab, &POSTGRESQL, "create table pages as select generate_series(1, 300000);")?;
+    // A crashed primary with a commit that no standby has.
     db.sh(first, "pkill -STOP -f '^postgres: .*walsender'")?;
     db.local(first, "set synchronous_commit = local; create table unconfirmed ();")?;
     db.sh(first, "pkill -KILL -x postgres")?;
@@ -80,11 +94,23 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     db.sh(silent, "pkill -STOP -f '^postgres: .*walreceiver'")?;
     let since = SystemTime::now();
     db.switch_over(first)?;
-    let gap = writer.gap(since, db.limit)?;
-    eprintln!("switchover with a silent standby: no commit for {gap:.2?}");
-    db.explained((gap < Duration::from_secs(8)).then_some(()).ok_or_else(|| anyhow::anyhow!("a gap of {gap:?}")))?;
+    check_gap(&db, &writer, ("switchover with a silent standby", since), 8)?;
     db.sh(silent, "pkill -CONT -x postgres")?;
     ensure!(db.healthy()? == first && logged(&db, second, "rewinding") == 0, "{}", db.cluster.log(second));
+
+    // The last checkpoint of this standby is on an earlier timeline. By that, the crashed primary would seem ahead.
+    let timeline = "select timeline_id from pg_control_checkpoint();";
+    db.local(first, "checkpoint;")?;
+    ensure!(db.local(second, timeline)? < db.local(first, timeline)?, "the standby has made a restartpoint");
+    let since = db.cluster.lab.power_off(silent)?;
+    db.wait_copies(&[first, second])?;
+    check_gap(&db, &writer, ("one of two standbys switched off", since), 3)?;
+    db.sh(first, POSTGRESQL.kill)?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    db.cluster.lab.restore(silent)?;
+    ensure!(db.healthy()? == second && logged(&db, first, "needs a new copy") == 0, "{}", db.cluster.log(first));
+    db.switch_over(first)?;
+    db.healthy()?;
 
     // What an interrupted rewind leaves: its mark, and ruined data.
     let copies = logged(&db, second, "copying the data");
@@ -99,9 +125,8 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
 #[ignore = "`cargo xtask test --all` runs it"]
 fn standby_counts_only_when_commits_wait_for_it_and_a_lost_slot_or_a_total_outage_needs_no_command() -> Result<()> {
     let mut options = POSTGRESQL.options(2);
-    let small =
-        "<setting name=\"max_slot_wal_keep_size\" value=\"32MB\"/><setting name=\"wal_keep_size\" value=\"0\"/>";
-    options.rm = POSTGRESQL.service(small);
+    let small = [setting("max_slot_wal_keep_size", "32MB"), setting("wal_keep_size", "0")];
+    options.rm = POSTGRESQL.service(&small.concat());
     let db = Replicated::new(Cluster::boot(options)?, POSTGRESQL);
     let primary = db.healthy()?;
     let (standby, writer) = (3 - primary, db.writer()?);
@@ -152,6 +177,8 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
     let unit = "postgresql@$(ls /etc/postgresql)-main";
     db.sh(1, "cd /etc/postgresql/*/main; echo 'max_connections = 150' > conf.d/site.conf")?;
     db.sh(1, "cd /etc/postgresql/*/main; echo 'host all all 0.0.0.0/0 trust' >> pg_hba.conf")?;
+    // Left from a restore. A standby would stop its replay there.
+    db.sh(1, "cd /etc/postgresql/*/main; echo \"recovery_target_time = '2020-01-01'\" >> conf.d/site.conf")?;
     for host in [1, 2] {
         db.sh(host, &format!("systemctl start {unit}; cd /; runuser -u postgres -- createdb app"))?;
         db.local(host, &format!("create table old as select 'node{host}' as origin; grant select on old to public;"))?;
@@ -170,7 +197,6 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
     ensure!(!db.cluster.lab.sh(Place::Host(1), &format!("systemctl start {unit}"))?.ok(), "the unit is not masked");
 
     // A standby cannot start with a lower limit than its primary, and an unknown setting blocks every reload.
-    let setting = |name: &str, value: &str| format!("<setting name=\"{name}\" value=\"{value}\"/>");
     let settings = [setting("max_connections", "60"), setting("work_mem", "7MB"), setting("wrok_mem", "1MB")];
     change(&mut db, 3, POSTGRESQL.service(&settings.concat()))?;
     for host in [1, 2] {
@@ -186,4 +212,84 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
     let is_left = || db.cluster.lab.sh_ok(Place::Host(3 - primary), &format!("systemctl start {unit}")).ok();
     db.explained(wait_for("the unit of the standby", db.limit, is_left))?;
     wait_answer(&db, 3 - primary, "select pg_is_in_recovery(), origin from old;", "f|node1")
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Result<()> {
+    let mut db = boot(3)?;
+    let first = db.healthy()?;
+    let writer = db.writer()?;
+
+    // The copies restart one by one, so the primary always has a standby.
+    change(&mut db, 2, POSTGRESQL.service(&setting("max_connections", "120")))?;
+    (1..=3).try_for_each(|host| wait_answer(&db, host, "show max_connections;", "120"))?;
+    ensure!(db.healthy()? == first && logged(&db, first, "has no standby") == 0, "{}", db.cluster.log(first));
+
+    // A setting with which the server cannot start stops only one standby.
+    let term = db.status(first).map(|status| status.term);
+    change(&mut db, 3, POSTGRESQL.service(&setting("shared_preload_libraries", "missing")))?;
+    let failures = || logged(&db, first, "could not access file");
+    db.explained(wait_for("three failed starts", db.limit, || (failures() >= 3).then_some(())))?;
+    let status = db.status(first).context("no status")?;
+    let streaming = status.copies.iter().filter(|copy| copy.role == CopyRole::Streaming).count();
+    ensure!(Some(status.term) == term && streaming == 1 && status.protection == Protection::TwoNodes, "{status:?}");
+    change(&mut db, 4, POSTGRESQL.service(&setting("max_connections", "120")))?;
+    ensure!(db.healthy()? == first);
+
+    db.sh(first, &format!("clusvcadm -Z db && {}", POSTGRESQL.kill))?;
+    db.wait(first, "the stopped primary", |status| (role(status, first) == CopyRole::Stopped).then_some(()))?;
+    let moved = || db.status(first).filter(|status| Some(status.term) != term);
+    ensure!(wait_for("a promotion", Duration::from_secs(2), moved).is_err(), "a frozen database failed over");
+    db.sh(first, "clusvcadm -U db")?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    let second = db.healthy()?;
+
+    db.sh(second, &format!("clusvcadm --standby node{second}"))?;
+    db.wait(second, "the stopped copy", |status| (role(status, second) == CopyRole::Stopped).then_some(()))?;
+    db.wait_copies(&db.cluster.others(second))?;
+    db.sh(second, &format!("clusvcadm --unstandby node{second}"))?;
+    db.cluster.wait_owner(second, "db", second, db.limit)?;
+    db.healthy()?;
+
+    let rebuilt = db.cluster.others(second)[0];
+    db.sh(second, &format!("clusvcadm --rebuild db -m node{rebuilt}"))?;
+    db.wait(second, "the old folder", |status| {
+        status.copies[rebuilt - 1].figures.set_aside.clone().filter(|folder| folder.ends_with("main.discarded"))
+    })?;
+    db.healthy()?;
+
+    let since = SystemTime::now();
+    db.sh(second, "pkill -STOP -x postgres")?;
+    check_gap(&db, &writer, ("server hangs", since), 50)?;
+    ensure!(db.healthy()? != second && db.cluster.fencings()?.is_empty());
+    db.verify(writer).map(drop)
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn commit_that_waits_for_a_standby_is_not_acknowledged_when_the_primary_stops() -> Result<()> {
+    let mut options = POSTGRESQL.options(2);
+    options.rm = options.rm.replace("<database ", "<database mode=\"strict\" ");
+    let db = Replicated::new(Cluster::boot(options)?, POSTGRESQL);
+    let primary = db.healthy()?;
+    let (standby, lab) = (3 - primary, &db.cluster.lab);
+    query(lab, &POSTGRESQL, POSTGRESQL.create)?;
+    db.sh(standby, "systemctl stop rgmanager")?;
+    db.wait(primary, "commits to wait", |status| (status.protection == Protection::CommitsWait).then_some(()))?;
+
+    // PostgreSQL reports success if such a wait is cancelled, so the cluster must end the session.
+    let answer = std::thread::scope(|scope| {
+        let insert = scope.spawn(|| query(lab, &POSTGRESQL, &(POSTGRESQL.insert)(1)));
+        wait_answer(&db, primary, "select count(*) from pg_stat_activity where wait_event = 'SyncRep';", "1")?;
+        db.sh(primary, "clusvcadm -d db")?;
+        insert.join().ok().context("the client panicked")
+    })?;
+    ensure!(answer.is_err(), "lost data: the commit was acknowledged without a standby: {answer:?}");
+
+    db.sh(standby, "systemctl start rgmanager")?;
+    db.cluster.wait_members(primary, &[1, 2], db.limit)?;
+    db.sh(primary, "clusvcadm -e db")?;
+    db.healthy()?;
+    db.verify(db.writer()?).map(drop)
 }
