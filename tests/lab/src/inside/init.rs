@@ -154,7 +154,8 @@ pub(super) fn bind_given(options: &LabOptions, root: &Path) -> Result<()> {
 
 fn pivot(root: &Path) -> Result<()> {
     let old = root.join(".old");
-    fs::create_dir(&old)?;
+    // A power cut during an earlier boot may have left it on the disk.
+    fs::create_dir_all(&old)?;
     rustix::process::pivot_root(root, &old).context("cannot move into the host's root")?;
     std::env::set_current_dir("/")?;
     rustix::mount::unmount("/.old", UnmountFlags::DETACH)?;
