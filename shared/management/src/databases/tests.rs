@@ -79,7 +79,7 @@ fn redis_and_valkey_record_the_accepted_loss_and_get_a_password_but_no_client_ne
     for kind in ["redis", "valkey"] {
         let wanted = NewDatabase { kind: kind.to_uppercase(), ..entries() };
         let text = edited(EMPTY, &review(&wanted, |_, _| ()).1.unwrap().edits);
-        let added = database(&text);
+        let added = edits::find(&conf(&text), &ServiceName::parse("db")).unwrap().1.clone();
         assert_eq!(
             (added.kind.name(), added.attribute("mode"), added.attribute("clients")),
             (kind, Some("async"), None)
