@@ -212,10 +212,7 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, options: Options) {
             next_target = sim.now + 500 + sim.rng.below(30_000);
         }
         if options.databases && sim.now >= next_for_database {
-            sim.draw_database_trouble(spec);
-            // Most losses need a second fault during the recovery from the first.
-            let pause_ms = [300, 3_000, 20_000][sim.rng.index(3)];
-            next_for_database = sim.now + sim.rng.below(pause_ms);
+            next_for_database = sim.now + sim.trouble_database(spec);
         }
         if options.databases && sim.now >= next_look {
             if is_impatient {

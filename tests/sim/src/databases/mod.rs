@@ -83,6 +83,8 @@ pub struct Databases {
     stepping: BTreeSet<NodeId>,
     /// Nodes whose replication is interrupted, and until when.
     cut: BTreeMap<NodeId, u64>,
+    /// The faults that follow next, each with the pause after it.
+    cascade: VecDeque<(trouble::Fault, Range)>,
     is_writing: bool,
     /// A data folder was lost, so an operator may have to accept a loss.
     is_damaged: bool,

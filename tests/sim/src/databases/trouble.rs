@@ -11,6 +11,7 @@ use shared::text::ServiceState;
 use super::{Habits, Shortcut};
 use crate::conf::{DomainSpec, Spec, domain_name};
 use crate::faults::{Ambush, Blow, Moment, Struck};
+use crate::params::Range;
 use crate::rng::Rng;
 use crate::sim::{Sim, Task};
 
@@ -124,6 +125,14 @@ const MOMENTS: [Moment; 7] = [
 const BLOWS: [Blow; 8] =
     [Blow::Power, Blow::Power, Blow::Outage, Blow::Server, Blow::Server, Blow::Isolate, Blow::Kill, Blow::Freeze];
 
+/// A step of a cascade of faults.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Fault {
+    Cut(NodeId),
+    Crash(NodeId),
+    EndOfPrimary,
+}
+
 impl Sim {
     fn primary(&self) -> Option<NodeId> {
         let model = self.databases.models.get(DATABASE)?;
@@ -140,8 +149,52 @@ impl Sim {
         }
     }
 
+    /// Causes the next trouble, and returns the pause after it. Most losses need a second fault during the recovery
+    /// from the first.
+    pub(crate) fn trouble_database(&mut self, spec: &mut Spec) -> u64 {
+        if self.databases.cascade.is_empty() && self.rng.chance(200) {
+            self.databases.cascade = self.draw_cascade().unwrap_or_default().into();
+        }
+        let Some((fault, pause_ms)) = self.databases.cascade.pop_front() else {
+            self.draw_database_trouble(spec);
+            let pause_ms = [300, 3_000, 20_000][self.rng.index(3)];
+            return self.rng.below(pause_ms);
+        };
+        match fault {
+            Fault::Cut(node) => self.cut_replication(node, 8_000),
+            Fault::Crash(node) => self.crash_database(node),
+            Fault::EndOfPrimary => {
+                let blow = if self.rng.chance(700) { Blow::Server } else { Blow::Power };
+                self.primary().into_iter().for_each(|primary| self.strike(primary, blow));
+            }
+        }
+        self.rng.between(pause_ms)
+    }
+
+    /// Faults in quick succession that leave the copies at different positions, each with the pause after it.
+    fn draw_cascade(&mut self) -> Option<Vec<(Fault, Range)>> {
+        use Fault::{Crash, Cut, EndOfPrimary};
+        let primary = self.primary()?;
+        let servers = self.databases.models.get(DATABASE)?.servers.iter();
+        let mut standbys: Vec<NodeId> =
+            servers.filter(|(id, server)| **id != primary && server.runs()).map(|(&id, _)| id).collect();
+        let first = self.rng.index(standbys.len().max(1));
+        standbys.rotate_left(first);
+        let (&slow, &fast) = standbys.first().zip(standbys.last())?;
+        let mut cascade = match self.rng.below(3) {
+            // The standby that has confirmed the last commits leaves the witnesses.
+            0 => vec![(Cut(slow), (600, 1_300)), (Crash(fast), (50, 700))],
+            // A standby that has just returned is ahead of the witness.
+            1 => vec![(Crash(fast), (1_000, 4_000)), (Cut(slow), (600, 1_500)), (Crash(fast), (0, 0))],
+            // The previous primary has a longer log than its successor.
+            _ => vec![(Cut(primary), (0, 0)), (Crash(primary), (1_000, 4_000))],
+        };
+        cascade.push((EndOfPrimary, (0, 20_000)));
+        Some(cascade)
+    }
+
     /// A fault or a request that concerns the database.
-    pub(crate) fn draw_database_trouble(&mut self, spec: &mut Spec) {
+    fn draw_database_trouble(&mut self, spec: &mut Spec) {
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         let any = nodes[self.rng.index(nodes.len())];
         let node = self.primary().filter(|_| self.rng.chance(500)).unwrap_or(any);
@@ -223,6 +276,7 @@ impl Sim {
             _ => false,
         };
         if applies {
+            self.databases.is_damaged = true;
             self.request(on, Command::AcceptLoss { service: ServiceName::parse(DATABASE) });
         }
     }

@@ -1,5 +1,7 @@
 //! Short random runs, and tests that the simulator detects violations.
 
+use clap::ValueEnum as _;
+use sim::databases::Shortcut;
 use sim::laws;
 use sim::random::{Options, Verdict, run_seed};
 use sim::rogue::Rogue;
@@ -181,5 +183,14 @@ fn too_short_wait_for_a_watchdog_is_detected() {
 fn databases_lose_no_acknowledged_commit() {
     if let Some(verdict) = first_violation(0..100, Options { databases: true, ..Options::default() }) {
         panic!("{}; with --databases", describe(&verdict));
+    }
+}
+
+#[test]
+fn every_shortcut_of_the_database_protocol_loses_a_commit() {
+    for &shortcut in Shortcut::value_variants() {
+        let options = Options { databases: true, shortcut: Some(shortcut), ..Options::default() };
+        let mut violations = (0..300).filter_map(|seed| run_seed(seed, options).violation);
+        assert!(violations.any(|violation| violation.contains("is promoted without")), "{shortcut:?} is not detected");
     }
 }
