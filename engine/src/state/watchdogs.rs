@@ -36,7 +36,7 @@ impl Promise {
 /// The name of the node's fence method with the watchdog, if the cluster can rely on such a method.
 pub(crate) fn watchdog_method(conf: &Conf, node: NodeId) -> Option<&str> {
     let method = conf.node_by_id(node)?.watchdog_method()?;
-    (!watchdog::allows_two_quorums(conf)).then_some(method.name.as_str())
+    (!watchdog::allows_two_quorums(conf) && !watchdog::keeps_lost_vote(conf)).then_some(method.name.as_str())
 }
 
 impl Replicated {

@@ -5,7 +5,7 @@
 
 use super::corosync::consensus_ms;
 use super::model::{Conf, FenceInstance, FenceMethod, Node};
-use super::qdevice::Qdevice;
+use super::qdevice::{Algorithm, Qdevice};
 use crate::agents::metadata::{AgentClass, AgentSchema, parse};
 
 /// The `agent` of the fence device. No program of this name is ever run.
@@ -122,6 +122,12 @@ pub fn is_used(conf: &Conf) -> bool {
 /// Whether both halves of a split cluster can have quorum. Each would keep feeding its watchdogs.
 pub fn allows_two_quorums(conf: &Conf) -> bool {
     conf.cman.two_node && conf.qdevice.is_none()
+}
+
+/// Whether a node that loses the quorum device keeps its vote without limit, while the device may vote for another
+/// partition (`qdevice_net_algo_lms_disconnected` in corosync-qdevice).
+pub fn keeps_lost_vote(conf: &Conf) -> bool {
+    conf.cman.wait_for_all == Some(true) && conf.qdevice.as_ref().is_some_and(|it| it.algorithm == Algorithm::Lms)
 }
 
 /// The quorum device as corosync gets it. With watchdogs, unset timeouts follow the token timeout, because they add to

@@ -25,9 +25,20 @@ const IN_METHODS: &str = "/cluster/clusternodes/clusternode/fence/method/device"
 
 fn check_quorum(ctx: &mut Context<'_>) {
     let (Some(conf), Some(&device)) = (&ctx.reading.conf, devices(ctx).first()) else { return };
-    if watchdog::is_used(conf) && watchdog::allows_two_quorums(conf) {
+    let (is_split, keeps_vote) = (watchdog::allows_two_quorums(conf), watchdog::keeps_lost_vote(conf));
+    if !watchdog::is_used(conf) {
+        return;
+    }
+    if is_split {
         let text = sentence!("a watchdog cannot fence with two_node: after a split, both nodes keep quorum and run");
         let hint = "add a quorum device or a third node, or use a fence device instead";
+        ctx.error("watchdog-two-quorums", ctx.document.place(device), text, hint);
+    }
+    if keeps_vote {
+        let text = sentence!(
+            "a watchdog cannot fence with lms and wait_for_all: a node that loses the quorum device keeps its vote"
+        );
+        let hint = "remove wait_for_all, or use the algorithm ffsplit";
         ctx.error("watchdog-two-quorums", ctx.document.place(device), text, hint);
     }
 }
@@ -118,6 +129,8 @@ mod tests {
             (cluster(2, "", "<qdevice host='q'/>"), ""),
             (with_bmc("<device name='bmc'/></method><method name='x'><device name='dog'/></method></fence>"), ""),
             (cluster(2, "", "<cman two_node='1' expected_votes='1'/>"), "watchdog-two-quorums"),
+            (cluster(3, "", "<qdevice host='q' algorithm='lms'/>"), ""),
+            (cluster(3, "", "<qdevice host='q' algorithm='lms'/><cman wait_for_all='1'/>"), "watchdog-two-quorums"),
             (cluster(2, "", "<qdevice host='q' sync_timeout='3000'/>"), "watchdog-vote-timeout"),
             (with_bmc("<device name='dog'/><device name='bmc'/></method></fence>"), "watchdog-method"),
             (
