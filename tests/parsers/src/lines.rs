@@ -21,7 +21,10 @@ const MESSAGES: [&str; 3] = [
     r#"<ricci version="1.0" success="0"><var name="x" value="&lt;a&#10;b &amp; c&gt;"/></ricci>"#,
 ];
 
-const OUTPUTS: [&str; 4] = [
+const OUTPUTS: [&str; 6] = [
+    "*2\r\n$3\r\nabc\r\n$-1\r\n:1\r\n",
+    "{title} {listen-addr} term 5 after 4:70+ aa\nrole:master\nmaster_replid:bb\nmaster_repl_offset:90\n\
+     slave0:ip=node2,port=1,state=online,offset=80,lag=0\ndir /srv\nRedis server v=7.0.15\n",
     "Id=web.service\nLoadState=loaded\nActiveState=active\nJob=\nTimeoutStartUSec=1min 30s\nTimeoutStopUSec=infinity\nRequiredBy=a b\n",
     "Id=web.service\nUnitFileState=enabled\n\nId=db.service\nUnitFileState=disabled\n",
     "36 35 98:0 / /mnt/my\\040data rw,noatime master:1 - ext3 /dev/root rw,errors=continue\n",

@@ -2,6 +2,7 @@
 //! rgmanager's drivers work on them. Nothing here starts a server or deletes data.
 
 pub mod postgresql;
+pub mod redis;
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -136,7 +136,7 @@ impl<S: Server> Keeper<S> {
                 let looked = tokio::time::timeout(CALM, self.server.look(ctx)).await;
                 let position = match looked.is_ok_and(|seen| seen.is_ok_and(is_harmless)) {
                     true => None,
-                    false => self.server.stop(ctx).await?,
+                    false => self.server.demote(ctx).await?,
                 };
                 self.watch(ctx, position).await
             }

@@ -7,6 +7,7 @@ mod folder;
 mod keeper;
 mod lags;
 mod postgresql;
+mod redis;
 mod reporter;
 mod server;
 mod store;
@@ -30,6 +31,7 @@ use crate::options::Options;
 /// Reads a text as what database servers and their tools print. Only for tests with damaged text.
 pub(crate) fn read_output(text: &str) {
     postgresql::read_output(text);
+    redis::read_output(text);
 }
 
 /// The main loop's handle to all copies.
@@ -115,8 +117,9 @@ impl Databases {
         let reporter = Reporter::new(Arc::clone(&self.wake));
         let task = match database.kind {
             DatabaseKind::Postgresql => self.keep(database, postgresql::Postgresql::default(), &reporter, received),
-            DatabaseKind::Mariadb | DatabaseKind::Redis | DatabaseKind::Valkey => {
-                tokio::spawn(refuse(reporter.clone(), received))
+            DatabaseKind::Mariadb => tokio::spawn(refuse(reporter.clone(), received)),
+            DatabaseKind::Redis | DatabaseKind::Valkey => {
+                self.keep(database, redis::Redis::default(), &reporter, received)
             }
         };
         self.copies.insert(database.name.clone(), Running { kind: database.kind, orders, reporter, task });

@@ -40,6 +40,11 @@ pub(super) trait Server: Send + 'static {
     /// Returns when all processes are gone. A primary first sends the rest of its log; the result is then its end.
     fn stop(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Option<Position>>> + Send;
 
+    /// Returns when a primary acknowledges nothing any more, with the result of `stop`. It may continue as a standby.
+    fn demote(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Option<Position>>> + Send {
+        self.stop(ctx)
+    }
+
     /// Changes nothing. Fails if the server has processes but does not respond for long.
     fn look(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Seen>> + Send;
 

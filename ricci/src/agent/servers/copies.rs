@@ -9,7 +9,7 @@ use axum::extract::{Extension, State};
 use management::databases::{Contents, CopyFacts, CopyQuery, Installed};
 use management::servers::{Server, Setup};
 use management::storage::StepDone;
-use node::databases::{self, postgresql};
+use node::databases::{self, postgresql, redis};
 use node::files::off_loop;
 use shared::sentence;
 
@@ -43,6 +43,42 @@ fn find_postgresql(directory: Option<&str>) -> Option<Found> {
     })
 }
 
+fn redis_layout(query: &CopyQuery) -> Option<redis::Layout> {
+    let name = match query.server {
+        Server::Redis => "redis",
+        Server::Valkey => "valkey",
+        _ => return None,
+    };
+    redis::Layout::find(name, query.directory.as_deref())
+}
+
+async fn is_running(unit: Option<&str>) -> Result<bool, ApiError> {
+    let Some(unit) = unit else { return Ok(false) };
+    Ok(system::unit(unit).await?.is_some_and(|unit| unit.is_running))
+}
+
+async fn find_redis(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
+    let Some(layout) = redis_layout(query) else { return Ok(None) };
+    let version = redis::version(&system::output(&layout.program("server"), &["--version"]).await?).unwrap_or_default();
+    let text = |(major, minor): (u32, u32)| format!("{major}.{minor}");
+    let mut contents = layout.contents();
+    // Keys reach the folder only with the next snapshot.
+    if matches!(contents, databases::Contents::Nothing | databases::Contents::Fresh)
+        && is_running(layout.unit.as_deref()).await?
+        && layout.has_keys().await
+    {
+        contents = databases::Contents::Data;
+    }
+    Ok(Some(Found {
+        version: text(version),
+        version_needed: (version < redis::VERSION_MIN).then(|| text(redis::VERSION_MIN)),
+        contents,
+        port: layout.port(),
+        data: layout.data,
+        unit: layout.unit,
+    }))
+}
+
 async fn find(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
     let directory = query.directory.clone();
     if directory.as_ref().is_some_and(|path| !Path::new(path).is_absolute()) {
@@ -50,6 +86,7 @@ async fn find(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
     }
     match query.server {
         Server::Postgresql => Ok(off_loop(move || find_postgresql(directory.as_deref())).await),
+        Server::Redis | Server::Valkey => find_redis(query).await,
         _ => Err(ApiError::refused(sentence!("this release cannot replicate this type of server"))),
     }
 }
@@ -112,8 +149,15 @@ pub(in crate::agent) async fn set_copy_aside(
     };
     let directory = found.data.display().to_string();
     // A folder that the client names must be one of this server.
-    if query.directory.is_some() && postgresql::data_version(&found.data).is_none() {
+    let redis = redis_layout(&query);
+    let is_redis = redis.as_ref().is_some_and(|layout| layout.has_log() || layout.snapshot().exists());
+    if query.directory.is_some() && postgresql::data_version(&found.data).is_none() && !is_redis {
         return Err(ApiError::refused(sentence!("{directory} contains files, but no database", directory)));
+    }
+    if let Some(layout) = &redis
+        && is_running(found.unit.as_deref()).await?
+    {
+        layout.save_at_stop().await;
     }
     if let Some(unit) = &found.unit
         && system::unit(unit).await?.is_some()
