@@ -19,6 +19,7 @@ mod overlap;
 mod policy;
 mod postgresql;
 mod probes;
+mod redis;
 mod releases;
 mod renames;
 mod restarts;
