@@ -82,7 +82,7 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
     client("get old", "kept")?;
     client("replicaof no one", "NOPERM")?;
     see(&db, Place::Client, "redis-cli -h 10.77.0.83 get old", "NOAUTH")?;
-    see(&db, Place::Client, &format!("{cli} --rdb /dev/stdout | grep -ac kept"), "1")?;
+    see(&db, Place::Client, &format!("{cli} --rdb - | grep -ac kept"), "1")?;
     // The standby uses the port for TLS, which refuses a client without the certificate.
     ensure!(db.local(1, "INFO replication")?.contains("master_port:16379"));
     let stranger = lab.sh(Place::Client, &format!("{cli} -p 16379 --tls --insecure ping"))?;
