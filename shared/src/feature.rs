@@ -50,6 +50,8 @@ pub enum Feature {
     Databases,
     /// The watchdog as a fence method.
     Watchdog,
+    /// `<apart>`, `<together>`, `<require>`, `<prefer>`, `after`, capacity, several `depend`, `recovery="fence"`.
+    PlacementRules,
 }
 
 impl Feature {
@@ -72,6 +74,7 @@ impl Feature {
             | Self::RemovedOutcome
             | Self::Renaming
             | Self::Watchdog
+            | Self::PlacementRules
             | Self::UpgradeRequired => 8,
         }
     }
@@ -104,6 +107,11 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     }
     if !Feature::Watchdog.is_in(protocol) && crate::conf::watchdog::is_used(conf) {
         return Some(Requirement { attribute: crate::conf::watchdog::AGENT, feature: Feature::Watchdog });
+    }
+    if !Feature::PlacementRules.is_in(protocol)
+        && let Some(attribute) = conf.first_placement_rule()
+    {
+        return Some(Requirement { attribute, feature: Feature::PlacementRules });
     }
     let mut used = conf.services.iter().flat_map(|service| {
         let own = [

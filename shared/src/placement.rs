@@ -1,6 +1,7 @@
 //! Rates a node for a service according to its failover domain (rhel6.md#scores). Used by the engine to place
 //! services, and for previews.
 
+pub mod constraints;
 pub mod course;
 pub mod losses;
 pub mod rules;

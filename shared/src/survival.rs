@@ -215,6 +215,9 @@ impl WeakPoint {
             (Weakness::Blocked { reason: Reason::DependencyMissing { service } }, _) => {
                 sentence!("Let {service} run on another node, too.", service = service.bare())
             }
+            (Weakness::Blocked { reason: Reason::Excluded { .. } }, _) => {
+                sentence!("Add capacity or a node, or relax the placement rules.")
+            }
             (Weakness::NoOtherNode { domain: None } | Weakness::Blocked { .. }, _) => {
                 sentence!("Add a node, or bring back the nodes that are offline or in standby.")
             }

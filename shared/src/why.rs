@@ -11,7 +11,7 @@ use crate::ids::{NodeName, ServiceName};
 use crate::placement::{Judgement, Level};
 use crate::sentence;
 use crate::sentence::Sentence;
-use crate::status::{DatabaseReason, Fact, Failure, Reason, Refusal, RequestStatus};
+use crate::status::{Command, DatabaseReason, Fact, Failure, Reason, Refusal, RequestStatus};
 use crate::text::ServiceState;
 
 /// The explanation of one service.
@@ -95,12 +95,25 @@ pub enum Verdict {
 /// Whether a test lets the service run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
 pub enum Outcome {
     Passes,
     Blocks,
     /// For information only.
     Told,
     Unknown,
+}
+
+/// The placement rule that a check is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum RuleKind {
+    Apart,
+    Together,
+    After,
+    Require,
+    Prefer,
+    Capacity,
 }
 
 /// A check and its result.
@@ -184,6 +197,12 @@ pub enum Test {
     DatabaseCopy {
         is_current: bool,
     },
+    /// A placement rule of cluster.conf.
+    Rule {
+        rule: RuleKind,
+        outcome: Outcome,
+        why: Sentence,
+    },
     /// Node check: the service just failed to start there.
     Tried,
     /// Node check: skipped because the service just moved away from the node or failed on it.
@@ -228,6 +247,7 @@ impl Test {
                 Outcome::Blocks
             }
             Self::Database { .. } => Outcome::Blocks,
+            Self::Rule { outcome, .. } => *outcome,
             Self::DatabaseCopy { is_current } => passes(*is_current),
             Self::Dependency { started, .. } => passes(*started),
             Self::Member { member, leaving, standby, .. } => passes(*member && !leaving && !standby),
@@ -262,6 +282,14 @@ impl Test {
             Self::Member { .. } => "member",
             Self::Domain { .. } => "failover domain",
             Self::Exclusive { .. } => "exclusive",
+            Self::Rule { rule, .. } => match rule {
+                RuleKind::Apart => "kept apart",
+                RuleKind::Together => "kept together",
+                RuleKind::After => "start order",
+                RuleKind::Require => "required attribute",
+                RuleKind::Prefer => "preferred attribute",
+                RuleKind::Capacity => "capacity",
+            },
             Self::Tried => "no failed start",
             Self::Avoided => "just moved away",
             Self::Wanted => "requested node",
@@ -368,6 +396,7 @@ impl Test {
             Self::Exclusive { with, rival: None } => {
                 sentence!("an exclusive service cannot share a node, and {services} runs there", services = list(with))
             }
+            Self::Rule { why, .. } => why.clone(),
             Self::Tried => sentence!("the service just failed to start there"),
             Self::Avoided => sentence!("the service just moved away from this node, which is now the last choice"),
             Self::Wanted => sentence!("this node was requested"),
@@ -420,6 +449,18 @@ pub struct Prediction {
     pub changes: Vec<PredictedChange>,
 }
 
+impl Prediction {
+    /// For `Assumption::Rebalance`: the requests that make the predicted moves. Other services may follow them.
+    pub fn requests(&self) -> Vec<Command> {
+        let request = |change: &PredictedChange| {
+            let cause = if let Reason::Placed { because, .. } = &change.reason { &**because } else { &change.reason };
+            let to = change.to.1.clone().filter(|_| matches!(cause, Reason::Requested { .. }))?;
+            Some(Command::move_to(change.service.clone(), to))
+        };
+        self.changes.iter().filter_map(request).collect()
+    }
+}
+
 /// State of a service before and after. `Uninitialized` if the service is not in that configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PredictedChange {
@@ -436,11 +477,13 @@ pub struct PredictedChange {
 #[serde(tag = "if", rename_all = "kebab-case")]
 pub enum Assumption {
     /// An operator sends this request on this member.
-    Request { command: crate::status::Command },
+    Request { command: Command },
     /// A node loses power.
     NodeLost { node: NodeName },
     /// The resource of a service that stops first fails, as in a drill.
     ServiceFails { service: ServiceName },
     /// This new cluster.conf is activated on all members.
     Conf { text: String },
+    /// An operator moves services to better nodes, and evens out their numbers.
+    Rebalance,
 }

@@ -157,6 +157,11 @@ fn vetoed(state: &Replicated, conf: &Conf, decision: &Decision) -> Option<String
         Veto::OutsideDomain => false,
         _ => !matches!(decision, Decision::Prepare { .. }),
     };
+    if matches!(decision, Decision::Start { .. })
+        && let Some(other) = state.straggler(conf, service, *on)
+    {
+        return Some(format!("{other} is still on another node"));
+    }
     let load = Load::of(state, conf);
     let veto = match conf.service(service) {
         Some(service) => load.vetoes(*on, service).find(is_checked),

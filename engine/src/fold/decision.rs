@@ -25,6 +25,7 @@ impl Replicated {
         match &decide.decision {
             Decision::Start { service, on, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.start(step, *on, reason));
+                self.note_arrival(conf, service, *on);
                 self.fold_promotion(at, conf, service, *on, folded);
                 // The decision did not consider members that joined after it was made.
                 let unseen = self.members.iter().filter(|(_, member)| member.joined > decide.joins);
@@ -37,6 +38,7 @@ impl Replicated {
             }
             Decision::Migrate { service, to, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.migrate(step, *to, reason));
+                self.note_arrival(conf, service, *to);
             }
             Decision::Prepare { service, on, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.prepare(step, *on, reason));
@@ -150,6 +152,8 @@ impl Replicated {
                 record.round.tried.clear();
                 record.round.check_failed = true;
                 record.fail(step, from, failure);
+                drop(record);
+                self.fence_for_recovery(report.at, conf, (&report.service, from), folded);
             }
             (ReportOutcome::Stopped, ServiceState::Stopping | ServiceState::Recoverable) => {
                 record.stopped(step, is_known);

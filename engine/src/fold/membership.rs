@@ -188,6 +188,7 @@ impl Replicated {
             let Some(service) = conf.service(name).filter(|service| concerns(service)) else { return false };
             let situation = situation(record, &eligible_nodes);
             level(conf, service, node, situation) > level(conf, service, owner, situation)
+                || self.gives_way_on(conf, name, (owner, false)).is_some()
         };
         for name in self.services.select(is_better) {
             if let Some(mut record) = self.services.get_mut(&name) {
@@ -271,6 +272,9 @@ impl Replicated {
         }
         if !self.supports(Feature::StartRetry) {
             self.forget_retries();
+        }
+        if !self.supports(Feature::PlacementRules) {
+            self.forget_rule_reasons();
         }
         if !self.supports(Feature::Renaming) {
             self.renamed.clear();

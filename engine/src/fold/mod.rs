@@ -17,6 +17,7 @@ mod proof;
 mod renames;
 pub(crate) mod requests;
 mod retry;
+mod rules;
 mod service;
 mod standby;
 pub(crate) mod step;

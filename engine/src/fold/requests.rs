@@ -188,7 +188,7 @@ impl Replicated {
         }
         match Load::of(self, conf).veto(node.id, service) {
             Some(veto @ Veto::NoCopy(_)) => refuse(ResultCode::Dependency, veto.sentence(name)),
-            Some(veto @ Veto::NoData) => refuse(ResultCode::Failure, veto.sentence(name)),
+            Some(veto @ (Veto::NoData | Veto::Rule(_))) => refuse(ResultCode::Failure, veto.sentence(name)),
             Some(veto) => refuse(code, veto.sentence(name)),
             None => handling,
         }

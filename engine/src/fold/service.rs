@@ -144,6 +144,11 @@ impl Record {
             // Keep the original node: the service may be moved again from its new node.
             Reason::Standby { .. } => self.moves.home = self.moves.home.or(self.owner),
             Reason::HomeAgain { .. } => self.moves.home = None,
+            // It must not lead its partners back afterwards.
+            Reason::Together { .. } => {
+                self.moves.home = None;
+                self.moves.newcomers.clear();
+            }
             _ => {}
         }
     }
@@ -164,7 +169,8 @@ impl Record {
         let crowded_out = matches!(reason, Reason::ExclusiveConflict { .. });
         let lacks_data = matches!(reason, Reason::Database { .. });
         step.folded.intents_changed += u64::from(lacks_data);
-        self.pause.parked = !dependency_missing && !crowded_out && !lacks_data;
+        let is_excluded = matches!(reason, Reason::Excluded { .. });
+        self.pause.parked = !dependency_missing && !crowded_out && !lacks_data && !is_excluded;
         if !crowded_out {
             self.round.tried.clear();
         }
@@ -178,7 +184,8 @@ impl Record {
         }
         let failed = matches!(reason, Reason::NoNodeLeft { .. } | Reason::NoNodeAllowed | Reason::Database { .. })
             || dependency_missing
-            || crowded_out;
+            || crowded_out
+            || is_excluded;
         let kind = if disabled { FactKind::ServiceDisabled } else { FactKind::ServiceStopped };
         let severity = if failed { FactSeverity::Error } else { FactSeverity::Info };
         let service = step.service;
@@ -201,7 +208,9 @@ impl Record {
             (false, false, false) => ResultCode::Failure,
         };
         let why = match &reason {
-            Reason::ExclusiveConflict { rival: Some(_) } | Reason::Database { .. } => reason.text(),
+            Reason::ExclusiveConflict { rival: Some(_) } | Reason::Database { .. } | Reason::Excluded { .. } => {
+                reason.text()
+            }
             _ => String::new(),
         };
         self.end_order(step.folded, code, None, why);

@@ -32,6 +32,10 @@ impl Agenda {
         }
         self.changed.insert(service.clone());
         self.changed.extend(conf.dependents(service).iter().cloned());
+        if conf.has_rules(service) {
+            self.changed.extend(conf.apart_from(service, true).chain(conf.apart_from(service, false)).cloned());
+            self.changed.extend(conf.partners(service).map(|other| other.name.clone()));
+        }
         let rivals = conf.rivals.get(service).into_iter().flatten();
         self.changed.extend(rivals.map(|rival| rival.service.clone()));
     }

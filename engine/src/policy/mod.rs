@@ -10,7 +10,10 @@ pub(crate) mod eviction;
 pub(crate) mod fencing;
 pub(crate) mod obstacles;
 pub(crate) mod plan;
+pub(crate) mod precedence;
 mod preparation;
+pub(crate) mod rebalance;
+mod rules;
 pub(crate) mod services;
 mod standby;
 

@@ -2,7 +2,10 @@
 
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeId, ServiceName};
+use shared::placement::is_allowed;
 use shared::placement::rules::Veto;
+use shared::sentence;
+use shared::sentence::Text;
 use shared::status::{DatabaseReason, Reason};
 
 use crate::state::dependency;
@@ -10,6 +13,9 @@ use crate::state::placement::{Load, blocking_vetoes, eligible_nodes};
 use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
 use crate::state::rivals;
+
+/// A reason names this many nodes; the explanation of the service has all.
+const NODES_NAMED: usize = 3;
 
 /// Why a service that should start does not: the first reason, in the order of the checks.
 pub(crate) fn obstacle(state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record) -> Option<Reason> {
@@ -45,12 +51,24 @@ pub(crate) fn no_place(state: &Replicated, conf: &Conf, service: &Service, recor
 pub(crate) fn blocked_by(service: &Service, record: &Record, nodes: &[NodeId], load: &Load<'_>) -> Option<Reason> {
     let mut vetoes = blocking_vetoes(service, record, nodes, load);
     let lacks_data = vetoes.contains(&Veto::NoData) && record.round.tried.is_empty();
-    vetoes.retain(|veto| *veto != Veto::NoData);
+    // After a failed start, the service is tried again on that node.
+    let is_ruled_out = vetoes.iter().any(|veto| matches!(veto, Veto::Rule(_))) && record.round.tried.is_empty();
+    vetoes.retain(|veto| !matches!(veto, Veto::NoData | Veto::Rule(_)));
     let specific = vetoes.iter().find_map(|veto| match *veto {
         Veto::SameFiles(rival) => Some(Reason::ExclusiveConflict { rival: Some(rival.clone()) }),
         Veto::NoCopy(needed) => Some(Reason::DependencyMissing { service: needed.clone() }),
         _ => None,
     });
     let crowded = (!vetoes.is_empty()).then_some(Reason::ExclusiveConflict { rival: None });
-    specific.or(lacks_data.then_some(Reason::Database { why: DatabaseReason::NoCurrentCopy })).or(crowded)
+    let ruled_out = is_ruled_out.then(|| excluded(service, nodes, load));
+    specific.or(ruled_out).or(lacks_data.then_some(Reason::Database { why: DatabaseReason::NoCurrentCopy })).or(crowded)
+}
+
+fn excluded(service: &Service, nodes: &[NodeId], load: &Load<'_>) -> Reason {
+    let conf = load.conf();
+    let allowed: Vec<NodeId> = nodes.iter().copied().filter(|node| is_allowed(conf, service, *node)).collect();
+    let of_node = |node: &NodeId| Some(load.veto(*node, service)?.sentence(&node_name(conf, *node)));
+    let named = allowed.iter().take(NODES_NAMED).filter_map(of_node);
+    let more = (allowed.len() > NODES_NAMED).then(|| sentence!("the other nodes are excluded, too"));
+    Reason::Excluded { why: Text::clauses(named.chain(more).map(Text::from)) }
 }

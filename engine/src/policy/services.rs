@@ -1,6 +1,6 @@
 //! What happens next to each service: start, stop, migrate or settle, and on which node.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
 
 use shared::conf::model::{Conf, Service};
@@ -39,15 +39,15 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
     }
     let mut names = agenda.take(state, local.now);
     // Exclusive services are placed first, the lowest number first; then services with a lower `priority`, if it
-    // applies.
+    // applies; then those that others give way to.
     names.sort_by_cached_key(|name| {
         let service = conf.service(name);
         let priority = service.filter(|_| conf.rm.central_processing).map_or(0, |service| service.priority);
-        (service.map_or(0, |service| service.exclusive).wrapping_sub(1), priority)
+        (service.map_or(0, |service| service.exclusive).wrapping_sub(1), priority, conf.precedence(name))
     });
     // Starts that were decided but not delivered are not in the state yet, and one of them may conflict with an
-    // exclusive service.
-    let undecided = !conf.exclusive_services().is_empty() && local.pending_decisions.concern_services();
+    // exclusive service or a placement rule.
+    let (has_exclusive, undecided) = (!conf.exclusive_services().is_empty(), OnceCell::new());
     let mut planned = BTreeSet::new();
     for name in &names {
         let Some(record) = state.services.get(name) else { continue };
@@ -73,20 +73,27 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
             )) => Some(*on),
             _ => None,
         };
-        let relocates = matches!(decided, Some((Decision::Stop { after: AfterStop::Relocate { to: Some(_) }, .. }, _)));
-        let postponed = undecided && (starts.is_some() || relocates);
+        let relocates = match &decided {
+            Some((Decision::Stop { after: AfterStop::Relocate { to }, .. }, _)) => *to,
+            _ => None,
+        };
+        let has_rules = conf.has_rules(name);
+        let competes = has_exclusive || has_rules;
+        let postponed = competes
+            && starts.or(relocates).is_some()
+            && *undecided.get_or_init(|| local.pending_decisions.concern_services());
         let asked = load.take_asked() && pending.as_ref() != Some(&own);
         if postponed || asked {
             agenda.wait(name);
         }
         // `load` includes the starts of this plan, but will lack them next time unless they have been delivered.
-        if asked && !planned.is_empty() && !conf.exclusive_services().is_empty() {
+        if asked && !planned.is_empty() && competes {
             agenda.postpone(name);
         }
         if postponed {
             continue;
         }
-        if let Some(node) = starts {
+        if let Some(node) = starts.or(relocates.filter(|_| has_rules)) {
             load.add(node, name);
         }
         // Two services may need to replace the same third one.
@@ -191,7 +198,7 @@ impl ServiceView<'_> {
             if let Some(migration) = self.migrate_order(service, reason.clone()) {
                 return Some(migration);
             }
-            let after = self.after_order(owner)?;
+            let after = self.with_destination(service, self.after_order(owner)?, load);
             // A node was lost after the request: if the service stopped now, it could not start before that node is
             // fenced.
             let comes_back = matches!(after, AfterStop::Relocate { .. } | AfterStop::Restart { .. });
@@ -219,18 +226,26 @@ impl ServiceView<'_> {
             let reason = Reason::DependencyMissing { service: needed.clone() };
             return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason));
         }
+        let by_rule = self.keep_rules(service, owner, load);
+        if by_rule.is_some() || self.state.is_follower(self.conf, self.name) {
+            return by_rule;
+        }
         if let Some(moved) =
             self.follow_targets(service, owner, load, now).or_else(|| self.leave_primary(service, owner, load))
         {
             return Some(moved);
         }
-        let may_return = |home: &NodeId| self.may_return_to(service, *home, owner, load, now);
+        let may_return = |home: &NodeId| {
+            self.suits(service, *home, owner, load) && self.may_return_to(service, *home, owner, load, now)
+        };
         let home = standby::home(self.state, self.conf, service, self.record, self.eligible_nodes, load);
         if let Some(home) = home.filter(may_return) {
             let node = node_name(self.conf, home);
             return self.move_to(service, home, Reason::HomeAgain { node });
         }
-        let better = self.better_newcomer(service, owner, load, now)?;
+        let Some(better) = self.better_newcomer(service, owner, load, now) else {
+            return self.give_way(service, owner, load, now);
+        };
         let node = node_name(self.conf, better);
         self.move_to(service, better, Reason::BetterNode { node, targets: None })
     }
@@ -303,7 +318,9 @@ impl ServiceView<'_> {
             .into_iter()
             .map(|rank| rank.node)
             .filter(|node| newcomer(node) && level(self.conf, service, *node, situation) > here)
-            .find(|node| self.may_return_to(service, *node, owner, load, now))
+            .find(|node| {
+                self.suits(service, *node, owner, load) && self.may_return_to(service, *node, owner, load, now)
+            })
     }
 
     pub(super) fn decide_failed(&self) -> Option<(Decision, Reason)> {
@@ -393,7 +410,10 @@ impl ServiceView<'_> {
 
     /// Selects the node, or waits until something changes.
     pub(crate) fn place(&self, service: &Service, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        let ranked = match self.promotable(service, load, now) {
+        if self.queue(load).awaited(service).is_some() {
+            return None;
+        }
+        let mut ranked = match self.promotable(service, load, now) {
             Ok(ranked) => ranked,
             Err(instead) => return *instead,
         };
@@ -403,7 +423,11 @@ impl ServiceView<'_> {
         if (waits_quietly || ranked.is_empty()) && self.waits_for_copies(service) {
             return None;
         }
+        let gives_way = self.keep_clear(&mut ranked, load);
         let Some((node, choice)) = self.choose(service, &ranked, now) else {
+            if gives_way || self.expects_room(load) {
+                return None;
+            }
             match evict(self.state, self.conf, service, self.record, self.eligible_nodes, load) {
                 Some(Eviction::Stop(decision)) => return Some(*decision),
                 Some(Eviction::UnderWay) => return None,
@@ -423,12 +447,18 @@ impl ServiceView<'_> {
             };
             return self.settle(ServiceState::Stopped, reason);
         };
-        // Released members and consoles know only these values of `Placement`.
+        if self.state.straggler(self.conf, self.name, node).is_some() {
+            return None;
+        }
+        // Released members and consoles do not know the values of `Placement` for placement rules.
         let (placement, ready, targets) = match choice {
             Choice::Given(placement) => (placement, false, None),
             Choice::Only => (Placement::OnlyNode, false, None),
             Choice::Ranked { by, over } => match by {
                 Criterion::Connectivity => (Placement::DomainScore, false, load.more_targets(service, node, over)),
+                Criterion::Together => (Placement::Together, false, None),
+                Criterion::Prefer => (Placement::Prefer, false, None),
+                Criterion::Apart => (Placement::Apart, false, None),
                 Criterion::Domain => (Placement::DomainScore, false, None),
                 Criterion::Ready => (Placement::FewestServices, true, None),
                 Criterion::Load => (Placement::FewestServices, false, None),
@@ -450,7 +480,11 @@ impl ServiceView<'_> {
 
     fn cause(&self) -> Reason {
         match self.record.state {
-            ServiceState::Stopped if matches!(self.record.reason, Reason::ExclusiveConflict { .. }) => Reason::NodeFree,
+            ServiceState::Stopped
+                if matches!(self.record.reason, Reason::ExclusiveConflict { .. } | Reason::Excluded { .. }) =>
+            {
+                Reason::NodeFree
+            }
             ServiceState::Stopped if self.record.next_attempt().is_some() => self.record.reason.clone(),
             ServiceState::Stopped if self.record.enabled_by_hand => Reason::EnabledByHand,
             ServiceState::Stopped => Reason::Autostart,

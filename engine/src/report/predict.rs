@@ -11,7 +11,7 @@ use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{Answer, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject};
+use shared::status::{Answer, Command, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject};
 use shared::text::{ResultCode, ServiceState};
 use shared::why::{Assumption, PredictedChange, Prediction};
 
@@ -21,8 +21,8 @@ use crate::fold::step::Folded;
 use crate::law::Proposal;
 use crate::message::{Decide, Decision, FenceReport, Report, ReportOutcome};
 use crate::policy::agenda::Agenda;
-use crate::policy::make_plan;
 use crate::policy::plan::{Local, LossSeen, PendingDecisions};
+use crate::policy::{make_plan, rebalance};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
 use crate::state::record::Record;
@@ -48,6 +48,7 @@ impl Engine {
             Assumption::NodeLost { node } => simulation.lose(node),
             Assumption::ServiceFails { service } => simulation.fail(service).err(),
             Assumption::Conf { text } => simulation.switch(text),
+            Assumption::Rebalance => simulation.rebalance(),
         };
         match refusal {
             Some(refusal) => refused(refusal),
@@ -118,8 +119,30 @@ impl<'a> Simulation<'a> {
         folded
     }
 
-    fn request(&mut self, me: NodeId, command: shared::status::Command) -> Option<Refusal> {
-        let request = Request { id: RequestId("prediction".into()), command, origin: "you".into() };
+    /// Sends a request for each move of `policy::rebalance`.
+    fn rebalance(&mut self) -> Option<Refusal> {
+        let (state, conf) = (&self.state, &*self.conf);
+        let nodes: Vec<NodeName> = state.lost.keys().map(|id| node_name(conf, *id)).collect();
+        let busy = state.services.iter().find(|(_, record)| record.order.is_some());
+        let obstacle = match busy {
+            _ if state.locked => Some(Reason::Locked.sentence()),
+            _ if !nodes.is_empty() => Some(Reason::FencingPending { nodes }.sentence()),
+            Some((service, _)) => Some(sentence!("a request for {service} is in progress; try again later", service)),
+            None => None,
+        };
+        if let Some(text) = obstacle {
+            return Some(Refusal { code: ResultCode::TryAgain, text: text.into() });
+        }
+        for (service, to) in rebalance::moves(state, conf, &self.engine.connectivity.members) {
+            // A refused request is not among the changes, so it is never sent.
+            self.request(self.engine.me, Command::move_to(service, node_name(&self.conf, to)));
+        }
+        None
+    }
+
+    fn request(&mut self, me: NodeId, command: Command) -> Option<Refusal> {
+        let request =
+            Request { id: RequestId(format!("prediction-{}", self.steps.len())), command, origin: "you".into() };
         let at = self.now;
         let folded = self.change(|state, conf, folded| state.fold_request(at, conf, me, &request, folded));
         folded.answers.into_iter().find_map(|(_, answer)| match answer {

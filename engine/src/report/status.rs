@@ -18,10 +18,12 @@ use crate::event::LeftReason;
 use crate::policy::fencing::due;
 use crate::policy::obstacles::{no_place, obstacle};
 use crate::policy::plan::Local;
+use crate::policy::precedence::Queue;
 use crate::runner::assignment::QuorumHere;
 use crate::state::copies::CopyState;
 use crate::state::copy_tasks::is_in_domain;
 use crate::state::losses::{Lost, device_names};
+use crate::state::placement::{Load, eligible_nodes};
 use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
 
@@ -326,7 +328,12 @@ impl Engine {
         if let Some(why) = database.and_then(|database| database.waits_for()) {
             return Some(Reason::Database { why });
         }
-        no_place(state, conf, conf.service(name)?, record)
+        let service = conf.service(name)?;
+        no_place(state, conf, service, record).or_else(|| {
+            service.rules.after.first()?;
+            let queue = Queue { state, conf, eligible_nodes: &eligible_nodes(state), load: &Load::of(state, conf) };
+            queue.awaited(service).map(|other| Reason::After { service: other.clone() })
+        })
     }
 }
 

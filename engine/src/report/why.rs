@@ -4,12 +4,14 @@
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::placement::rules::{Usage as _, Veto};
-use shared::placement::{Judgement, Level, Situation, Why, evaluate};
+use shared::placement::{Judgement, Level, Situation, Why, constraints, evaluate};
+use shared::sentence;
 use shared::status::RequestStatus;
 use shared::text::ServiceState;
-use shared::why::{Explanation, NodeExplanation, NodeTargets, Outcome, TargetMoves, Test, Verdict};
+use shared::why::{Explanation, NodeExplanation, NodeTargets, Outcome, RuleKind, TargetMoves, Test, Verdict};
 
 use crate::engine::Engine;
+use crate::policy::precedence::Queue;
 use crate::policy::services::{ServiceView, choose_node};
 use crate::runner::assignment::QuorumHere;
 use crate::state::copies::CopyState;
@@ -135,10 +137,15 @@ fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &R
     }
     let database = state.database(conf, name).filter(|_| record.owner.is_none() && state.lost.is_empty());
     tests.extend(database.and_then(|database| database.waits_for()).map(|why| Test::Database { why }));
-    if let Some(on) = service.and_then(|service| service.depend.clone()) {
-        let started = dependency::missing(state, conf, name).is_none();
-        tests.push(Test::Dependency { on, started });
+    for on in service.into_iter().flat_map(|service| &service.depend) {
+        tests.push(Test::Dependency { on: on.clone(), started: dependency::is_started(state, on) });
     }
+    tests.extend(
+        service
+            .into_iter()
+            .flat_map(|service| &service.rules.after)
+            .map(|other| after_test(state, conf, record, other)),
+    );
     if let Some(service) = service.filter(|_| !record.restarts.times.is_empty()) {
         tests.push(Test::Restarts { used: restarts_used(service, record, now), allowed: service.max_restarts });
     }
@@ -146,6 +153,19 @@ fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &R
         tests.push(Test::LastFailure { failure: failure.clone() });
     }
     tests
+}
+
+fn after_test(state: &Replicated, conf: &Conf, record: &Record, service: &ServiceName) -> Test {
+    let queue = Queue { state, conf, eligible_nodes: &eligible_nodes(state), load: &Load::of(state, conf) };
+    let (outcome, why) = if record.owner.is_some() || !queue.is_coming(service) {
+        (Outcome::Passes, sentence!("the service starts after {service}, but does not wait for it now", service))
+    } else {
+        // Until the other one has a node, a third service may take its place.
+        let is_placed = state.services.get(service).is_some_and(|other| other.owner.is_some());
+        let outcome = if is_placed { Outcome::Blocks } else { Outcome::Told };
+        (outcome, sentence!("the service starts after {service}, which is starting", service))
+    };
+    Test::Rule { rule: RuleKind::After, outcome, why }
 }
 
 struct Surroundings<'a> {
@@ -183,6 +203,7 @@ impl Surroundings<'_> {
         // The copy of an absent node is unknown, and may be the best one.
         let is_known = |test: &Test| member.is_some() || !matches!(test, Test::DatabaseCopy { .. });
         tests.extend(self.load.vetoes(id, self.service).filter_map(Veto::test).filter(is_known));
+        tests.extend(constraints::tests(self.conf, self.service, id, self.load));
         let database = self.state.database(self.conf, &self.service.name);
         if member.is_some() && database.is_some_and(|database| database.has_data(id)) {
             tests.push(Test::DatabaseCopy { is_current: true });

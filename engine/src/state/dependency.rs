@@ -7,11 +7,13 @@ use shared::text::ServiceState;
 
 use crate::state::replicated::Replicated;
 
-/// The service that this one needs and that is not started.
+/// The first service that this one needs and that is not started.
 pub(crate) fn missing(state: &Replicated, conf: &Conf, service: &ServiceName) -> Option<ServiceName> {
-    let needs = conf.service(service)?.depend.as_ref()?;
-    let there = state.services.get(needs).is_some_and(|other| is_there(other.state));
-    (!there).then(|| needs.clone())
+    conf.service(service)?.depend.iter().find(|needed| !is_started(state, needed)).cloned()
+}
+
+pub(crate) fn is_started(state: &Replicated, service: &ServiceName) -> bool {
+    state.services.get(service).is_some_and(|record| is_there(record.state))
 }
 
 /// A virtual machine runs during its migration.

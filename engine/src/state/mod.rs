@@ -11,6 +11,7 @@ pub(crate) mod leftovers;
 pub(crate) mod losses;
 pub(crate) mod migration;
 pub mod placement;
+mod positions;
 pub(crate) mod reachability;
 pub(crate) mod record;
 mod renames;

@@ -1,13 +1,15 @@
 //! Which nodes can run a service (`shared::placement::rules`), and which of them is the best (`Rank`).
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use shared::agents::footprint::Rival;
 use shared::conf::model::{Conf, Service};
+use shared::conf::placement::Dimension;
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName};
+use shared::placement::constraints::{self, Position, Standing};
 use shared::placement::is_allowed;
 use shared::placement::rules::{self, Usage, Veto};
 pub use shared::placement::{Level, Situation, level};
@@ -17,6 +19,14 @@ use shared::text::ServiceState;
 use crate::state::reachability::Reachability;
 use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
+
+type Used = BTreeMap<(NodeId, Dimension), u64>;
+
+fn count_demand(used: &mut Used, node: NodeId, service: &Service) {
+    for dimension in Dimension::ALL {
+        *used.entry((node, dimension)).or_default() += service.rules.demand.of(dimension).unwrap_or_default();
+    }
+}
 
 /// The services on each node, including those that are about to start.
 pub(crate) struct Load<'a> {
@@ -28,6 +38,8 @@ pub(crate) struct Load<'a> {
     reachability: Option<&'a Reachability>,
     /// Decided, but not in the state yet.
     added: BTreeMap<NodeId, BTreeSet<ServiceName>>,
+    /// The memory and processors that services need on each node. Counted on first use.
+    used: OnceCell<Used>,
     asked: Cell<bool>,
     ignores_data: Cell<bool>,
 }
@@ -41,6 +53,7 @@ impl<'a> Load<'a> {
             compares_files,
             reachability: None,
             added: BTreeMap::new(),
+            used: OnceCell::new(),
             asked: Cell::new(false),
             ignores_data: Cell::new(false),
         }
@@ -51,6 +64,10 @@ impl<'a> Load<'a> {
         let counts = !self.conf.connectivity.targets.is_empty() && self.state.supports(Feature::Connectivity);
         self.reachability = Some(reachability).filter(|_| counts);
         self
+    }
+
+    pub(crate) fn conf(&self) -> &'a Conf {
+        self.conf
     }
 
     pub(crate) fn reachability(&self) -> Option<&'a Reachability> {
@@ -71,7 +88,46 @@ impl<'a> Load<'a> {
     }
 
     pub(crate) fn add(&mut self, node: NodeId, service: &ServiceName) {
+        let conf = self.conf;
+        if conf.has_rules(service)
+            && let Some(sized) = conf.service(service).filter(|it| !it.rules.demand.is_empty())
+            && !self.nodes_of(service).contains(&Some(node))
+        {
+            let mut used = self.used.take().unwrap_or_else(|| self.count_used());
+            count_demand(&mut used, node, sized);
+            self.used = used.into();
+        }
         self.added.entry(node).or_default().insert(service.clone());
+    }
+
+    /// The nodes that a service occupies in the state.
+    fn nodes_of(&self, service: &ServiceName) -> [Option<NodeId>; 3] {
+        let of = |record: &Record| [record.owner, record.migration.arriving, self.state.heading(self.conf, record)];
+        self.state.services.get(service).map(of).unwrap_or_default()
+    }
+
+    fn count_used(&self) -> Used {
+        let mut used = Used::new();
+        for service in self.conf.sized_services() {
+            let nodes = self.nodes_of(&service.name);
+            for (at, node) in nodes.iter().enumerate() {
+                if let Some(id) = node.filter(|_| !nodes[..at].contains(node)) {
+                    count_demand(&mut used, id, service);
+                }
+            }
+        }
+        used
+    }
+
+    /// The node that a decision of this plan has selected for the service.
+    pub(crate) fn planned_on(&self, service: &ServiceName) -> Option<NodeId> {
+        self.asked.set(true);
+        self.added.iter().find(|(_, there)| there.contains(service)).map(|(node, _)| *node)
+    }
+
+    /// The caller's result depends on other services.
+    pub(crate) fn note_asked(&self) {
+        self.asked.set(true);
     }
 
     /// Answers a query as if every copy of a database were up to date.
@@ -127,7 +183,11 @@ impl<'a> Load<'a> {
 
     /// Why the node cannot run the service; `None`: it can.
     pub(crate) fn veto(&self, node: NodeId, service: &'a Service) -> Option<Veto<'a>> {
-        self.vetoes(node, service).next()
+        if self.compares_files {
+            rules::veto(self.conf, service, node, self)
+        } else {
+            self.vetoes(node, service).next()
+        }
     }
 }
 
@@ -139,6 +199,20 @@ impl Usage for Load<'_> {
         let database = self.state.database(self.conf, service);
         self.ignores_data.get()
             || database.is_some_and(|it| it.has_data(node) || (!it.is_wanted() && it.involves(node)))
+    }
+
+    fn position(&self, service: &ServiceName) -> Position {
+        self.planned_on(service).map_or_else(|| self.state.position(self.conf, service), Position::Heading)
+    }
+
+    fn occupies(&self, node: NodeId, service: &ServiceName) -> bool {
+        self.asked.set(true);
+        self.nodes_of(service).contains(&Some(node)) || self.added.get(&node).is_some_and(|it| it.contains(service))
+    }
+
+    fn used(&self, _: &Conf, node: NodeId, dimension: Dimension) -> u64 {
+        self.asked.set(true);
+        self.used.get_or_init(|| self.count_used()).get(&(node, dimension)).copied().unwrap_or_default()
     }
 
     fn is_in_standby(&self, node: NodeId) -> bool {
@@ -172,7 +246,7 @@ pub(crate) fn eligible_nodes(state: &Replicated) -> Vec<NodeId> {
     state
         .members
         .iter()
-        .filter(|(_, member)| member.clean && !member.leaving && !member.restarting && !member.goodbye)
+        .filter(|(_, member)| member.takes_services())
         .map(|(&id, _)| id)
         .filter(|id| !state.standby.contains(id))
         .collect()
@@ -205,6 +279,9 @@ pub(crate) fn situation<'a>(record: &Record, online: &'a [NodeId]) -> Situation<
 pub(crate) struct Rank {
     /// How many of the service's connectivity targets it reaches.
     targets: Reverse<Option<u32>>,
+    /// It could not run the other services of the `<together>`, too.
+    strands: bool,
+    pub(crate) standing: Standing,
     /// The rating by the failover domain (rhel6.md#scores).
     level: Reverse<Level>,
     /// The always-ready resources run there, and the copies of needed databases are standbys.
@@ -217,6 +294,9 @@ pub(crate) struct Rank {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Criterion {
     Connectivity,
+    Together,
+    Prefer,
+    Apart,
     Domain,
     Ready,
     Load,
@@ -228,11 +308,19 @@ impl Rank {
     pub(crate) fn decisive(&self, other: &Self) -> Criterion {
         let differences = [
             (self.targets != other.targets, Criterion::Connectivity),
+            (self.strands != other.strands, Criterion::Together),
+            (self.standing.unmet != other.standing.unmet, Criterion::Prefer),
+            (self.standing.neighbours != other.standing.neighbours, Criterion::Apart),
             (self.level != other.level, Criterion::Domain),
             (self.is_ready != other.is_ready, Criterion::Ready),
             (self.services != other.services, Criterion::Load),
         ];
         differences.into_iter().find(|(differs, _)| *differs).map_or(Criterion::NodeId, |(_, criterion)| criterion)
+    }
+
+    /// The criteria that are worth a move.
+    pub(crate) fn merit(&self) -> (Reverse<Option<u32>>, bool, Standing, Reverse<Level>) {
+        (self.targets, self.strands, self.standing, self.level)
     }
 
     /// The rank if connectivity targets did not count.
@@ -247,12 +335,24 @@ pub(crate) fn rank(conf: &Conf, service: &Service, record: &Record, online: &[No
     let keeps_ready = conf.always_ready_services().contains(&service.name);
     let rate = |&node: &NodeId| Rank {
         targets: Reverse(None),
+        strands: false,
+        standing: Standing::default(),
         level: Reverse(level(conf, service, node, situation)),
         is_ready: Reverse((!keeps_ready || record.is_ready_on(node)) && !load.has_needed_primary(service, node)),
         services: load.count_others(node, &service.name),
         node,
     };
     let mut ranked: Vec<Rank> = online.iter().filter(|node| load.veto(**node, service).is_none()).map(rate).collect();
+    if conf.has_rules(&service.name) {
+        let is_wanted = |other: &&Service| {
+            load.state.services.get(&other.name).is_some_and(|it| it.state != ServiceState::Disabled)
+        };
+        let partners: Vec<&Service> = conf.partners(&service.name).filter(is_wanted).collect();
+        for rank in &mut ranked {
+            rank.strands = constraints::misfit(conf, service, &partners, rank.node, load).is_some();
+            rank.standing = constraints::standing(conf, service, rank.node, load);
+        }
+    }
     if let Some(reachability) = load.reachability {
         let targets = conf.targets_of(service);
         ranked.iter_mut().for_each(|rank| rank.targets = Reverse(reachability.reaches(rank.node, &targets)));

@@ -89,6 +89,13 @@ pub struct Member {
     pub joined: u64,
 }
 
+impl Member {
+    /// It is clean and not about to leave.
+    pub(crate) fn takes_services(&self) -> bool {
+        self.clean && !self.leaving && !self.restarting && !self.goodbye
+    }
+}
+
 /// A new configuration that is not active yet.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Offer {

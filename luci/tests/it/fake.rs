@@ -546,6 +546,17 @@ impl World {
                     });
                 }
             }
+            Assumption::Rebalance => {
+                let mut running = status.services.iter().filter(|service| service.owner.is_some());
+                let idle =
+                    status.nodes.iter().find(|node| running.clone().all(|it| it.owner.as_ref() != Some(&node.name)));
+                changes.extend(running.nth(1).zip(idle).map(|(service, node)| PredictedChange {
+                    service: service.name.clone(),
+                    from: (service.state, service.owner.clone()),
+                    to: (service.state, Some(node.name.clone())),
+                    reason: Reason::Requested { verb: "relocate".into(), origin: "you".into() },
+                }));
+            }
             Assumption::ServiceFails { service } => {
                 steps.push(fact_of(Subject::Service(service.clone()), FactKind::ServiceStarted, ""));
             }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::diff::by_key;
 use super::model::{Conf, Resource, Service};
+use super::placement::{Dimension, write_names};
 use super::renames::{self, Renames};
 use crate::agents::mapping;
 use crate::ids::{DomainName, ResourceName, ServiceName};
@@ -239,6 +240,7 @@ type Attributes = Vec<(&'static str, Option<String>)>;
 
 /// The attributes of a service in cluster.conf syntax, with defaults filled in.
 fn service_attributes(service: &Service) -> Attributes {
+    let list = |names: &[ServiceName]| Some(write_names(names)).filter(|text| !text.is_empty());
     vec![
         ("name", Some(service.name.bare().to_owned())),
         ("tags", Some(super::tags::write(&service.tags)).filter(|tags| !tags.is_empty())),
@@ -248,13 +250,16 @@ fn service_attributes(service: &Service) -> Attributes {
         ("recovery", Some(service.recovery.name().to_owned())),
         ("max_restarts", Some(service.max_restarts.to_string())),
         ("restart_expire_time", Some((service.restart_expire_ms / 1000).to_string())),
-        ("depend", service.depend.as_ref().map(ToString::to_string)),
-        ("depend_mode", service.depend.as_ref().map(|_| if service.depend_hard { "hard" } else { "soft" }.to_owned())),
+        ("depend", list(&service.depend)),
+        ("depend_mode", service.depend.first().map(|_| if service.depend_hard { "hard" } else { "soft" }.to_owned())),
         ("priority", Some(service.priority.to_string())),
         ("hardrecovery", Some(u8::from(service.hard_recovery).to_string())),
         ("targets", service.targets.as_ref().map(|targets| targets.join(","))),
         ("copies", service.copies.then(|| "all".to_owned())),
         ("needs", service.needs.iter().map(ToString::to_string).reduce(|all, next| format!("{all},{next}"))),
+        ("after", list(&service.rules.after)),
+        ("memory", service.rules.demand.text(Dimension::Memory)),
+        ("cpus", service.rules.demand.text(Dimension::Cpus)),
     ]
 }
 

@@ -14,7 +14,9 @@ use super::diff_stack;
 use super::model::{
     Conf, Domain, FenceDevice, FenceInstance, FenceMethod, GlobalResource, Node, Resource, Rm, Service,
 };
+use super::placement::{Dimension, PlacementRule, Size, write_names};
 use super::secret;
+use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::{Part, Sentence, Value};
 
@@ -58,8 +60,30 @@ pub fn diff(old: &Conf, new: &Conf) -> Vec<Change> {
         let subject = sentence!("{what} {name}", what = "service", name = to.bare());
         changes.compare(subject, "name", &from.bare(), &to.bare());
     }
-    changes.list("", &old.renamed(&renames).services, &new.services, |service| service.name.to_string(), diff_service);
+    let old = old.renamed(&renames);
+    changes.list("", &old.services, &new.services, |service| service.name.to_string(), diff_service);
+    diff_rules(&mut changes, &old.placement_rules(), &new.placement_rules());
     changes.0
+}
+
+fn diff_rules(changes: &mut Changes, old: &[PlacementRule], new: &[PlacementRule]) {
+    let (count, text) = (changes.0.len(), |rule: &PlacementRule| rule.sentence().text());
+    for (kind, rules, others) in [(ChangeKind::Removed, old, new), (ChangeKind::Added, new, old)] {
+        let others = by_key(others, text);
+        for rule in rules.iter().filter(|rule| !others.contains_key(&text(rule))) {
+            changes.push(kind, sentence!("placement rule “{rule}”", rule = rule.sentence()), "");
+        }
+    }
+    let is_prefer = |rule: &&PlacementRule| matches!(rule, PlacementRule::Prefer { .. });
+    if changes.0.len() == count && old.iter().filter(is_prefer).ne(new.iter().filter(is_prefer)) {
+        changes.push(ChangeKind::Changed, sentence!("placement rules"), sentence!("order changed"));
+    }
+}
+
+fn diff_size(changes: &mut Changes, subject: &Value, old: Size, new: Size) {
+    for dimension in Dimension::ALL {
+        changes.compare_option(subject, dimension.name(), &old.text(dimension), &new.text(dimension));
+    }
 }
 
 pub(super) struct Changes(Vec<Change>);
@@ -217,6 +241,10 @@ fn diff_node(changes: &mut Changes, subject: &Value, old: &Node, new: &Node) {
     changes.compare(subject, "node ID", &old.id, &new.id);
     changes.compare(subject, "votes", &old.votes, &new.votes);
     changes.compare_option(subject, "altname", &old.altname, &new.altname);
+    diff_size(changes, subject, old.capacity, new.capacity);
+    let [before, after] =
+        [old, new].map(|node| node.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    changes.compare_attributes(subject, &before.collect(), &after.collect());
     let names =
         |methods: &[FenceMethod]| methods.iter().map(|method| method.name.as_str()).collect::<Vec<_>>().join(", ");
     let (before, after) = (names(&old.methods), names(&new.methods));
@@ -327,7 +355,10 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
     changes.compare(subject, "recovery", &old.recovery.name(), &new.recovery.name());
     changes.compare(subject, "max restarts", &old.max_restarts, &new.max_restarts);
     changes.compare(subject, "restart expire time (ms)", &old.restart_expire_ms, &new.restart_expire_ms);
-    changes.compare_option(subject, "depends on", &old.depend, &new.depend);
+    let list = |names: &[ServiceName]| Some(write_names(names)).filter(|text| !text.is_empty());
+    changes.compare_option(subject, "depends on", &list(&old.depend), &list(&new.depend));
+    changes.compare_option(subject, "starts after", &list(&old.rules.after), &list(&new.rules.after));
+    diff_size(changes, subject, old.rules.demand, new.rules.demand);
     changes.compare_switch(subject, "hard dependency", old.depend_hard, new.depend_hard);
     changes.compare_switch(subject, "copies on all nodes", old.copies, new.copies);
     let needs =

@@ -243,10 +243,11 @@ const SERVICE: &[Attribute] = &[
     attribute("autostart", Values::OnOff("1", "0"), "0: the service is disabled until it is enabled once.")
         .default("1"),
     attribute("exclusive", Values::OnOff("1", "0"), "1: no other service runs on the same node.").default("0"),
-    text("recovery", "What happens after a failure: restart, relocate, restart-disable or disable.").default("restart"),
+    text("recovery", "What happens after a failure: restart, relocate, restart-disable, disable or fence.")
+        .default("restart"),
     number("max_restarts", "After more restarts within restart_expire_time, the service relocates.").default("0"),
     attribute("restart_expire_time", Values::Duration, "Restarts are forgotten after this time.").default("0"),
-    text("depend", "The service runs only while this one is started: service:NAME or vm:NAME."),
+    text("depend", "The service runs only while these are started: service:NAME or vm:NAME, separated by commas."),
     attribute("depend_mode", Values::Words(&["hard", "soft"]), "soft: only the start needs the other service.")
         .default("hard"),
     number("priority", "With central_processing, services with a lower number start first.").default("0"),
@@ -260,7 +261,20 @@ const SERVICE: &[Attribute] = &[
     text("needs", "The service runs only on nodes where these services with copies=\"all\" run. Separated by commas."),
     text("tags", "Words for filters and for operators who manage only some services. Separated by commas."),
     text("instance", "The name that agents see. A rename sets it to the first name; changing it restarts the service."),
+    text("after", "The start waits for these services while they are starting. Separated by commas."),
+    text("memory", "The memory that the service needs on its node: 512M, 8G."),
+    number("cpus", "The processors that the service needs on its node."),
 ];
+
+/// Attributes of `<require>` and `<prefer>`.
+const CONDITION: &[Attribute] = &[
+    text("attribute", "The name of a node attribute. A node without it does not match.").required(),
+    text("equals", "The value. Upper and lower case are equal."),
+    text("at_least", "Instead of equals: the lowest value, a whole number."),
+];
+const REQUIRE: &str = "The service runs only on nodes that match.";
+const PREFER: &str = "The service starts on a node that matches, if there is one. The first <prefer> counts most.";
+const SERVICES: Attribute = text("services", "NAME or vm:NAME, separated by commas or blanks.").required();
 
 /// Attributes that every resource can have.
 pub const OF_RESOURCES: &[Attribute] = &[
@@ -483,8 +497,16 @@ pub const ELEMENTS: &[Element] = &[
             text("name", "Hostname or address on the first link.").required(),
             attribute("nodeid", NODE_ID, "A number that no other node has.").required(),
             attribute("votes", FROM_ONE, "Votes for quorum.").default("1"),
+            text("memory", "The memory for services: 256G. Default: no limit."),
+            number("cpus", "The processors for services. Default: no limit."),
             unused("weight", Values::Text, OF_DLM),
         ],
+    )
+    .repeats(),
+    element(
+        "/cluster/clusternodes/clusternode/attribute",
+        "A property of the node, for <require> and <prefer>.",
+        &[text("name", "A name that no other attribute of the node has.").required(), text("value", "").required()],
     )
     .repeats(),
     element(
@@ -743,6 +765,17 @@ pub const ELEMENTS: &[Element] = &[
     element("/cluster/rm/vm", "A virtual machine. It is a service without other resources.", SERVICE)
         .repeats()
         .others(Others::OfMachine),
+    element("/cluster/rm/service/require", REQUIRE, CONDITION).repeats(),
+    element("/cluster/rm/service/prefer", PREFER, CONDITION).repeats(),
+    element("/cluster/rm/vm/require", REQUIRE, CONDITION).repeats(),
+    element("/cluster/rm/vm/prefer", PREFER, CONDITION).repeats(),
+    element(
+        "/cluster/rm/apart",
+        "The services run on different nodes if possible. A later name gives way to an earlier one.",
+        &[SERVICES, attribute("always", Values::OnOff("1", "0"), "1: they never share a node.").default("0")],
+    )
+    .repeats(),
+    element("/cluster/rm/together", "The services run on one node and move together.", &[SERVICES]).repeats(),
     without_effect("/cluster/quorumd", true, "quorum disks are no longer supported; use <qdevice> instead"),
     without_effect("/cluster/dlm", false, OF_DLM),
     without_effect("/cluster/gfs_controld", false, "GFS2 no longer needs its own daemon"),

@@ -12,6 +12,7 @@ use super::connectivity::Connectivity;
 use super::database::Database;
 use super::index::Index;
 use super::logging::Logging;
+use super::placement::{Apart, ServiceRules, Size};
 use super::qdevice::Qdevice;
 use crate::agents::footprint::Rivals;
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, ServiceName};
@@ -41,6 +42,12 @@ pub struct Conf {
     pub logging: Logging,
     #[serde(default)]
     pub connectivity: Connectivity,
+    /// `<apart>`, in document order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apart: Vec<Apart>,
+    /// The services of each `<together>`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub together: Vec<Vec<ServiceName>>,
     /// Services that need the same address, disk or server files. Computed from `services`.
     #[serde(default, skip_serializing_if = "Rivals::is_empty")]
     pub rivals: Rivals,
@@ -158,6 +165,12 @@ pub struct Node {
     pub methods: Vec<FenceMethod>,
     /// `<unfence>` devices, in order.
     pub unfence: Vec<FenceInstance>,
+    /// `memory` and `cpus`.
+    #[serde(default, skip_serializing_if = "Size::is_empty")]
+    pub capacity: Size,
+    /// `<attribute>`, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, String>,
 }
 
 /// `<method>`: all its devices must succeed.
@@ -217,13 +230,15 @@ pub enum Recovery {
     Relocate,
     Disable,
     RestartDisable,
+    /// A failed check fences the node.
+    Fence,
 }
 
 impl Recovery {
     /// All policies, in the order in which forms offer them.
-    pub const ALL: [Self; 4] = [Self::Relocate, Self::Restart, Self::RestartDisable, Self::Disable];
+    pub const ALL: [Self; 5] = [Self::Relocate, Self::Restart, Self::RestartDisable, Self::Disable, Self::Fence];
     /// The hint for an invalid value.
-    pub const HINT: &'static str = "use restart, relocate, disable or restart-disable";
+    pub const HINT: &'static str = "use restart, relocate, disable, restart-disable or fence";
 
     /// The keyword in cluster.conf.
     pub fn name(self) -> &'static str {
@@ -232,6 +247,7 @@ impl Recovery {
             Self::Relocate => "relocate",
             Self::Disable => "disable",
             Self::RestartDisable => "restart-disable",
+            Self::Fence => "fence",
         }
     }
 
@@ -242,6 +258,7 @@ impl Recovery {
             Self::Relocate => "Relocate",
             Self::Disable => "Disable",
             Self::RestartDisable => "Restart-Disable",
+            Self::Fence => "Fence the node",
         }
     }
 
@@ -276,7 +293,8 @@ pub struct Service {
     /// 0 = restarts are never forgotten.
     pub restart_expire_ms: u64,
     /// `depend`, and whether `depend_mode` is hard.
-    pub depend: Option<ServiceName>,
+    #[serde(with = "one_or_several")]
+    pub depend: Vec<ServiceName>,
     pub depend_hard: bool,
     /// Under `central_processing` the lower number is placed first.
     #[serde(default)]
@@ -299,8 +317,35 @@ pub struct Service {
     /// `<database>`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<Box<Database>>,
+    #[serde(default, skip_serializing_if = "ServiceRules::is_empty")]
+    pub rules: ServiceRules,
     /// The top-level resources in document order.
     pub tree: Vec<Resource>,
+}
+
+/// Earlier releases saved the services that they started with one dependency or `null`.
+mod one_or_several {
+    use serde::{Deserialize, Deserializer, Serialize as _, Serializer};
+
+    use crate::ids::ServiceName;
+
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Saved {
+        One(Option<ServiceName>),
+        Several(Vec<ServiceName>),
+    }
+
+    pub(super) fn serialize<S: Serializer>(names: &[ServiceName], serializer: S) -> Result<S::Ok, S::Error> {
+        if names.len() > 1 { names.serialize(serializer) } else { names.first().serialize(serializer) }
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ServiceName>, D::Error> {
+        Ok(match Saved::deserialize(deserializer)? {
+            Saved::One(name) => name.into_iter().collect(),
+            Saved::Several(names) => names,
+        })
+    }
 }
 
 /// One resource of a service's tree, references resolved, inherited attributes filled in.
@@ -379,7 +424,7 @@ impl Service {
             recovery: Recovery::Restart,
             max_restarts: 0,
             restart_expire_ms: 0,
-            depend: None,
+            depend: Vec::new(),
             depend_hard: true,
             priority: 0,
             hard_recovery: false,
@@ -388,6 +433,7 @@ impl Service {
             needs: Vec::new(),
             checks: Vec::new(),
             database: None,
+            rules: ServiceRules::default(),
             tree: Vec::new(),
         }
     }

@@ -39,7 +39,8 @@ impl Service {
     /// The same service after the renames of itself and of the services that it refers to.
     pub fn renamed(&self, renames: &Renames) -> Self {
         let mut service = self.clone();
-        for name in [&mut service.name].into_iter().chain(&mut service.depend).chain(&mut service.needs) {
+        let others = service.depend.iter_mut().chain(&mut service.needs).chain(&mut service.rules.after);
+        for name in others.chain([&mut service.name]) {
             follow(renames, name);
         }
         service.instance = Some(self.instance().clone()).filter(|instance| *instance != service.name);
@@ -56,7 +57,12 @@ impl Conf {
 
     /// The same configuration after the renames, to compare it with the version that has them.
     pub fn renamed(&self, renames: &Renames) -> Self {
-        Self { services: self.services.iter().map(|service| service.renamed(renames)).collect(), ..self.clone() }
+        let mut conf =
+            Self { services: self.services.iter().map(|service| service.renamed(renames)).collect(), ..self.clone() };
+        for name in conf.apart.iter_mut().map(|rule| &mut rule.services).chain(&mut conf.together).flatten() {
+            follow(renames, name);
+        }
+        conf
     }
 }
 
@@ -95,7 +101,7 @@ mod tests {
         let changes: Vec<String> = diff::diff(&before, &after).iter().map(ToString::to_string).collect();
         assert_eq!(changes, ["service www: name web → www"]);
         assert_eq!(handover::refused(TEXT, &text, |_| true), []);
-        assert_eq!(after.services[1].depend, Some(ServiceName::parse("www")));
+        assert_eq!(after.services[1].depend, [ServiceName::parse("www")]);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! Called by `load`. Reports values of the wrong type; `check` reports inconsistencies. Continues after errors and
 //! never changes the document.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::client_check;
 use super::connectivity::{NO_TARGETS, words};
@@ -18,6 +18,7 @@ use super::model::{
     ActionOverride, Cman, Conf, Domain, FenceDaemon, FenceDevice, FenceInstance, FenceMethod, GlobalResource,
     Isolation, LinkMode, LinkSettings, Node, Recovery, Resource, Rm, Service, Totem,
 };
+use super::placement::{self, APART, PREFER, REQUIRE, ServiceRules, Size, TOGETHER};
 use crate::agents::fence_names::{is_same_argument, translated};
 use crate::agents::footprint;
 use crate::agents::kinds::Becomes;
@@ -58,6 +59,7 @@ pub fn read_located(document: &Document) -> Reading {
         resources: Vec::new(),
         definitions: BTreeMap::new(),
         uses: BTreeMap::new(),
+        service_names: BTreeSet::new(),
     };
     let conf = if document.is_well_formed() { reader.read() } else { None };
     Reading { conf, findings: reader.findings, resources: reader.resources }
@@ -96,6 +98,7 @@ pub(super) struct Reader<'d> {
     definitions: BTreeMap<(String, String), ElementId>,
     /// Reference count of each definition, by type and name.
     uses: BTreeMap<(&'d str, &'d str), usize>,
+    service_names: BTreeSet<ServiceName>,
 }
 
 /// A resource or service above the one being read, for inheritance.
@@ -126,7 +129,9 @@ impl Reader<'_> {
         let fence_devices = self.read_fence_devices();
         let nodes = self.read_nodes(&fence_devices);
         let rm = self.read_rm();
+        self.service_names = placement::service_elements(document).into_iter().map(|(_, name)| name).collect();
         let services = self.read_services();
+        let [apart, together] = [APART, TOGETHER].map(|kind| placement::lists(document, kind, &self.service_names));
         Some(Conf {
             name: document.attribute(root, "name").unwrap_or_default().to_owned(),
             version: ConfVersion(self.required_number(root, "config_version").unwrap_or(0)),
@@ -137,6 +142,8 @@ impl Reader<'_> {
             fence_devices,
             domains: self.read_domains(),
             resources: self.read_global_resources(),
+            apart: apart.into_iter().map(|(_, rule)| rule).collect(),
+            together: together.into_iter().map(|(_, rule)| rule.services).collect(),
             rivals: footprint::rivals(&services),
             services,
             rm,
@@ -261,7 +268,9 @@ impl Reader<'_> {
             let votes = self.number(element, "votes").unwrap_or(1);
             // A node without an ID cannot join; the finding blocks the version.
             let Some(id) = self.required_number(element, "nodeid") else { continue };
-            nodes.push(Node { name, id: NodeId(id), votes, altname, methods, unfence });
+            let capacity = Size::read(|name| self.text(element, name));
+            let attributes = placement::node_attributes(self.document, element);
+            nodes.push(Node { name, id: NodeId(id), votes, altname, methods, unfence, capacity, attributes });
         }
         nodes
     }
@@ -389,6 +398,12 @@ impl Reader<'_> {
         if copies {
             super::overlap::mark_all(&mut tree);
         }
+        let names = |name| {
+            let read = |text| placement::read_names(text, |name| self.service_names.contains(name));
+            attribute(name).map(read).unwrap_or_default()
+        };
+        let (depend, after) = (names("depend"), names("after"));
+        let [require, prefer] = [REQUIRE, PREFER].map(|kind| placement::conditions(self.document, element, kind));
         Some(Service {
             instance: instance.map(|instance| ServiceName::from(format!("service:{instance}"))),
             tags: super::tags::read(attribute("tags").unwrap_or_default()),
@@ -400,7 +415,7 @@ impl Reader<'_> {
                 .map_or(Recovery::Restart, |text| parse_recovery(text).unwrap_or_else(|lenient| lenient)),
             max_restarts: count("max_restarts"),
             restart_expire_ms: attribute("restart_expire_time").map_or(0, parse_duration_ms),
-            depend: attribute("depend").map(ServiceName::parse),
+            depend,
             depend_hard: attribute("depend_mode") != Some("soft"),
             priority: count("priority"),
             hard_recovery: attribute("hardrecovery").is_some_and(is_true),
@@ -410,6 +425,7 @@ impl Reader<'_> {
             needs: attribute("needs").into_iter().flat_map(words).map(ServiceName::parse).collect(),
             checks: self.read_client_checks(element, &tree),
             database: self.read_database(element).filter(|_| kind == "service").map(Box::new),
+            rules: ServiceRules { after, require, prefer, demand: Size::read(attribute) },
             name,
             tree,
         })
@@ -442,8 +458,9 @@ impl Reader<'_> {
         names: &mut Names,
     ) -> Vec<Resource> {
         let document = self.document;
-        let is_resource =
-            |child: &ElementId| !matches!(document.name(*child), "action" | client_check::ELEMENT | database::ELEMENT);
+        let is_resource = |child: &ElementId| {
+            !matches!(document.name(*child), "action" | client_check::ELEMENT | database::ELEMENT | REQUIRE | PREFER)
+        };
         let children = document.children(parent).filter(is_resource);
         children.filter_map(|child| self.read_resource(child, service, above, names)).collect()
     }

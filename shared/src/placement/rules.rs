@@ -1,11 +1,14 @@
 //! The rules that exclude a node for a service. The policy, the check at delivery, requests, `clustat --why`,
 //! predictions and luci's buttons all call `veto`. The engine ranks the remaining nodes.
 //!
-//! A new rule is a function in `RULES`, a variant of `Veto`, and its attribute in `requirements`.
+//! A new rule is a function in `RULES`, a variant of `Veto`, and its attribute in `requirements`. The rules that an
+//! administrator writes, such as `<apart>`, are in `constraints`.
 
+use super::constraints::{Breach, Position, breaches};
 use super::is_allowed;
 use crate::agents::footprint::Rival;
 use crate::conf::model::{Conf, Service};
+use crate::conf::placement::Dimension;
 use crate::feature::{Feature, Requirement};
 use crate::ids::{NodeId, NodeName, ServiceName};
 use crate::sentence;
@@ -23,6 +26,18 @@ pub trait Usage {
     fn has_copy(&self, node: NodeId, service: &ServiceName) -> bool;
     /// Whether the node's copy of the service's database is the primary, or can become it without a loss.
     fn has_data(&self, node: NodeId, service: &ServiceName) -> bool;
+    fn position(&self, service: &ServiceName) -> Position;
+
+    /// Whether the service runs on the node, or is on its way there.
+    fn occupies(&self, node: NodeId, service: &ServiceName) -> bool {
+        self.runs(node, service) || self.position(service) == Position::Heading(node)
+    }
+
+    /// What the services that occupy the node need.
+    fn used(&self, conf: &Conf, node: NodeId, dimension: Dimension) -> u64 {
+        let there = conf.sized_services().filter(|service| self.occupies(node, &service.name));
+        there.filter_map(|service| service.rules.demand.of(dimension)).sum()
+    }
 }
 
 /// Why a node cannot run a service.
@@ -41,6 +56,8 @@ pub enum Veto<'a> {
     NoCopy(&'a ServiceName),
     /// The node has no up-to-date copy of the service's database.
     NoData,
+    /// A placement rule of cluster.conf.
+    Rule(Breach<'a>),
 }
 
 /// A service, and a node that could run it.
@@ -64,12 +81,27 @@ pub fn vetoes<'a>(
     usage: &dyn Usage,
 ) -> impl Iterator<Item = Veto<'a>> {
     let candidate = Candidate { conf, service, node, usage };
-    RULES.iter().filter_map(move |rule| rule(&candidate))
+    let written = conf.has_rules(&service.name).then(|| breaches(conf, service, node, usage));
+    RULES.iter().filter_map(move |rule| rule(&candidate)).chain(written.into_iter().flatten().map(Veto::Rule))
+}
+
+/// Like `veto`, without the placement rules of cluster.conf.
+pub(super) fn fixed_veto<'a>(
+    conf: &'a Conf,
+    service: &'a Service,
+    node: NodeId,
+    usage: &dyn Usage,
+) -> Option<Veto<'a>> {
+    let candidate = Candidate { conf, service, node, usage };
+    RULES.iter().find_map(|rule| rule(&candidate))
 }
 
 /// The first rule that excludes the node; `None`: the node can run the service.
 pub fn veto<'a>(conf: &'a Conf, service: &'a Service, node: NodeId, usage: &dyn Usage) -> Option<Veto<'a>> {
-    vetoes(conf, service, node, usage).next()
+    fixed_veto(conf, service, node, usage).or_else(|| {
+        let written = conf.has_rules(&service.name).then(|| breaches(conf, service, node, usage))?;
+        written.first().copied().map(Veto::Rule)
+    })
 }
 
 /// The rules of a service that older members lack.
@@ -117,6 +149,7 @@ impl Veto<'_> {
             Self::Exclusive => sentence!("the service is exclusive, and {name} runs another service", name),
             Self::ExclusiveThere => sentence!("{name} runs an exclusive service", name),
             Self::NoData => sentence!("{name} has no up-to-date copy of the database", name),
+            Self::Rule(breach) => breach.sentence(name),
             Self::NoCopy(service) => {
                 sentence!("the service needs {service}, which is not running on {name}", service, name)
             }
@@ -126,7 +159,12 @@ impl Veto<'_> {
     /// The line in `clustat --why`. `None`: the explanation has a line for this rule even if the node passes it.
     pub fn test(self) -> Option<Test> {
         match self {
-            Self::Standby | Self::OutsideDomain | Self::SameFiles(_) | Self::Exclusive | Self::ExclusiveThere => None,
+            Self::Standby
+            | Self::OutsideDomain
+            | Self::SameFiles(_)
+            | Self::Exclusive
+            | Self::ExclusiveThere
+            | Self::Rule(_) => None,
             Self::NoData => Some(Test::DatabaseCopy { is_current: false }),
             Self::NoCopy(service) => Some(Test::Dependency { on: service.clone(), started: false }),
         }

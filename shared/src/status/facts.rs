@@ -206,6 +206,26 @@ pub enum Reason {
     Database {
         why: DatabaseReason,
     },
+    /// The placement rules exclude every node.
+    Excluded {
+        why: Text,
+    },
+    /// `after`: this service is starting.
+    After {
+        service: ServiceName,
+    },
+    /// `<apart>`: this service runs on its node, or needs the node.
+    GivesWay {
+        service: ServiceName,
+    },
+    /// `<together>`: this service moves, or runs on another node.
+    Together {
+        service: ServiceName,
+    },
+    /// `<require>`: its node no longer matches.
+    Unsuitable {
+        node: NodeName,
+    },
     /// The selected node and the deciding criterion.
     Placed {
         node: NodeName,
@@ -230,13 +250,23 @@ pub enum Placement {
     FewestServices,
     LowestId,
     SameNode,
+    /// `<together>`: the node can run the other services, too.
+    Together,
+    /// `<prefer>`.
+    Prefer,
+    /// `<apart>`.
+    Apart,
 }
 
 impl Reason {
     /// The other service that the reason names.
     pub fn service(&self) -> Option<&ServiceName> {
         match self {
-            Self::Evicted { by: service } | Self::DependencyMissing { service } => Some(service),
+            Self::Evicted { by: service }
+            | Self::DependencyMissing { service }
+            | Self::After { service }
+            | Self::GivesWay { service }
+            | Self::Together { service } => Some(service),
             _ => None,
         }
     }
@@ -244,9 +274,27 @@ impl Reason {
     /// Like `service`, to change it.
     pub fn service_mut(&mut self) -> Option<&mut ServiceName> {
         match self {
-            Self::Evicted { by: service } | Self::DependencyMissing { service } => Some(service),
+            Self::Evicted { by: service }
+            | Self::DependencyMissing { service }
+            | Self::After { service }
+            | Self::GivesWay { service }
+            | Self::Together { service } => Some(service),
             _ => None,
         }
+    }
+
+    /// Whether only releases with placement rules can read it.
+    pub fn is_about_rules(&self) -> bool {
+        match self {
+            Self::Placed { placement: Placement::Together | Placement::Prefer | Placement::Apart, .. } => true,
+            Self::Placed { because, .. } => because.is_about_rules(),
+            other => other.is_move_by_rule() || matches!(other, Self::Excluded { .. } | Self::After { .. }),
+        }
+    }
+
+    /// Whether a placement rule moved or stopped the service.
+    pub fn is_move_by_rule(&self) -> bool {
+        matches!(self, Self::GivesWay { .. } | Self::Together { .. } | Self::Unsuitable { .. })
     }
 
     /// The reason as an English clause that can follow "because".
@@ -331,6 +379,15 @@ impl Reason {
             }
             Self::NodeLost { node } => sentence!("{node} stopped responding", node),
             Self::Database { why } => why.sentence(),
+            Self::Excluded { why } => sentence!("it fits on no node ({why})", why),
+            Self::After { service } => sentence!("it starts after {service}, which is starting", service),
+            Self::GivesWay { service } => sentence!("it is kept apart from {service}", service),
+            Self::Together { service } => sentence!("it is kept together with {service}", service),
+            Self::Unsuitable { node } => sentence!("{node} lacks an attribute that it requires", node),
+            // The rule chose the node, not an operator.
+            Self::Placed { because, placement: Placement::Requested, .. } if because.is_move_by_rule() => {
+                because.sentence()
+            }
             // The reason already names the node.
             Self::Placed { because, .. } if matches!(**because, Self::BetterNode { .. } | Self::HomeAgain { .. }) => {
                 because.sentence()
@@ -347,6 +404,9 @@ impl Reason {
                     Placement::FewestServices => sentence!("runs the fewest services"),
                     Placement::LowestId => sentence!("has the lowest node ID of equally suitable nodes"),
                     Placement::SameNode => sentence!("ran it before"),
+                    Placement::Together => sentence!("can also run the services that are kept together with it"),
+                    Placement::Prefer => sentence!("has an attribute that it prefers"),
+                    Placement::Apart => sentence!("runs the fewest services that are kept apart from it"),
                 };
                 sentence!("{because}; {node} {why}", because = because.sentence(), node, why)
             }

@@ -56,6 +56,15 @@ pub enum Command {
 }
 
 impl Command {
+    /// Migrates a virtual machine, and relocates any other service.
+    pub fn move_to(service: ServiceName, to: NodeName) -> Self {
+        if service.as_str().starts_with("vm:") {
+            Self::Migrate { service, to }
+        } else {
+            Self::Relocate { service, to: Some(to) }
+        }
+    }
+
     /// The service of the request, if any.
     pub fn service(&self) -> Option<&ServiceName> {
         match self {

@@ -587,7 +587,7 @@ fn faults_of_domains_and_services_are_found() {
             domain='east' ⇒ recovery='restrat'
             12:21 warning recovery-unknown /cluster/rm/service[@name='web']/@recovery
                 unknown value recovery="restrat"; using restart
-                → use restart, relocate, disable or restart-disable
+                → use restart, relocate, disable, restart-disable or fence
 
             domain='east' ⇒ restart_expire_time='5x'
             12:21 error time-invalid /cluster/rm/service[@name='web']/@restart_expire_time

@@ -81,7 +81,7 @@ fn a_service_has_its_policies_and_defaults() {
     // The domain is named DB, but the service refers to it as db.
     assert!(nested.domain(postgres.domain.as_ref().unwrap()).unwrap().ordered);
     let report = nested.service(&ServiceName::parse("report")).unwrap();
-    assert_eq!(report.depend, Some(ServiceName::parse("postgres")));
+    assert_eq!(report.depend, [ServiceName::parse("postgres")]);
     assert_eq!((report.recovery, report.autostart, report.exclusive), (Recovery::Disable, false, 1));
     let mailer = &report.tree[1].isolation;
     assert_eq!((mailer.independent_subtree, mailer.timeouts_unenforced), (2, true));

@@ -106,9 +106,9 @@ impl Sim {
                 if let Some(unready) = others().find(|id| is_spare(**id) && !is_ready(**id)) {
                     return Some(format!("{name} is started on n{owner}, but n{unready} is not ready to take over"));
                 }
-                let needs = service.depend.as_ref().filter(|_| service.depend_hard);
+                let mut needs = service.depend.iter().filter(|_| service.depend_hard);
                 let there = |needs| state.services.get(needs).is_some_and(|other| other.state == ServiceState::Started);
-                if let Some(needs) = needs.filter(|needs| !there(needs)) {
+                if let Some(needs) = needs.find(|needs| !there(*needs)) {
                     return Some(format!("{name} is started although {needs}, on which it depends, is not"));
                 }
                 let situation = Situation { online: &online, owner: Some(owner), running: true };
@@ -118,7 +118,7 @@ impl Sim {
                 let runs = |other: &ServiceName| {
                     state.services.get(other).is_some_and(|record| record.state == ServiceState::Started)
                 };
-                let alone = service.depend.as_ref().is_some_and(|needs| !runs(needs));
+                let alone = service.depend.iter().any(|needs| !runs(needs));
                 let kept_by_rule = alone
                     || service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
                     || service.exclusive > 0
@@ -221,8 +221,8 @@ pub(crate) fn keeps_ready(state: &Replicated, conf: &Conf, service: &ServiceName
 fn waits_for_dependency(state: &Replicated, service: &shared::conf::model::Service) -> bool {
     service
         .depend
-        .as_ref()
-        .is_some_and(|needs| state.services.get(needs).is_none_or(|other| other.state != ServiceState::Started))
+        .iter()
+        .any(|needs| state.services.get(needs).is_none_or(|other| other.state != ServiceState::Started))
 }
 
 fn placed_by_policy(reason: &Reason) -> bool {

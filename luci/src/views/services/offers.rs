@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shared::admission::{Admission, Standing};
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, ServiceName};
+use shared::placement::constraints::Position;
 use shared::placement::rules::{Usage, Veto, veto};
 use shared::sentence;
 use shared::sentence::Text;
@@ -34,13 +35,20 @@ pub struct Occupancy<'a> {
     /// The copies of databases that are up to date.
     current: BTreeSet<(NodeId, &'a ServiceName)>,
     standby: BTreeSet<NodeId>,
+    positions: BTreeMap<&'a ServiceName, Position>,
 }
 
 impl<'a> Occupancy<'a> {
     pub fn of(status: &'a ClusterStatus) -> Self {
         let ids: BTreeMap<&NodeName, NodeId> = status.nodes.iter().map(|node| (&node.name, node.id)).collect();
         let standby = status.nodes.iter().filter(|node| node.standby).map(|node| node.id).collect();
-        let mut all = Self { owned: BTreeMap::new(), copies: BTreeSet::new(), current: BTreeSet::new(), standby };
+        let mut all = Self {
+            owned: BTreeMap::new(),
+            copies: BTreeSet::new(),
+            current: BTreeSet::new(),
+            standby,
+            positions: BTreeMap::new(),
+        };
         for service in &status.services {
             let copies = service.database.iter().flat_map(|it| it.copies.iter().map(move |copy| (it, copy)));
             for (database, copy) in copies {
@@ -55,6 +63,9 @@ impl<'a> Occupancy<'a> {
                     all.copies.insert((node, &service.name));
                 } else {
                     all.owned.entry(node).or_default().insert(&service.name);
+                    let can_move = service.state == ServiceState::Started && !service.frozen;
+                    all.positions
+                        .insert(&service.name, if can_move { Position::Movable(node) } else { Position::Fixed(node) });
                 }
             }
         }
@@ -82,6 +93,10 @@ impl<'a> Occupancy<'a> {
 impl Usage for Occupancy<'_> {
     fn has_data(&self, node: NodeId, service: &ServiceName) -> bool {
         self.current.contains(&(node, service))
+    }
+
+    fn position(&self, service: &ServiceName) -> Position {
+        self.positions.get(service).copied().unwrap_or(Position::Nowhere)
     }
 
     fn is_in_standby(&self, node: NodeId) -> bool {

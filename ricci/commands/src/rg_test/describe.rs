@@ -72,8 +72,8 @@ fn render_service(out: &mut String, service: &Service, marks: &Marks) {
         field("max_restarts", &service.max_restarts.to_string());
         field("restart_expire_time", &(service.restart_expire_ms / 1000).to_string());
     }
-    if let Some(depend) = &service.depend {
-        field("depend", depend.as_str());
+    if !service.depend.is_empty() {
+        field("depend", &shared::conf::placement::write_names(&service.depend));
         field("depend_mode", if service.depend_hard { "hard" } else { "soft" });
     }
     if service.copies {

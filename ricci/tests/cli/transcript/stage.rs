@@ -563,7 +563,7 @@ fn prediction(status: &ClusterStatus, assumption: &shared::why::Assumption) -> P
             Answer::Refused(refusal) => Some(refusal),
             Answer::Accepted => None,
         },
-        Assumption::Conf { .. } | Assumption::ServiceFails { .. } => None,
+        Assumption::Conf { .. } | Assumption::ServiceFails { .. } | Assumption::Rebalance => None,
     };
     if refusal.is_some() {
         return Prediction { refused: refusal, ..nothing };

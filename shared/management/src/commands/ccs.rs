@@ -5,6 +5,7 @@
 
 use shared::agents::mapping;
 use shared::conf::duration::atoi;
+use shared::conf::placement::is_condition;
 use shared::conf::{Document, Edit, ElementId, apply, renames, secret, view};
 use shared::ids::ServiceName;
 
@@ -165,6 +166,7 @@ impl Steps<'_> {
             _ if IMPLIED.contains(&tag) && all.is_empty() && self.new.children(like).next().is_some() => {}
             [tag] if let Some(option) = section(tag) => self.push(&[option], &all),
             ["rm", "resources", kind] => self.push(&["--addresource", kind], &all),
+            _ if is_condition(tag) => self.add_any(&place, tag, &all),
             ["rm", "service" | "vm", _, ..] if !place.name(1).is_empty() => {
                 let parent = place.path(2, 1);
                 let path = if parent.is_empty() { tag.to_owned() } else { format!("{parent}:{tag}") };
@@ -226,6 +228,7 @@ impl Steps<'_> {
         let is_unique = siblings.filter(|other| key(&self.work, *other) == own).count() == 1;
         let name = self.work.attribute(element, "name").unwrap_or_default().to_owned();
         match place.tags()[..] {
+            [.., tag] if is_condition(tag) => self.push(&["--exprm", &place.path(0, 0)], &[]),
             ["rm", "service" | "vm", _, ..] if !place.name(1).is_empty() => {
                 self.push(&["--rmsubservice", place.name(1), &place.path(2, 0)], &[]);
             }

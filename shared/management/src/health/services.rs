@@ -47,7 +47,7 @@ fn is_planned(reason: &Reason) -> bool {
         }
         | Reason::Evicted { .. }
         | Reason::TakenOver { .. } => true,
-        _ => false,
+        other => other.is_move_by_rule(),
     }
 }
 

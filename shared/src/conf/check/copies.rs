@@ -31,7 +31,7 @@ fn check_copies(ctx: &mut Context<'_>) {
         }
         let others = [
             ("exclusive", service.exclusive > 0),
-            ("depend", service.depend.is_some()),
+            ("depend", !service.depend.is_empty()),
             ("needs", !service.needs.is_empty()),
         ];
         for (attribute, _) in others.into_iter().filter(|(_, is_set)| *is_set && service.copies) {

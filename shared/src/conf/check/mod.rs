@@ -15,6 +15,7 @@ mod fencing;
 mod logging;
 mod mounts;
 mod overlap;
+mod placement;
 mod quorum;
 mod resources;
 mod secrets;
@@ -64,6 +65,7 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         overlap::RULES,
         copies::RULES,
         databases::RULES,
+        placement::RULES,
         secrets::RULES,
         spelling::RULES,
     ];

@@ -62,7 +62,11 @@ fn tree_elements(ctx: &Context<'_>) -> Vec<ElementId> {
     let elements = services(ctx).into_iter().flat_map(|service| ctx.document.descendants(service));
     let is_other =
         |name: &str| matches!(name, "action" | client_check::ELEMENT | database::ELEMENT | database::SETTING);
-    elements.filter(|element| !is_other(ctx.document.name(*element))).collect()
+    let is_rule = |element: ElementId| {
+        crate::conf::placement::is_condition(ctx.document.name(element))
+            && ctx.document.parent(element).is_some_and(|parent| is_service(ctx.document.name(parent)))
+    };
+    elements.filter(|element| !is_other(ctx.document.name(*element)) && !is_rule(*element)).collect()
 }
 
 /// Elements that define a resource: those in `<resources>` and those defined inline in a service.

@@ -7,6 +7,7 @@ use crate::agents::mapping::is_true;
 use crate::conf::document::ElementId;
 use crate::conf::duration::{atoi, is_duration};
 use crate::conf::model::Recovery;
+use crate::conf::placement::{SERVICES_MAX, read_names};
 use crate::conf::view;
 use crate::ids::ServiceName;
 use crate::sentence;
@@ -164,8 +165,8 @@ fn check_dependencies(ctx: &mut Context<'_>) {
     let names: BTreeSet<&str> = conf.services.iter().map(|service| service.name.as_str()).collect();
     for service in services(ctx) {
         let Some(depend) = ctx.text(service, "depend") else { continue };
-        let depend = ServiceName::parse(depend);
-        if !names.contains(depend.as_str()) {
+        let exists = |name: &ServiceName| names.contains(name.as_str());
+        for depend in read_names(depend, exists).into_iter().filter(|name| !exists(name)).take(SERVICES_MAX) {
             let text = sentence!("{depend} does not exist", depend);
             let hint = ctx.suggest(
                 "use depend=\"service:NAME\" or depend=\"vm:NAME\"",
@@ -179,9 +180,7 @@ fn check_dependencies(ctx: &mut Context<'_>) {
 
 fn check_dependency_circles(ctx: &mut Context<'_>) {
     let Some(conf) = &ctx.reading.conf else { return };
-    let depends: BTreeMap<&ServiceName, &ServiceName> =
-        conf.services.iter().filter_map(|service| Some((&service.name, service.depend.as_ref()?))).collect();
-    let circles = in_circles(&depends);
+    let circles = super::placement::in_loops(conf, false);
     for element in services(ctx) {
         let Some(name) = ctx.text(element, "name") else { continue };
         let start = ServiceName::from(format!("{}:{name}", ctx.document.name(element)));
@@ -191,24 +190,6 @@ fn check_dependency_circles(ctx: &mut Context<'_>) {
             ctx.error("dependency-circle", ctx.document.attribute_place(element, "depend"), text, hint);
         }
     }
-}
-
-/// The services that depend on themselves through others. Follows each dependency once.
-fn in_circles<'a>(depends: &BTreeMap<&'a ServiceName, &'a ServiceName>) -> BTreeSet<&'a ServiceName> {
-    let mut circles = BTreeSet::new();
-    let mut followed = BTreeSet::new();
-    for start in depends.keys() {
-        let mut path = Vec::new();
-        let mut at = Some(start);
-        while let Some(service) = at.filter(|service| followed.insert(**service)) {
-            path.push(*service);
-            at = depends.get(service);
-        }
-        // A service on an earlier path cannot be part of a new cycle.
-        let begun = at.and_then(|service| path.iter().position(|earlier| earlier == service));
-        circles.extend(path.drain(begun.unwrap_or(path.len())..));
-    }
-    circles
 }
 
 fn check_recovery(ctx: &mut Context<'_>) {

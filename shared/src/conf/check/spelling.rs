@@ -10,6 +10,7 @@ use crate::agents::mapping;
 use crate::conf::document::ElementId;
 use crate::conf::elements::{ACTION, Attribute, ELEMENTS, Element, OF_RESOURCES, Others, Values, find};
 use crate::conf::finding::{Place, Severity};
+use crate::conf::placement::is_condition;
 use crate::sentence;
 use crate::sentence::Sentence;
 
@@ -52,10 +53,9 @@ fn check_elements(ctx: &mut Context<'_>) {
     let mut waiting: Vec<(ElementId, &Element)> = find("/cluster").map(|row| (root, row)).into_iter().collect();
     while let Some((element, row)) = waiting.pop() {
         check_attributes(ctx, element, row, &told);
-        if WITH_RESOURCES.contains(&row.path) {
-            continue;
-        }
-        for child in ctx.document.children(element).collect::<Vec<_>>() {
+        let has_resources = WITH_RESOURCES.contains(&row.path);
+        let is_checked = |child: &ElementId| !has_resources || is_condition(ctx.document.name(*child));
+        for child in ctx.document.children(element).filter(is_checked).collect::<Vec<_>>() {
             match find(&format!("{}/{}", row.path, ctx.document.name(child))) {
                 // `cluster` reports it; its attributes do not matter.
                 Some(below) if below.unused.is_some() => {}

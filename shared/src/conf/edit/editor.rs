@@ -8,6 +8,7 @@ use crate::agents::mapping;
 use crate::conf::connectivity::words;
 use crate::conf::document::{Document, ElementId};
 use crate::conf::duration::atoi;
+use crate::conf::placement::is_condition;
 use crate::conf::splice::NewElement;
 use crate::conf::xml;
 use crate::ids::{DomainName, NodeId, NodeName, ServiceName};
@@ -25,6 +26,7 @@ impl Editor {
             Edit::SetVersion { version } => self.set_root("config_version", &version.to_string()),
             Edit::AddNode { name, id, votes, altname } => self.add_node(name, *id, *votes, altname.as_deref()),
             Edit::SetNode { name, attributes, altname } => self.set_node(name, attributes, altname.as_deref()),
+            Edit::SetNodeAttributes { node, attributes } => self.set_node_attributes(node, attributes),
             Edit::RemoveNode { name, from_domains } => self.remove_node(name, *from_domains),
             Edit::AddFenceDevice { name, agent, attributes } => self.add_fence_device(name, agent, attributes),
             Edit::SetFenceDevice { name, attributes } => self.set_fence_device(name, attributes),
@@ -45,6 +47,8 @@ impl Editor {
             }
             Edit::RenameService { name, to } => self.rename_service(name, to),
             Edit::RemoveService { name } => self.remove_service(name),
+            Edit::AddRule { rule } => self.add_rule(rule),
+            Edit::RemoveRule { rule } => self.remove_rule(rule),
             Edit::SetCman { attributes } => self.set_section("cman", attributes),
             Edit::SetTotem { attributes } => self.set_section("totem", attributes),
             Edit::SetFenceDaemon { attributes } => self.set_section("fence_daemon", attributes),
@@ -108,7 +112,7 @@ impl Editor {
         Ok(self.document.append(parent, element))
     }
 
-    fn node(&self, name: &NodeName) -> Result<ElementId, EditError> {
+    pub(super) fn node(&self, name: &NodeName) -> Result<ElementId, EditError> {
         find(&self.document, "/cluster/clusternodes/clusternode", "name", name.as_str())
             .ok_or_else(|| EditError::NotFound { what: "node", name: name.0.clone() })
     }
@@ -476,13 +480,8 @@ impl Editor {
     }
 
     fn dependents(&self, name: &ServiceName) -> Vec<ElementId> {
-        let services =
-            ["/cluster/rm/service", "/cluster/rm/vm"].into_iter().flat_map(|path| self.document.select(path));
-        let depends = |id: &ElementId| {
-            let named = ["depend", "needs"].into_iter().filter_map(|attribute| self.document.attribute(*id, attribute));
-            named.flat_map(|names| words(names).chain([names.trim()])).any(|other| ServiceName::parse(other) == *name)
-        };
-        services.filter(depends).collect()
+        let users = |attribute| self.lists_with(&["/cluster/rm/service", "/cluster/rm/vm"], attribute, name);
+        ["depend", "needs", "after"].into_iter().flat_map(users).map(|(element, _)| element).collect()
     }
 
     fn add_service(&mut self, spec: &ServiceSpec) -> Result<(), EditError> {
@@ -544,22 +543,20 @@ impl Editor {
             }
             for dependent in self.dependents(&name) {
                 let is_old = |other: &str| ServiceName::parse(other.trim()) == name;
-                if self.document.attribute(dependent, "depend").is_some_and(is_old) {
-                    self.document.set_attribute(dependent, "depend", renamed.as_str());
-                }
                 if let Some(needs) = self.document.attribute(dependent, "needs").filter(|it| words(it).any(is_old)) {
                     let needs: Vec<&str> =
                         words(needs).map(|one| if is_old(one) { renamed.as_str() } else { one }).collect();
                     self.document.set_attribute(dependent, "needs", &needs.join(","));
                 }
             }
+            self.replace_in_lists(&name, Some(&renamed));
         }
         self.change(service, changes)?;
         if let Some(resources) = resources {
             let mut wanted: Vec<NewElement> = resources.iter().map(ResourceSpec::to_element).collect();
             wanted.extend(self.actions_of(service));
             wanted.iter().try_for_each(check_element)?;
-            self.document.reconcile(service, &wanted, |_| true, key_of_resource);
+            self.document.reconcile(service, &wanted, |name| !is_condition(name), key_of_resource);
         }
         Ok(())
     }
@@ -578,6 +575,7 @@ impl Editor {
         let name = ServiceName::parse(name.as_str());
         let service = self.service(&name)?;
         self.refuse_if_used("service", name.as_str(), &self.dependents(&name))?;
+        self.replace_in_lists(&name, None);
         self.document.remove(service);
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! `SetVersion` changes the version.
 
 mod editor;
+mod placement;
 mod stack;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use thiserror::Error;
 use super::document::{Document, ElementId};
 use super::duration::atoi;
 use super::encoding::declared_as_utf8;
+use super::placement::{PlacementRule, is_condition};
 use super::splice::NewElement;
 use crate::agents::mapping;
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ServiceName};
@@ -61,6 +63,11 @@ pub enum Edit {
         /// Unchanged if absent; removed if empty.
         #[serde(default)]
         altname: Option<String>,
+    },
+    /// Sets or removes the attributes of a node that `require` and `prefer` compare.
+    SetNodeAttributes {
+        node: NodeName,
+        attributes: AttributeChanges,
     },
     RemoveNode {
         name: NodeName,
@@ -142,8 +149,15 @@ pub enum Edit {
         /// Without `service:`.
         to: String,
     },
+    /// Also removes the service from the `apart` and `together` rules.
     RemoveService {
         name: ServiceName,
+    },
+    AddRule {
+        rule: PlacementRule,
+    },
+    RemoveRule {
+        rule: PlacementRule,
     },
     SetCman {
         attributes: AttributeChanges,
@@ -448,7 +462,8 @@ impl ResourceSpec {
     }
 
     fn read_below(document: &Document, parent: ElementId) -> Vec<Self> {
-        let children = document.children(parent).filter(|child| document.name(*child) != "action");
+        let is_resource = |name: &str| name != "action" && !is_condition(name);
+        let children = document.children(parent).filter(|child| is_resource(document.name(*child)));
         let specs = children.map(|child| Self {
             kind: document.name(child).to_owned(),
             reference: document.attribute(child, "ref").map(str::to_owned),

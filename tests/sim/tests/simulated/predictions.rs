@@ -96,6 +96,7 @@ fn carry_out(sim: &mut Sim, at: NodeId, assumption: &Assumption) {
             }
         }
         Assumption::ServiceFails { .. } => unreachable!("tested in survival.rs"),
+        Assumption::Rebalance => unreachable!("tested in rules.rs"),
         Assumption::Conf { text } => {
             let conf = shared::conf::load(text).conf.expect("a drawn configuration is valid");
             let conf = ConfText { version: conf.version, digest: shared::conf::digest(text), text: text.clone() };
@@ -136,7 +137,10 @@ fn prediction_matches_outcome() {
             let prediction = sim.daemon(at).expect("a member").engine.predict(Time(sim.now), &assumption);
             let observer = members(&sim).into_iter().find(|id| match &assumption {
                 Assumption::NodeLost { node } => node.0 != format!("n{id}"),
-                Assumption::Request { .. } | Assumption::Conf { .. } | Assumption::ServiceFails { .. } => true,
+                Assumption::Request { .. }
+                | Assumption::Conf { .. }
+                | Assumption::ServiceFails { .. }
+                | Assumption::Rebalance => true,
             });
             let Some(observer) = observer else { break };
             carry_out(&mut sim, at, &assumption);

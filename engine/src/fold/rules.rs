@@ -1,0 +1,83 @@
+//! What the placement rules change in the shared state: which services may give way, and `recovery="fence"`.
+
+use shared::conf::model::{Conf, Recovery};
+use shared::ids::{NodeId, ServiceName, Time};
+use shared::placement::constraints::fits_alone;
+use shared::sentence;
+use shared::status::{FactKind, FactSeverity, Reason, Subject};
+
+use crate::fold::step::Folded;
+use crate::state::placement::{Load, eligible_nodes};
+use crate::state::replicated::{Replicated, node_name};
+
+impl Replicated {
+    /// A service arrives on a node. Those that give way to it may move to any other node, once.
+    pub(crate) fn note_arrival(&mut self, conf: &Conf, service: &ServiceName, node: NodeId) {
+        for other in conf.apart_from(service, false).filter(|other| conf.precedence(other) > conf.precedence(service)) {
+            if self.services.get(other).is_none_or(|record| record.owner != Some(node)) {
+                continue;
+            }
+            let nodes = eligible_nodes(self).into_iter().filter(|id| *id != node);
+            if let Some(mut record) = self.services.get_mut(other) {
+                record.moves.newcomers.extend(nodes);
+            }
+        }
+    }
+
+    /// A check of a service has failed. With `recovery="fence"` its node is fenced, unless that would stop the service
+    /// or the cluster for good: then the service relocates.
+    pub(crate) fn fence_for_recovery(
+        &mut self,
+        at: Time,
+        conf: &Conf,
+        failed: (&ServiceName, NodeId),
+        folded: &mut Folded,
+    ) {
+        let (service, id) = failed;
+        let Some(configured) = conf.service(service).filter(|it| it.recovery == Recovery::Fence) else { return };
+        let load = Load::of(self, conf);
+        let takes_over = |other: NodeId| other != id && fits_alone(conf, configured, other, &load);
+        let obstacle = if conf.node_by_id(id).is_none_or(|node| node.methods.is_empty()) {
+            Some(sentence!("it has no fence method"))
+        } else if self.locked {
+            Some(Reason::Locked.sentence())
+        } else if !eligible_nodes(self).into_iter().any(takes_over) {
+            Some(sentence!("no other node can run the service"))
+        } else {
+            (!self.keeps_quorum_without(conf, id)).then(|| sentence!("the cluster would lose quorum"))
+        };
+        let node = node_name(conf, id);
+        let text = match &obstacle {
+            Some(why) => sentence!("{service} failed its check, but {node} is not fenced: {why}", service, node, why),
+            None => sentence!("{service} failed its check; its recovery policy fences {node}", service, node),
+        };
+        folded.fact(
+            at,
+            Subject::Service(service.clone()),
+            FactSeverity::Warning,
+            FactKind::ServiceRecovering,
+            text,
+            None,
+        );
+        if obstacle.is_none() {
+            self.mark_victim(id, at);
+        }
+    }
+
+    /// By the votes in cluster.conf, because corosync's count is not part of the shared state.
+    fn keeps_quorum_without(&self, conf: &Conf, node: NodeId) -> bool {
+        let gone = conf.nodes.iter().filter(|it| it.id == node || !self.members.contains_key(&it.id));
+        let left = gone.fold(conf.votes(), |votes, it| votes.saturating_sub(it.votes));
+        conf.cman.two_node || left >= Conf::quorum_of(conf.cman.votes_expected.unwrap_or_else(|| conf.votes()))
+    }
+
+    /// For a joining member of an older release, which could not read these reasons. The rules have been removed.
+    pub(crate) fn forget_rule_reasons(&mut self) {
+        let version = self.conf.version;
+        for name in self.services.select(|_, record| record.reason.is_about_rules()) {
+            if let Some(mut record) = self.services.get_mut(&name) {
+                record.reason = Reason::ConfChanged { version };
+            }
+        }
+    }
+}

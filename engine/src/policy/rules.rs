@@ -1,0 +1,133 @@
+//! What the placement rules make a service do: follow its partners, give way, or wait. Which nodes they exclude is in
+//! `shared::placement::constraints`.
+//!
+//! A started service queries `Load` only once a rule is broken, so that it is not examined after every event.
+
+use shared::conf::model::Service;
+use shared::ids::{NodeId, ServiceName, Time};
+use shared::placement::constraints::{Position, fits_alone, standing, unmet_requirement};
+use shared::status::Reason;
+use shared::text::ServiceState;
+
+use crate::message::Decision;
+use crate::policy::obstacles::obstacle;
+use crate::policy::precedence::Queue;
+use crate::policy::services::ServiceView;
+use crate::state::placement::{Load, Rank, rank};
+use crate::state::replicated::node_name;
+use crate::types::AfterStop;
+
+type Decided = Option<(Decision, Reason)>;
+
+impl ServiceView<'_> {
+    pub(crate) fn queue<'a, 'l>(&'a self, load: &'a Load<'l>) -> Queue<'a, 'l> {
+        Queue { state: self.state, conf: self.conf, eligible_nodes: self.eligible_nodes, load }
+    }
+
+    /// Moves or stops a started service that a rule no longer allows on its node.
+    pub(super) fn keep_rules(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Decided {
+        // It could not start again.
+        if !self.conf.has_rules(self.name) || !self.state.lost.is_empty() || self.state.locked {
+            return None;
+        }
+        let heading =
+            self.conf.partners(self.name).find_map(|other| match self.state.position(self.conf, &other.name) {
+                Position::Heading(to) if to != owner => Some((to, &other.name)),
+                _ => None,
+            });
+        if let Some((to, other)) = heading {
+            let reason = Reason::Together { service: other.clone() };
+            return self.move_to(service, to, reason).filter(|_| load.veto(to, service).is_none());
+        }
+        if let Some((to, other)) = self.first_partner().filter(|(node, _)| *node != owner) {
+            let reason = Reason::Together { service: other.clone() };
+            let joins = self.eligible_nodes.contains(&to) && fits_alone(self.conf, service, to, load);
+            return if joins { self.move_to(service, to, reason) } else { self.stop(AfterStop::Wait, reason) };
+        }
+        let reason = self.broken_rule(service, owner, load)?;
+        match self.best_other(service, load) {
+            Some(to) => self.move_to(service, to, reason),
+            None => self.stop(AfterStop::Recover, reason),
+        }
+    }
+
+    /// The first earlier service of its `<together>` that stays on a node.
+    fn first_partner(&self) -> Option<(NodeId, &ServiceName)> {
+        let precedence = |name: &ServiceName| self.conf.precedence(name);
+        let earlier = self.conf.partners(self.name).filter(|other| precedence(&other.name) < precedence(self.name));
+        let placed = earlier.filter_map(|other| Some((self.state.stays_on(self.conf, &other.name)?, &other.name)));
+        placed.min_by_key(|(_, name)| precedence(name))
+    }
+
+    fn broken_rule(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Option<Reason> {
+        if unmet_requirement(self.conf, service, owner).is_some() {
+            return Some(Reason::Unsuitable { node: node_name(self.conf, owner) });
+        }
+        let queue = self.queue(load);
+        let claimant = || queue.claims(self.name).find(|(_, node)| *node == owner).map(|(other, _)| other.clone());
+        let neighbour = self.state.gives_way_on(self.conf, self.name, (owner, true)).cloned();
+        neighbour.or_else(claimant).map(|service| Reason::GivesWay { service })
+    }
+
+    fn best_other(&self, service: &Service, load: &Load<'_>) -> Option<NodeId> {
+        let ranked = rank(self.conf, service, self.record, self.eligible_nodes, load);
+        ranked.into_iter().map(|rank| rank.node).find(|node| Some(*node) != self.record.owner)
+    }
+
+    /// Partners can follow a relocation only if it names a node.
+    pub(super) fn with_destination(&self, service: &Service, after: AfterStop, load: &Load<'_>) -> AfterStop {
+        match after {
+            AfterStop::Relocate { to: None } if self.conf.partners(self.name).next().is_some() => {
+                AfterStop::Relocate { to: self.best_other(service, load) }
+            }
+            _ => after,
+        }
+    }
+
+    /// `<apart>` without `always`: once the earlier service has started on its node, a service moves to a node that it
+    /// need not share.
+    pub(super) fn give_way(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> Decided {
+        let newcomers = Some(&self.record.moves.newcomers).filter(|nodes| !nodes.is_empty())?;
+        let other = self.state.gives_way_on(self.conf, self.name, (owner, false))?;
+        let is_calm = self.state.services.get(other).is_some_and(|record| record.state == ServiceState::Started)
+            && self.eligible_nodes.contains(&owner);
+        load.note_asked();
+        if !is_calm || obstacle(self.state, self.conf, self.name, self.record).is_some() {
+            return None;
+        }
+        let here = standing(self.conf, service, owner, load);
+        let to = rank(self.conf, service, self.record, self.eligible_nodes, load)
+            .into_iter()
+            .filter(|rank| rank.standing.neighbours == 0 && rank.standing.unmet <= here.unmet)
+            .map(|rank| rank.node)
+            .find(|node| newcomers.contains(node) && self.may_return_to(service, *node, owner, load, now))?;
+        self.move_to(service, to, Reason::GivesWay { service: other.clone() })
+    }
+
+    /// Whether `<prefer>` and `<apart>` rate the node at least as well as the owner.
+    pub(super) fn suits(&self, service: &Service, node: NodeId, owner: NodeId, load: &Load<'_>) -> bool {
+        standing(self.conf, service, node, load) <= standing(self.conf, service, owner, load)
+    }
+
+    /// Removes the nodes that earlier services need for their start. Returns whether there were any.
+    pub(super) fn keep_clear(&self, ranked: &mut Vec<Rank>, load: &Load<'_>) -> bool {
+        let before = ranked.len();
+        for (_, node) in self.queue(load).claims(self.name) {
+            ranked.retain(|rank| rank.node != node);
+        }
+        ranked.len() < before
+    }
+
+    /// Whether a service without a node may get one soon: others give way, or its partners are still on their way.
+    pub(super) fn expects_room(&self, load: &Load<'_>) -> bool {
+        let is_busy = |other: &Service| {
+            self.state.services.get(&other.name).is_some_and(|record| {
+                use ServiceState::{Migrating, Recoverable, Starting, Stopping};
+                !record.frozen && matches!(record.state, Starting | Stopping | Recoverable | Migrating)
+            })
+        };
+        let may_displace = self.conf.apart_from(self.name, true).next().is_some();
+        self.conf.partners(self.name).any(is_busy)
+            || (may_displace && self.queue(load).needed_node(self.name).is_some())
+    }
+}
