@@ -304,7 +304,13 @@ impl<S: Server> Keeper<S> {
             }
             ctx.reporter.tell(Condition::Starting);
             self.server.claim(ctx).await?;
-            self.server.start(ctx).await?;
+            let started = self.server.start(ctx).await;
+            // systemd starts nothing during a shutdown. That is no failure of the copy.
+            if started.is_err() && unit::is_shutting_down().await {
+                ctx.reporter.tell(Condition::Stopped { position: None });
+                return std::future::pending().await;
+            }
+            started?;
             has_started = true;
         }
     }

@@ -85,6 +85,11 @@ pub(super) async fn is_active(unit: &str) -> Outcome<bool> {
     Ok(!matches!(state.trim(), "inactive" | "failed"))
 }
 
+/// Whether the machine is shutting down or rebooting.
+pub(super) async fn is_shutting_down() -> bool {
+    run("systemctl", &["is-system-running"], "", COMMAND_WAIT).await.is_ok_and(|it| it.stdout.trim() == "stopping")
+}
+
 /// Whether a process belongs to the unit.
 pub(super) fn has_process(unit: &str, pid: u32) -> bool {
     let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();

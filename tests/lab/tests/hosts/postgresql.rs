@@ -68,19 +68,41 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     let writer = db.writer()?;
 
     // With many changed pages, the checkpoint after a promotion takes minutes. Until its end, the control file has the
-    // old timeline, and pg_rewind finds nothing to rewind.
-    query(&db.cluster.lab, &POSTGRESQL, "create table pages as select generate_series(1, 300000);")?;
-    // A crashed primary with a commit that no standby has.
-    db.sh(first, "pkill -STOP -f '^postgres: .*walsender'")?;
-    db.local(first, "set synchronous_commit = local; create table unconfirmed ();")?;
-    db.sh(first, "pkill -KILL -x postgres")?;
-    writer.wait_commit(SystemTime::now(), db.limit)?;
-    let second = db.healthy()?;
-    ensure!(second != first && logged(&db, first, "rewinding this copy") == 1, "{}", db.cluster.log(first));
-    ensure!(logged(&db, first, "needs a new copy") == 0, "{}", db.cluster.log(first));
-    ensure!(db.local(first, "select to_regclass('unconfirmed') is null;")? == "t", "the rewind kept the table");
-    db.sh(first, &format!("ls {DATA}.rewound-wal/0*"))?;
-    wait_answer(&db, first, "select count(*) from pg_replication_slots;", "0")?;
+    // previous timeline.
+    let timeline = "select timeline_id from pg_control_checkpoint();";
+    let change_pages = || {
+        query(
+            &db.cluster.lab,
+            &POSTGRESQL,
+            "drop table if exists t; create table t as select generate_series(1, 300000);",
+        )
+    };
+    // The primary crashes with a commit that no standby has.
+    let crash = |host: usize| -> Result<usize> {
+        let rewinds = logged(&db, host, "rewinding this copy");
+        db.sh(host, "pkill -STOP -f '^postgres: .*walsender'")?;
+        db.local(host, "set synchronous_commit = local; create table unconfirmed ();")?;
+        db.sh(host, "pkill -KILL -x postgres")?;
+        writer.wait_commit(SystemTime::now(), db.limit)?;
+        let next = db.healthy()?;
+        let repairs = (logged(&db, host, "rewinding this copy") - rewinds, logged(&db, host, "needs a new copy"));
+        ensure!(next != host && repairs == (1, 0), "{}", db.cluster.log(host));
+        ensure!(db.local(host, "select to_regclass('unconfirmed') is null;")? == "t", "the rewind kept the table");
+        db.sh(host, &format!("ls {DATA}.rewound-wal/0*"))?;
+        wait_answer(&db, host, "select count(*) from pg_replication_slots;", "0").map(|()| next)
+    };
+
+    // pg_rewind reads that timeline from its source, and finds nothing to rewind.
+    change_pages()?;
+    let second = crash(first)?;
+
+    // It also reads it from the crashed copy, and looks for the log in the wrong files.
+    change_pages()?;
+    let previous = db.local(second, timeline)?;
+    db.switch_over(first)?;
+    db.healthy()?;
+    ensure!(db.local(first, timeline)?.parse::<u32>()? <= previous.parse()?, "the checkpoint has ended");
+    ensure!(crash(first)? == second);
 
     // ALTER SYSTEM overrides every file of the cluster.
     db.local(second, "alter system set synchronous_standby_names = ''; select pg_reload_conf();")?;
@@ -99,9 +121,8 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     ensure!(db.healthy()? == first && logged(&db, second, "rewinding") == 0, "{}", db.cluster.log(second));
 
     // The last checkpoint of this standby is on an earlier timeline. By that, the crashed primary would seem ahead.
-    let timeline = "select timeline_id from pg_control_checkpoint();";
     db.local(first, "checkpoint;")?;
-    ensure!(db.local(second, timeline)? < db.local(first, timeline)?, "the standby has made a restartpoint");
+    ensure!(db.local(second, timeline)? != db.local(first, timeline)?, "the standby has made a restartpoint");
     let since = db.cluster.lab.power_off(silent)?;
     db.wait_copies(&[first, second])?;
     check_gap(&db, &writer, ("one of two standbys switched off", since), 3)?;

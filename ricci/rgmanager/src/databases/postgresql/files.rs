@@ -61,10 +61,11 @@ impl Control {
     /// The timeline and the start of the last record, if a primary has stopped cleanly.
     pub(super) fn last_record(&self) -> Option<(u64, u64)> {
         (self.value("Database cluster state") == "shut down").then_some(())?;
-        Some((
-            self.value("Latest checkpoint's TimeLineID").parse().ok()?,
-            lsn(self.value("Latest checkpoint location"))?,
-        ))
+        Some((self.checkpoint_timeline()?, lsn(self.value("Latest checkpoint location"))?))
+    }
+
+    pub(super) fn checkpoint_timeline(&self) -> Option<u64> {
+        self.value("Latest checkpoint's TimeLineID").parse().ok()
     }
 }
 

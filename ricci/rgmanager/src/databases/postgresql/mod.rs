@@ -510,6 +510,7 @@ impl Server for Postgresql {
         self.stop(ctx).await?;
         files.save_log(&own, &theirs).await?;
         folder.set_unfinished(true).await?;
+        files.checkpoint_on(own.timeline).await?;
         files.rewind(ctx, source).await?;
         // The data is consistent only with log that the source has written during the rewind.
         self.start_standby(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await

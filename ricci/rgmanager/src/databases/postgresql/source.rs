@@ -96,6 +96,19 @@ impl Files {
         self.account.run(&command, "", WRITE_WAIT).await.map(drop)
     }
 
+    /// `pg_rewind` also takes the timeline of this copy from its last checkpoint. A standby cannot write one, so a copy
+    /// that has none since the last promotion recovers in single-user mode. The data must be marked as unfinished.
+    pub(super) async fn checkpoint_on(&self, timeline: u64) -> Outcome<()> {
+        if self.control().await?.checkpoint_timeline() == Some(timeline) {
+            return Ok(());
+        }
+        folder::remove(self.layout.data.join("standby.signal")).await?;
+        let (program, data) = (self.program("postgres"), self.data());
+        let config = format!("config_file={}", word(&self.run.join("postgresql.conf")));
+        let command = [program.as_str(), "--single", "-F", "-D", &data, "-c", &config, "template1"];
+        self.account.run_long(&command, |line| Ok(line.contains("LOG: "))).await
+    }
+
     /// The server must have been stopped cleanly. Its next start syncs all files, so this does not.
     pub(super) async fn rewind(&self, ctx: &Context, source: &NodeName) -> Outcome<()> {
         let (config, connection) = (word(&self.run.join("postgresql.conf")), self.connection(ctx, source));
