@@ -1,6 +1,7 @@
 //! The data folders of replicated databases on this node. ricci inspects them before a database is added, and
 //! rgmanager's drivers work on them. Nothing here starts a server or deletes data.
 
+pub mod mariadb;
 pub mod postgresql;
 pub mod redis;
 

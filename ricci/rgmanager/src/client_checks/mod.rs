@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(super) use self::exchange::Update;
-pub(super) use self::protocols::read_answer;
+pub(super) use self::protocols::{MysqlSession, read_answer};
 use self::tracker::{Duty, Phase, Report, Role};
 use self::verdict::{Situation, Witness};
 use crate::clock::Clock;

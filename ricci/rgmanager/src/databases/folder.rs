@@ -155,6 +155,14 @@ pub(super) fn room(path: &Path) -> Option<Room> {
     Some(Room { total: about.f_blocks * about.f_frsize, free: about.f_bavail * about.f_frsize })
 }
 
+/// The limit of the log that is kept for standbys.
+///
+/// A tenth of the disk, and at most half of what is free. The log itself reduces what is free, so it never fills the
+/// disk. Powers of two change rarely.
+pub(super) fn kept_mb(room: Room) -> u64 {
+    1 << ((room.total / 10).min(room.free / 2) >> 20).clamp(64, 1 << 20).ilog2()
+}
+
 /// The bytes of all files in a folder. Blocks.
 pub(super) fn size(path: &Path) -> u64 {
     let of_entry = |entry: std::fs::DirEntry| match entry.metadata() {
@@ -163,4 +171,15 @@ pub(super) fn size(path: &Path) -> u64 {
         Err(_) => 0,
     };
     std::fs::read_dir(path).into_iter().flatten().flatten().map(of_entry).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn log_for_standbys_is_limited_by_the_size_and_the_free_space_of_the_disk() {
+        let kept = |total: u64, free: u64| kept_mb(Room { total: total << 30, free: free << 30 });
+        assert_eq!((kept(100, 90), kept(100, 3), kept(100, 0)), (8192, 1024, 64));
+    }
 }

@@ -350,6 +350,7 @@ impl<S: Server> Keeper<S> {
             if receives_from.as_ref() == Some(source) {
                 fitted = Some(Instant::now());
             }
+            self.steer(ctx).await?;
             let is_awaited = goal.is_some() || (fitted.is_none() && begun.elapsed() < QUICK_FOR);
             self.server.pause(if is_awaited { QUICK } else { CALM }).await;
         }
@@ -431,6 +432,7 @@ impl<S: Server> Keeper<S> {
                 self.server.configure(ctx).await?;
                 continue;
             }
+            self.steer(ctx).await?;
             let is_awaited = !is_settled && begun.elapsed() < QUICK_FOR;
             if !is_awaited && tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
                 tended = Some(Instant::now());
@@ -450,6 +452,12 @@ impl<S: Server> Keeper<S> {
                 })
                 .await;
         }
+    }
+
+    /// If the server has ended meanwhile, the error says so.
+    async fn steer(&mut self, ctx: &Context) -> Outcome<()> {
+        let Err(why) = self.server.steer(ctx).await else { return Ok(()) };
+        Err(if self.server.look(ctx).await?.state == State::Down { ended(ctx) } else { why })
     }
 
     /// Updates the size in the background.

@@ -6,6 +6,7 @@
 mod folder;
 mod keeper;
 mod lags;
+mod mariadb;
 mod postgresql;
 mod redis;
 mod reporter;
@@ -17,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::Event;
-use engine::database::{Condition, Job, JobId, Role, SavedRoster};
+use engine::database::{Job, JobId, Role, SavedRoster};
 use shared::conf::database::{Database, DatabaseKind};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -30,6 +31,7 @@ use crate::options::Options;
 
 /// Reads a text as what database servers and their tools print. Only for tests with damaged text.
 pub(crate) fn read_output(text: &str) {
+    mariadb::read_output(text);
     postgresql::read_output(text);
     redis::read_output(text);
 }
@@ -117,7 +119,7 @@ impl Databases {
         let reporter = Reporter::new(Arc::clone(&self.wake));
         let task = match database.kind {
             DatabaseKind::Postgresql => self.keep(database, postgresql::Postgresql::default(), &reporter, received),
-            DatabaseKind::Mariadb => tokio::spawn(refuse(reporter.clone(), received)),
+            DatabaseKind::Mariadb => self.keep(database, mariadb::Mariadb::default(), &reporter, received),
             DatabaseKind::Redis | DatabaseKind::Valkey => {
                 self.keep(database, redis::Redis::default(), &reporter, received)
             }
@@ -141,19 +143,5 @@ impl Databases {
             }
             keeper.run(orders).await;
         })
-    }
-}
-
-/// Fails every job of a kind of server that has no driver.
-async fn refuse(reporter: Reporter, mut orders: watch::Receiver<Order>) {
-    loop {
-        let order = orders.borrow_and_update().clone();
-        if let Order::Work(id, job) = order {
-            reporter.begin(id);
-            reporter.tell(Condition::Failed(format!("this rgmanager cannot run {}", job.database.kind.title())));
-        }
-        if orders.changed().await.is_err() {
-            return;
-        }
     }
 }

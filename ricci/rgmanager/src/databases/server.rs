@@ -60,6 +60,12 @@ pub(super) trait Server: Send + 'static {
     /// Makes a standby follow `source` if it can. Does not wait for the stream.
     fn follow(&mut self, ctx: &Context, source: &NodeName) -> impl Future<Output = Outcome<Fit>> + Send;
 
+    /// Called after every look at a following standby, or at a primary whose acknowledgers are in force. For servers
+    /// that do not keep replicating by themselves.
+    fn steer(&mut self, _: &Context) -> impl Future<Output = Outcome<()>> + Send {
+        std::future::ready(Ok(()))
+    }
+
     /// Takes back what a running standby has beyond its source, and leaves it running. Calls `Folder::set_unfinished`
     /// before it changes the data. After a failure, the data is copied anew.
     fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder)

@@ -9,7 +9,7 @@ use axum::extract::{Extension, State};
 use management::databases::{Contents, CopyFacts, CopyQuery, Installed};
 use management::servers::{Server, Setup};
 use management::storage::StepDone;
-use node::databases::{self, postgresql, redis};
+use node::databases::{self, mariadb, postgresql, redis};
 use node::files::off_loop;
 use shared::sentence;
 
@@ -41,6 +41,21 @@ fn find_postgresql(directory: Option<&str>) -> Option<Found> {
         data: layout.data,
         unit: layout.unit,
     })
+}
+
+async fn find_mariadb(directory: Option<&str>) -> Result<Option<Found>, ApiError> {
+    let Some(layout) = mariadb::Layout::find(directory) else { return Ok(None) };
+    let printed = system::output(&layout.server.display().to_string(), &["--version"]).await?;
+    let (version, text) =
+        (mariadb::version(&printed).unwrap_or_default(), |(major, minor): (u32, u32)| format!("{major}.{minor}"));
+    Ok(Some(Found {
+        version: text(version),
+        version_needed: (version < mariadb::VERSION_MIN).then(|| text(mariadb::VERSION_MIN)),
+        contents: layout.contents(),
+        port: layout.options.get("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
+        data: layout.data,
+        unit: layout.unit,
+    }))
 }
 
 fn redis_layout(query: &CopyQuery) -> Option<redis::Layout> {
@@ -86,6 +101,7 @@ async fn find(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
     }
     match query.server {
         Server::Postgresql => Ok(off_loop(move || find_postgresql(directory.as_deref())).await),
+        Server::Mariadb => find_mariadb(directory.as_deref()).await,
         Server::Redis | Server::Valkey => find_redis(query).await,
         _ => Err(ApiError::refused(sentence!("this release cannot replicate this type of server"))),
     }
@@ -151,7 +167,8 @@ pub(in crate::agent) async fn set_copy_aside(
     // A folder that the client names must be one of this server.
     let redis = redis_layout(&query);
     let is_redis = redis.as_ref().is_some_and(|layout| layout.has_log() || layout.snapshot().exists());
-    if query.directory.is_some() && postgresql::data_version(&found.data).is_none() && !is_redis {
+    let is_database = postgresql::data_version(&found.data).is_some() || mariadb::has_data(&found.data) || is_redis;
+    if query.directory.is_some() && !is_database {
         return Err(ApiError::refused(sentence!("{directory} contains files, but no database", directory)));
     }
     if let Some(layout) = &redis

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use management::servers::{Login, Settings, Setup};
+use node::databases::mariadb::PASSWORDLESS;
 use shared::sentence;
 
 use super::config::{self, ALL_ADDRESSES, Directive, last, value};
@@ -11,13 +12,13 @@ use super::{Credentials, disk, system};
 use crate::agent::problem::ApiError;
 
 /// Fails if an account admits clients of other machines without a password. The bootstrap mode prints only errors.
-const REFUSE_PASSWORDLESS: &str = "BEGIN NOT ATOMIC DECLARE found TEXT DEFAULT (\
-    SELECT LEFT(CONCAT('passwordless:', GROUP_CONCAT(User, '@', Host)), 120) FROM mysql.global_priv \
-    WHERE Host NOT IN ('', 'localhost', '127.0.0.1', '::1', @@hostname) \
-    AND IFNULL(JSON_VALUE(Priv, '$.plugin'), '') IN ('', 'mysql_native_password', 'mysql_old_password') \
-    AND IFNULL(JSON_VALUE(Priv, '$.authentication_string'), '') = '' \
-    AND IFNULL(JSON_VALUE(Priv, '$.account_locked'), '0') NOT IN ('1', 'true')); \
-    IF found IS NOT NULL THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = found; END IF; END;";
+fn refuse_passwordless() -> String {
+    format!(
+        "BEGIN NOT ATOMIC DECLARE found TEXT DEFAULT (\
+        SELECT LEFT(CONCAT('passwordless:', GROUP_CONCAT(User, '@', Host)), 120) FROM mysql.global_priv \
+        WHERE {PASSWORDLESS}); IF found IS NOT NULL THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = found; END IF; END;"
+    )
+}
 
 fn server() -> &'static str {
     ["/usr/sbin/mariadbd", "/usr/libexec/mariadbd"].into_iter().find(|it| Path::new(it).exists()).unwrap_or("mariadbd")
@@ -90,8 +91,9 @@ pub(super) async fn prepare_data(account: Option<&Credentials>) -> Result<(), Ap
     let Some(Credentials { user, password }) = account else { return Ok(()) };
     // FLUSH PRIVILEGES loads the accounts. In GRANT, the name of the database is a pattern.
     let statements = format!(
-        "FLUSH PRIVILEGES;\n{REFUSE_PASSWORDLESS}\nCREATE DATABASE IF NOT EXISTS `{user}`;\n\
+        "FLUSH PRIVILEGES;\n{refusal}\nCREATE DATABASE IF NOT EXISTS `{user}`;\n\
         GRANT ALL ON `{pattern}`.* TO '{user}'@'%' IDENTIFIED BY '{password}';\n",
+        refusal = refuse_passwordless(),
         pattern = user.replace('_', "\\_"),
     );
     let arguments = ["--bootstrap", "--user=mysql", "--skip-log-error"];

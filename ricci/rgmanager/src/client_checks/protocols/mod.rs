@@ -24,6 +24,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 pub(super) use self::database_login::SaltedPassword;
+pub(crate) use self::mysql::Session as MysqlSession;
 
 /// Longest line of an answer.
 const LINE_BYTES_MAX: u64 = 16 * 1024;

@@ -1,8 +1,11 @@
 //! The client protocol of MySQL and MariaDB. With a user, the check logs in and pings. Without one, a refused login
 //! passes. It always completes the handshake, because the server blocks a host after `max_connect_errors` broken ones.
+//!
+//! The driver of replicated MariaDB databases uses the same login.
 
+use shared::conf::client_check::ClientCheck;
 use shared::sentence;
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
 use super::{Fault, FaultKind, Request, Wire, database_login, receive, send, tls};
 
@@ -20,10 +23,19 @@ const ROUNDS_MAX: usize = 6;
 const QUIT: u8 = 1;
 const PING: u8 = 14;
 
-struct Session {
+pub(crate) struct Session {
     wire: Wire,
     /// The number of the next packet.
     sequence: u8,
+}
+
+struct Login<'a> {
+    user: Option<&'a str>,
+    password: &'a str,
+    database: Option<&'a str>,
+    /// With TLS, if the server offers it.
+    encrypts: bool,
+    check: Option<&'a ClientCheck>,
 }
 
 struct Greeting<'a> {
@@ -33,6 +45,33 @@ struct Greeting<'a> {
 }
 
 impl Session {
+    /// Logs in.
+    pub(crate) async fn open(
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        user: &str,
+        password: &str,
+        encrypts: bool,
+    ) -> Result<Self, String> {
+        let login = Login { user: Some(user), password, database: None, encrypts, check: None };
+        let session = log_in(login, Box::new(stream)).await.map_err(|fault| fault.text.to_string())?;
+        session.ok_or_else(|| "the server refused the login".to_owned())
+    }
+
+    /// Sends a command with its arguments.
+    pub(crate) async fn request(&mut self, body: &[u8]) -> Result<(), String> {
+        self.sequence = 0;
+        self.write(body).await.map_err(|fault| fault.text.to_string())
+    }
+
+    /// The next packet, unless it is an error.
+    pub(crate) async fn answer(&mut self) -> Result<Vec<u8>, String> {
+        let packet = self.read().await.map_err(|fault| fault.text.to_string())?;
+        if let [0xff, error @ ..] = packet.as_slice() {
+            judge_error(error, true).map_err(|fault| fault.text.to_string())?;
+        }
+        Ok(packet)
+    }
+
     async fn read(&mut self) -> Result<Vec<u8>, Fault> {
         let head = self.wire.read_u32_le().await?;
         self.sequence = head.to_le_bytes()[3].wrapping_add(1);
@@ -69,18 +108,28 @@ fn read_greeting(packet: &[u8]) -> Option<Greeting<'_>> {
 pub(super) async fn ask(request: Request<'_>, wire: Wire) -> Result<(), Fault> {
     let (user, database) = (request.check.attribute("user"), request.check.attribute("database"));
     let password = request.password.unwrap_or_default();
+    let login = Login { user, password, database, encrypts: user.is_some(), check: Some(request.check) };
+    match log_in(login, wire).await? {
+        Some(session) => ping(session).await,
+        None => Ok(()),
+    }
+}
+
+/// `None`: the server has refused a login without a user.
+async fn log_in(login: Login<'_>, wire: Wire) -> Result<Option<Session>, Fault> {
+    let Login { user, password, database, encrypts, check } = login;
     let mut session = Session { wire, sequence: 0 };
     let packet = session.read().await?;
     if let [0xff, error @ ..] = packet.as_slice() {
-        return judge_error(error, user.is_some());
+        return judge_error(error, user.is_some()).map(|()| None);
     }
     let greeting = read_greeting(&packet).ok_or_else(|| Fault::other_protocol(NAME))?;
-    let is_encrypted = greeting.has_tls && user.is_some();
+    let is_encrypted = greeting.has_tls && encrypts;
     let flags = CAPABILITIES | database.map_or(0, |_| WITH_DATABASE) | if is_encrypted { WITH_TLS } else { 0 };
     let mut login = [&flags.to_le_bytes()[..], &(1_u32 << 24).to_le_bytes(), &[UTF8MB4], &[0; 23]].concat();
     if is_encrypted {
         session.write(&login).await?;
-        session.wire = tls::for_database(request.check, session.wire).await?;
+        session.wire = tls::for_database(check, session.wire).await?;
     }
     let proof = database_login::mysql(greeting.plugin, password, &greeting.salt).unwrap_or_default();
     login.extend(user.unwrap_or("clientcheck").bytes().chain([0, u8::try_from(proof.len()).unwrap_or(0)]).chain(proof));
@@ -94,8 +143,8 @@ pub(super) async fn ask(request: Request<'_>, wire: Wire) -> Result<(), Fault> {
     for _ in 0..ROUNDS_MAX {
         let packet = session.read().await?;
         match packet.as_slice() {
-            [0, ..] => return ping(session).await,
-            [0xff, error @ ..] => return judge_error(error, user.is_some()),
+            [0, ..] => return Ok(Some(session)),
+            [0xff, error @ ..] => return judge_error(error, user.is_some()).map(|()| None),
             [0xfe, switch @ ..] => {
                 let (plugin, salt) = split_text(switch);
                 let proof = database_login::mysql(plugin, password, salt.get(..SALT_BYTES).unwrap_or(salt));
@@ -104,7 +153,7 @@ pub(super) async fn ask(request: Request<'_>, wire: Wire) -> Result<(), Fault> {
             // caching_sha2_password has the password in its cache, or needs it in full.
             [1, 3] => {}
             [1, 4] if is_encrypted => session.write(format!("{password}\0").as_bytes()).await?,
-            _ if user.is_none() => return Ok(()),
+            _ if user.is_none() => return Ok(None),
             _ => return Err(unsupported()),
         }
     }

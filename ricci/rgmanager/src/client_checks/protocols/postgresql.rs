@@ -23,7 +23,7 @@ pub(super) async fn ask(request: Request<'_>, mut wire: Wire) -> Result<(), Faul
         send(&mut wire, &message(b"", &TLS_REQUEST.to_be_bytes())).await?;
         let answer = wire.read_u8().await?;
         match answer {
-            b'S' => wire = tls::for_database(request.check, wire).await?,
+            b'S' => wire = tls::for_database(Some(request.check), wire).await?,
             b'N' => {}
             _ => return Err(Fault::other_protocol(NAME)),
         }

@@ -42,19 +42,23 @@ fn verified() -> Result<ClientConfig, rustls::Error> {
     Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
-async fn handshake(check: &ClientCheck, mut config: ClientConfig, wire: Wire) -> Result<TlsStream<Wire>, Fault> {
+async fn handshake(
+    check: Option<&ClientCheck>,
+    mut config: ClientConfig,
+    wire: Wire,
+) -> Result<TlsStream<Wire>, Fault> {
     // A resumed session would hide a replaced certificate.
     config.resumption = Resumption::disabled();
-    let name = match check.attribute("host").and_then(|host| host.split(':').next()) {
+    let name = match check.and_then(|check| check.attribute("host")?.split(':').next()) {
         Some(host) => ServerName::try_from(host.to_owned()).map_err(failed)?,
-        None => ServerName::from(check.address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))),
+        None => ServerName::from(check.and_then(|check| check.address).unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))),
     };
     let stream = TlsConnector::from(Arc::new(config)).connect(name, wire).await;
     stream.map_err(|error| if error.kind() == std::io::ErrorKind::InvalidData { failed(error) } else { error.into() })
 }
 
 /// Encrypts a connection to a database.
-pub(super) async fn for_database(check: &ClientCheck, wire: Wire) -> Result<Wire, Fault> {
+pub(super) async fn for_database(check: Option<&ClientCheck>, wire: Wire) -> Result<Wire, Fault> {
     Ok(Box::new(handshake(check, unverified().map_err(failed)?, wire).await?))
 }
 
@@ -62,7 +66,7 @@ pub(super) async fn for_database(check: &ClientCheck, wire: Wire) -> Result<Wire
 pub(super) async fn for_web(check: &ClientCheck, wire: Wire) -> Result<Wire, Fault> {
     let verifies = check.attribute("verify").is_some_and(shared::agents::mapping::is_true);
     let config = if verifies { off_loop(verified).await } else { unverified() };
-    let stream = handshake(check, config.map_err(failed)?, wire).await?;
+    let stream = handshake(Some(check), config.map_err(failed)?, wire).await?;
     if let Some(certificate) = stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
         check_dates(certificate)?;
     }

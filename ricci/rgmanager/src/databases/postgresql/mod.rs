@@ -175,7 +175,7 @@ impl Postgresql {
     }
 
     async fn write_files(&mut self, ctx: &Context, files: &Files) -> Outcome<bool> {
-        let kept_mb = folder::room(&files.layout.data).map_or(1024, settings::kept_mb);
+        let kept_mb = folder::room(&files.layout.data).map_or(1024, folder::kept_mb);
         let has_changed = files.configure(ctx, kept_mb).await?;
         self.configured = Some((ctx.job.database.clone(), ctx.job.copies.clone()));
         Ok(has_changed)

@@ -14,8 +14,6 @@ use node::databases::postgresql::{last_setting, setting};
 use shared::conf::database::ReplicationMode;
 use shared::ids::{NodeId, NodeName};
 
-use crate::databases::folder::Room;
-
 /// The account with which copies replicate.
 pub(super) const REPLICATOR: &str = "rgmanager_replication";
 
@@ -90,12 +88,6 @@ pub(super) struct Sources<'a> {
     pub(super) inherited: (&'a Path, &'a str),
     /// The limit of the log that is kept for standbys.
     pub(super) kept_mb: u64,
-}
-
-/// A tenth of the disk, and at most half of what is free. The log itself reduces what is free, so it never fills the
-/// disk. Powers of two change rarely.
-pub(super) fn kept_mb(room: Room) -> u64 {
-    1 << ((room.total / 10).min(room.free / 2) >> 20).clamp(64, 1 << 20).ilog2()
 }
 
 impl Sources<'_> {
@@ -249,12 +241,6 @@ mod tests {
         assert_eq!(text.lines().count(), 1);
         assert_eq!(last_setting(&text, "work_mem").unwrap(), "a\\' fsync = off");
         assert!(objection("a = 1\nfsync", "off", ReplicationMode::Sync).is_some());
-    }
-
-    #[test]
-    fn log_for_standbys_is_limited_by_the_size_and_the_free_space_of_the_disk() {
-        let kept = |total: u64, free: u64| kept_mb(Room { total: total << 30, free: free << 30 });
-        assert_eq!((kept(100, 90), kept(100, 3), kept(100, 0)), (8192, 1024, 64));
     }
 
     #[test]

@@ -1,0 +1,92 @@
+//! New data folders: an empty one, and a copy of another node.
+//!
+//! MariaDB cannot send its files over a client connection, and `mariadb-backup` would need a second port with its own
+//! login. A copy is therefore a consistent dump, loaded while it arrives.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use shared::ids::NodeName;
+use tokio::time::sleep;
+
+use super::accounts::REPLICATOR;
+use super::files::{Files, Settings, complaint, line, lines};
+use super::session::{LOG, Log, Peer};
+use super::{ANSWER_WAIT, SLOW_POLL};
+use crate::databases::server::{Context, Outcome};
+
+const SCRIPT: &str = include_str!("copy.sh");
+const INSTALL_WAIT: Duration = Duration::from_secs(600);
+/// A copy whose folder keeps its size for this long has lost its source.
+const STALL_MAX: Duration = Duration::from_secs(3600);
+
+/// A snapshot covers only tables with transactions.
+const TABLES: &str = "SELECT IFNULL(SUM(data_length + index_length), 0) AS bytes, \
+    MAX(IF(engine IN ('MyISAM', 'Aria', 'CSV', 'ARCHIVE'), CONCAT(table_schema, '.', table_name), NULL)) AS unsafe \
+    FROM information_schema.tables \
+    WHERE table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
+
+/// Nobody uses the data before it is complete and synced.
+const LOADING: &str = "skip_networking = 1\nskip_log_bin\nskip_log_error\nevent_scheduler = OFF\nloose_wsrep_on = OFF\n\
+    innodb_flush_log_at_trx_commit = 0\nmax_allowed_packet = 1G\nmax_statement_time = 0\nrelay_log = copy-relay\n\
+    relay_log_index = copy-relay.index\nrelay_log_info_file = copy-relay.info\nmaster_info_file = copy-relay.source\n\
+    pid_file = copy.pid\n";
+
+impl Files {
+    /// Creates the system tables in a missing folder. Returns the option file of a server that loads data into it.
+    pub(super) async fn install(&self, into: &Path, settings: &Settings) -> Outcome<String> {
+        self.account.create_folder(into)?;
+        // Enterprise Linux has the socket for all users in this folder.
+        let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+        std::fs::set_permissions(into, mode).map_err(|error| format!("cannot create {}: {error}", into.display()))?;
+        let text = format!("[mysqld]\n{}{LOADING}{}", lines(settings), line("datadir", into.display()));
+        let file = self.generate("copy.cnf", &text)?;
+        let (options, folder) = (format!("--defaults-extra-file={file}"), format!("--datadir={}", into.display()));
+        let accounts = ["--skip-test-db", "--skip-name-resolve", "--auth-root-socket-user=mysql"];
+        let command: Vec<&str> = ["mariadb-install-db", &options, &folder].into_iter().chain(accounts).collect();
+        let installed = self.account.run(&command, "", INSTALL_WAIT).await;
+        installed.map(|_| file).map_err(|why| format!("mariadb-install-db failed: {}", complaint(&why)))
+    }
+
+    pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path, settings: &Settings) -> Outcome<()> {
+        let (options, peer) = (self.install(into, settings).await?, Peer::of(ctx, source)?);
+        let begun = Instant::now();
+        let session = loop {
+            match peer.ask(None, LOG).await {
+                Ok((session, rows)) if Log::read(&rows)?.has_term => break session,
+                other if begun.elapsed() > ANSWER_WAIT => {
+                    return Err(other.err().unwrap_or_else(|| "it is not promoted".into()));
+                }
+                _ => {}
+            }
+            sleep((begun.elapsed() / 5).max(SLOW_POLL)).await;
+        };
+        let tables = peer.ask(Some(session), TABLES).await?.1.into_iter().next().unwrap_or_default();
+        let snapshot = match tables.text("unsafe") {
+            "" => "--single-transaction",
+            table => {
+                let name = &ctx.job.database.name;
+                tracing::warn!("database {name}: {table} has no transactions, so writes wait until the copy is made");
+                "--lock-all-tables"
+            }
+        };
+        let Peer { host, port, password } = &peer;
+        let login = format!(
+            "[client]\nprotocol = tcp\nhost = {host}\nport = {port}\nuser = {REPLICATOR}\npassword = {password}\n\
+            ssl\nssl-verify-server-cert = 0\n"
+        );
+        let (server, target, login) = (self.server(), into.display().to_string(), self.generate("source.cnf", &login)?);
+        let total = tables.number("bytes").unwrap_or_default();
+        let (mut empty, mut last) = (None, (0, Instant::now()));
+        let each = |line: &str| {
+            let Ok(size) = line.parse::<u64>() else { return Ok(line.starts_with("WARNING")) };
+            if size != last.0 {
+                last = (size, Instant::now());
+            } else if last.1.elapsed() > STALL_MAX {
+                return Err(format!("no data arrived for {} minutes", STALL_MAX.as_secs() / 60));
+            }
+            ctx.copied(into, size.saturating_sub(*empty.get_or_insert(size)).min(total), total).map(|()| true)
+        };
+        self.account.run_long(&["bash", "-c", SCRIPT, "copy", &server, &target, &options, &login, snapshot], each).await
+    }
+}

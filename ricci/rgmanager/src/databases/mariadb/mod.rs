@@ -1,0 +1,424 @@
+//! The driver of MariaDB: semi-synchronous replication with global transaction IDs.
+//!
+//! Every server starts read-only and without a source; its role exists only in its memory. `accounts` decides which
+//! standbys confirm commits, and `history` turns GTIDs into positions.
+
+mod accounts;
+mod copy;
+mod files;
+mod history;
+mod primary;
+mod session;
+mod standby;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use engine::database::{Position, Role};
+use node::databases::mariadb::{self, Layout, PASSWORDLESS};
+use node::databases::{Contents, beside};
+use shared::conf::database::{Database, ReplicationMode};
+use shared::ids::NodeName;
+use tokio::time::{sleep, timeout};
+
+use self::files::{Files, Note, Settings};
+use self::history::{FIRST_TERM, History};
+use self::primary::{Probe, Waiting};
+use self::session::{LOG, Log, Row, Session, silent};
+use super::folder::{self, Folder, text};
+use super::server::{Context, Fit, Outcome, Seen, Server, State};
+use super::unit;
+
+/// A server that answers no query for this long has failed. A busy disk can delay it for seconds.
+const ANSWER_WAIT: Duration = Duration::from_secs(30);
+/// For a crash recovery, and for applying the relay log.
+const REPLAY_WAIT: Duration = Duration::from_secs(6 * 3600);
+/// For applying the relay log of a standby that stops.
+const HALT_WAIT: Duration = Duration::from_secs(10);
+/// MariaDB has no notification for the end of a start, of a session or of a stream.
+const POLL: Duration = Duration::from_millis(5);
+const SLOW_POLL: Duration = Duration::from_millis(200);
+/// Only the first start after a crash can take back unconfirmed commits, and only a standby may do that. A crashed
+/// primary waits this long for the job that names its successor.
+const SUCCESSOR_WAIT: Duration = Duration::from_secs(3);
+
+/// Makes a crash recovery roll back the commits that had not completed. Older releases need the second option.
+const TAKE_BACK: [&str; 2] = ["--init-rpl-role=SLAVE", "--rpl-semi-sync-slave-enabled=1"];
+
+/// Only for tests with damaged text.
+pub(super) fn read_output(text: &str) {
+    let history = History::read(text);
+    assert!(history.contains(&History::read(&history.end())), "{text:?}");
+    drop((session::values(text.as_bytes()), accounts::attached_networks(text), accounts::host(text)));
+    drop((files::expression(text), text.lines().filter_map(mariadb::option).max()));
+    let _ = (files::complaint(text), mariadb::version(text), history.position());
+}
+
+/// The limit of a loop that polls the server.
+struct Patience {
+    begun: Instant,
+    limit: Duration,
+    what: &'static str,
+}
+
+impl Patience {
+    fn new(limit: Duration, what: &'static str) -> Self {
+        Self { begun: Instant::now(), limit, what }
+    }
+
+    async fn pause(&self) -> Outcome<()> {
+        if self.begun.elapsed() > self.limit {
+            return Err(format!("MariaDB did not {} within {} s", self.what, self.limit.as_secs()));
+        }
+        sleep((self.begun.elapsed() / 20).clamp(POLL, SLOW_POLL)).await;
+        Ok(())
+    }
+}
+
+/// Everything here can be found again after a restart of the daemon.
+#[derive(Default)]
+pub(super) struct Mariadb {
+    /// With the attribute `directory` for which it was found.
+    layout: Option<(Option<String>, Layout)>,
+    files: Option<Files>,
+    session: Option<Session>,
+    is_down: bool,
+    /// The settings of cluster.conf, the valid ones of them, and why the others are ignored.
+    checked: Option<(Settings, (Settings, Vec<String>))>,
+    configured: Option<Database>,
+    admitted: Option<accounts::Admission>,
+    /// What an incomplete standby must receive.
+    goal: Option<History>,
+    tended: Option<Instant>,
+    /// The standby has a source, which can lock its account at any time.
+    has_source: bool,
+    probes: BTreeMap<NodeName, Probe>,
+    waiting: Option<Waiting>,
+}
+
+impl Mariadb {
+    fn layout(&mut self, database: &Database) -> Outcome<&Layout> {
+        let wanted = database.attribute("directory").map(str::to_owned);
+        let found = match self.layout.take().filter(|(known, _)| *known == wanted) {
+            Some((_, layout)) => layout,
+            None => Layout::find(wanted.as_deref()).ok_or("MariaDB is not installed on this node")?,
+        };
+        Ok(&self.layout.insert((wanted, found)).1)
+    }
+
+    async fn files(&mut self, database: &Database) -> Outcome<Files> {
+        let layout = self.layout(database)?.clone();
+        if let Some(files) = self.files.as_ref().filter(|files| files.layout == layout) {
+            return Ok(files.clone());
+        }
+        Ok(self.files.insert(Files::new(layout, database).await?).clone())
+    }
+
+    /// A cancelled or failed query drops the session, so that its answer cannot be taken for the next one.
+    async fn query(&mut self, files: &Files, statement: &str, wait: Duration) -> Outcome<Vec<Row>> {
+        let kept = self.session.take();
+        let asked = async {
+            let mut session = match kept {
+                Some(session) => session,
+                None => {
+                    let session = Session::local(&files.layout.socket, &files.generated("password")).await?;
+                    files.note(Note::Ready, true)?;
+                    session
+                }
+            };
+            let rows = session.query(statement).await?;
+            Ok::<_, String>((session, rows))
+        };
+        let (session, rows) = timeout(wait, Box::pin(asked)).await.map_err(|_| silent(wait))??;
+        self.session = Some(session);
+        Ok(rows)
+    }
+
+    /// Runs a statement that can be repeated. An administrator can end our session.
+    async fn ask(&mut self, files: &Files, statement: &str) -> Outcome<Vec<Row>> {
+        let (begun, had_session) = (Instant::now(), self.session.is_some());
+        match self.query(files, statement, ANSWER_WAIT).await {
+            Err(_) if had_session && begun.elapsed() < ANSWER_WAIT => self.query(files, statement, ANSWER_WAIT).await,
+            other => other,
+        }
+    }
+
+    async fn log(&mut self, files: &Files) -> Outcome<Log> {
+        Log::read(&self.ask(files, LOG).await?)
+    }
+
+    /// The valid settings of cluster.conf. Reports the others.
+    async fn settings(&mut self, ctx: &Context, files: &Files) -> Settings {
+        let Database { settings: given, clients, .. } = &ctx.job.database;
+        let (valid, mut faults) = match self.checked.take().filter(|(known, _)| known == given) {
+            Some((_, checked)) => checked,
+            None => files.valid_settings(given).await,
+        };
+        self.checked = Some((given.clone(), (valid.clone(), faults.clone())));
+        let unmatched = clients.iter().filter(|client| accounts::host(client).is_none());
+        faults
+            .extend(unmatched.map(|client| format!("MariaDB cannot match the clients {client}; list their addresses")));
+        let scheduler = files.layout.options.get("event_scheduler").map(|value| value.to_lowercase());
+        if matches!(scheduler.as_deref(), Some("on" | "1")) {
+            faults.push("the event scheduler is off, because events would write to standbys".into());
+        }
+        ctx.warn((!faults.is_empty()).then(|| faults.join("; ")));
+        valid
+    }
+
+    /// Starts the server, and returns when it answers.
+    async fn launch(&mut self, ctx: &Context, options: &[&str]) -> Outcome<Files> {
+        // The option files of the node may have changed.
+        *self = Self { checked: self.checked.take(), ..Self::default() };
+        let files = self.files(&ctx.job.database).await?;
+        let (settings, password) = (self.settings(ctx, &files).await, uuid::Uuid::new_v4().simple().to_string());
+        let (server, defaults) = (files.server(), files.write_options(ctx, &settings)?);
+        files.generate("settings.json", &serde_json::to_string(&settings).map_err(text)?)?;
+        files.generate("init.sql", &accounts::init_file(&password))?;
+        files.generate("password", &password)?;
+        [Note::Ready, Note::Promoted, Note::NeedsRestart].into_iter().try_for_each(|note| files.note(note, false))?;
+        files.note(Note::Complete, !files.has_unapplied())?;
+        files.forget_source().await?;
+        let command: Vec<&str> = [server.as_str(), defaults.as_str()].iter().chain(options).copied().collect();
+        unit::start(&files.unit, &["User=mysql", "UMask=007", "LimitNOFILE=32768"], &command).await?;
+        let (patience, mut checked) = (Patience::new(REPLAY_WAIT, "start"), Instant::now());
+        while let Err(why) = self.query(&files, "DO 1", ANSWER_WAIT).await {
+            if why.contains("Access denied") {
+                return Err(format!("cannot log in to MariaDB: {why}"));
+            }
+            if checked.elapsed() > SLOW_POLL {
+                if !unit::is_active(&files.unit).await? {
+                    return Err(format!(
+                        "MariaDB did not start: {}",
+                        unit::last_words(&files.unit, &["[ERROR] "]).await
+                    ));
+                }
+                checked = Instant::now();
+            }
+            patience.pause().await?;
+        }
+        Ok(files)
+    }
+
+    /// Prepares the data of a server without a network for the first promotion.
+    async fn prepare(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+        let query = format!("SELECT CONCAT(User, '@', Host) AS account FROM mysql.global_priv WHERE {PASSWORDLESS}");
+        if let Some(account) = self.ask(files, &query).await?.first().map(|row| row.text("account")) {
+            return Err(format!("MariaDB is not opened to the network, because the account {account} has no password"));
+        }
+        self.admit(ctx, files).await?;
+        self.admit_clients(ctx, files).await?;
+        // A standby without any GTID would accept the start of every binary log as the start of the data.
+        let first = format!("SET SESSION sql_log_bin = 1, server_id = {FIRST_TERM}");
+        for statement in ["SET GLOBAL gtid_slave_pos = ''", &first, "DROP TABLE IF EXISTS mysql.rgmanager_start"] {
+            self.query(files, statement, ANSWER_WAIT).await?;
+        }
+        Ok(())
+    }
+
+    async fn keep_house(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+        if let Some(purge) = files.purge() {
+            self.ask(files, &purge).await?;
+        }
+        self.admit(ctx, files).await
+    }
+
+    async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
+        let Log { has_term, history } = self.log(files).await?;
+        self.has_source = false;
+        let state = if !has_term {
+            let stream = self.stream(files).await?;
+            self.has_source = stream.is_some();
+            let host = stream.as_ref().filter(|stream| stream.flows()).map(|stream| stream.host());
+            State::Standby {
+                position: history.position(),
+                // Local writes raise the position without a commit of the primary.
+                is_complete: files.has(Note::Complete) && !history.has_local_writes(),
+                receives_from: host.and_then(|host| ctx.job.copies.values().find(|it| ctx.host(it) == host)).cloned(),
+            }
+        } else if files.has(Note::Promoted) {
+            State::Primary { offset: history.offset(), standbys: self.followers(ctx, history.offset()).await }
+        } else {
+            State::Promoting
+        };
+        Ok(Seen { state, needs_restart: files.has(Note::NeedsRestart), last_commit: None })
+    }
+}
+
+impl Server for Mariadb {
+    fn folder(&mut self, database: &Database) -> Outcome<(PathBuf, Contents)> {
+        self.layout(database).map(|layout| (layout.data.clone(), layout.contents()))
+    }
+
+    async fn claim(&mut self, ctx: &Context) -> Outcome<()> {
+        let Some(theirs) = self.layout(&ctx.job.database)?.unit.clone() else { return Ok(()) };
+        unit::mask(&theirs).await
+    }
+
+    async fn create(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        let data = &files.layout.data;
+        if files.layout.contents() == Contents::Nothing {
+            let (new, settings) = (beside(data, "new"), self.settings(ctx, &files).await);
+            folder::remove(new.clone()).await?;
+            files.install(&new, &settings).await?;
+            std::fs::rename(&new, data).map_err(|error| format!("cannot create {}: {error}", data.display()))?;
+        } else if !mariadb::has_data(data) {
+            return Err(format!("{} contains other files; use an empty directory", data.display()));
+        }
+        files.forget_history().await?;
+        let files = self.launch(ctx, &["--skip-networking"]).await?;
+        let prepared = self.prepare(ctx, &files).await;
+        self.session = None;
+        self.stop(ctx).await?;
+        prepared
+    }
+
+    async fn start(&mut self, ctx: &Context) -> Outcome<()> {
+        let (job, files) = (&ctx.job, self.files(&ctx.job.database).await?);
+        // In asynchronous mode, the old primary keeps everything that its clients may have seen.
+        let is_synchronous = job.database.mode != ReplicationMode::Async;
+        if is_synchronous && matches!(job.role, Role::Standby { source: Some(_), .. }) {
+            // This can also take back completed commits that InnoDB had not synced; the source has those.
+            files.set_unapplied(true).await?;
+            match self.launch(ctx, &TAKE_BACK).await {
+                Ok(_) => return self.configure(ctx).await,
+                // The server refuses if the end of its log contains a statement that cannot be rolled back.
+                Err(why) => tracing::warn!("database {}: {why}; starting it with all commits", job.database.name),
+            }
+            unit::stop(&files.unit).await?;
+        } else if is_synchronous && files.has(Note::Promoted) {
+            sleep(SUCCESSOR_WAIT).await;
+        }
+        self.launch(ctx, &[]).await?;
+        self.configure(ctx).await
+    }
+
+    /// The end of the log is never reported, because privileged accounts can write until the server has ended.
+    async fn stop(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+        if self.is_down {
+            return Ok(None);
+        }
+        let files = self.files(&ctx.job.database).await?;
+        if files.has(Note::Promoted) {
+            match self.step_down(ctx, &files).await {
+                true => files.note(Note::Promoted, false)?,
+                false => unit::signal(&files.unit, "SIGKILL").await,
+            }
+        } else if files.has(Note::Ready) {
+            // Otherwise the copy is incomplete at its next start.
+            drop(timeout(HALT_WAIT, Box::pin(self.freeze(ctx))).await);
+        }
+        (self.session, self.probes) = (None, BTreeMap::new());
+        unit::stop(&files.unit).await?;
+        self.is_down = true;
+        Ok(None)
+    }
+
+    async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
+        let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
+        while !self.is_down {
+            let why = match self.see(ctx, &files).await {
+                Ok(seen) => return Ok(seen),
+                Err(why) => why,
+            };
+            self.is_down = !unit::is_active(&files.unit).await?;
+            if self.is_down {
+                break;
+            } else if !files.has(Note::Ready) {
+                return Ok(Seen::from(State::Starting));
+            } else if begun.elapsed() >= ANSWER_WAIT {
+                return Err(why);
+            }
+            sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
+        }
+        Ok(Seen::from(State::Down))
+    }
+
+    async fn pause(&mut self, limit: Duration) {
+        let limit = if self.has_source || self.waiting.is_some() { limit.min(SLOW_POLL) } else { limit };
+        let Some(session) = &mut self.session else { return sleep(limit).await };
+        if timeout(limit, session.disturbed()).await.is_ok() {
+            self.session = None;
+        }
+    }
+
+    async fn configure(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        self.admit(ctx, &files).await?;
+        if self.configured.as_ref() == Some(&ctx.job.database) {
+            return Ok(());
+        }
+        self.configured = None;
+        self.admit_clients(ctx, &files).await?;
+        let wanted = self.settings(ctx, &files).await;
+        let mut in_force: Settings = serde_json::from_str(&files.generated("settings.json")).unwrap_or_default();
+        for (name, value) in &wanted {
+            // The server refuses a variable that only a restart can change.
+            let statement = format!("SET GLOBAL {name} = {}", files::expression(value));
+            if in_force.get(name) != Some(value) && self.ask(&files, &statement).await.is_ok() {
+                in_force.insert(name.clone(), value.clone());
+                files.generate("settings.json", &serde_json::to_string(&in_force).map_err(text)?)?;
+            }
+        }
+        files.note(Note::NeedsRestart, in_force != wanted)?;
+        self.configured = Some(ctx.job.database.clone());
+        Ok(())
+    }
+
+    async fn freeze(&mut self, ctx: &Context) -> Outcome<Position> {
+        let files = self.files(&ctx.job.database).await?;
+        self.halt(&files).await?;
+        if files.has(Note::Complete) {
+            files.set_unapplied(false).await?;
+        }
+        Ok(self.log(&files).await?.history.position())
+    }
+
+    async fn follow(&mut self, ctx: &Context, source: &NodeName) -> Outcome<Fit> {
+        let files = self.files(&ctx.job.database).await?;
+        self.join(ctx, &files, source).await
+    }
+
+    async fn steer(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        match &ctx.job.role {
+            Role::Standby { source: Some(source), .. } => self.steer_standby(ctx, &files, source).await,
+            Role::Primary { .. } => self.steer_primary(ctx, &files).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn rewind(&mut self, _: &Context, _: &NodeName, _: &Folder) -> Outcome<()> {
+        Err("MariaDB can take back commits only in a crash recovery".into())
+    }
+
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        let settings = self.settings(ctx, &files).await;
+        files.copy(ctx, source, into, &settings).await
+    }
+
+    async fn promote(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        self.lead(ctx, &files).await
+    }
+
+    async fn require(&mut self, ctx: &Context) -> Outcome<u64> {
+        let files = self.files(&ctx.job.database).await?;
+        self.set_acknowledgers(ctx, &files).await
+    }
+
+    async fn tend(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        self.keep_house(ctx, &files).await
+    }
+
+    async fn release(&mut self, database: &Database, starts: bool) -> Outcome<()> {
+        let files = self.files(database).await?;
+        files.forget_source().await?;
+        let Some(theirs) = &files.layout.unit else { return Ok(()) };
+        unit::give_back(theirs, starts).await
+    }
+}

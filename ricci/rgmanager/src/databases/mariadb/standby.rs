@@ -1,0 +1,129 @@
+//! A standby: how it connects to its source, and how it stops without losing what it has confirmed.
+//!
+//! A standby confirms a commit that is only in its relay log. The server drops that log when it restarts, when it
+//! gets another source, and when one replication thread starts after both had stopped. So the driver applies the log
+//! first. Where that is impossible, the copy is incomplete until it has caught up with a primary.
+
+use std::time::{Duration, Instant};
+
+use shared::ids::NodeName;
+
+use super::accounts::{replication_password, stream_user};
+use super::files::{Files, Note};
+use super::session::{LOG, Log, Peer, STREAM, Stream, literal};
+use super::{Mariadb, Patience, REPLAY_WAIT};
+use crate::databases::server::{Context, Fit, Outcome};
+
+/// The errors of the receiving thread: the source lacks the requested log; the account is locked.
+const LOG_IS_GONE: u64 = 1236;
+const ACCOUNT_IS_LOCKED: u64 = 4151;
+/// A client's open transaction can block a replicated `ALTER TABLE` for this long.
+const READER_GRACE: Duration = Duration::from_secs(1);
+const TEND_EVERY: Duration = Duration::from_secs(10);
+
+impl Mariadb {
+    pub(super) async fn stream(&mut self, files: &Files) -> Outcome<Option<Stream>> {
+        self.ask(files, STREAM).await.map(Stream::read)
+    }
+
+    /// Stops receiving, applies the relay log and forgets the source. Returns the error if the log cannot be applied.
+    pub(super) async fn halt(&mut self, files: &Files) -> Outcome<Option<String>> {
+        self.goal = None;
+        let Some(stream) = self.stream(files).await? else { return Ok(None) };
+        if !stream.applies() && stream.0.text("Slave_IO_Running") != "No" {
+            self.ask(files, "START SLAVE SQL_THREAD").await?;
+        }
+        self.ask(files, "STOP SLAVE IO_THREAD").await?;
+        let (mut received, mut has_readers) = (stream.received(), true);
+        let patience = Patience::new(REPLAY_WAIT, "apply its relay log");
+        let error = loop {
+            let stream = self.stream(files).await?.ok_or("the source of this standby was removed")?;
+            received.extend(&stream.received());
+            if stream.applied().reaches(&received) {
+                break None;
+            }
+            if !stream.applies() {
+                files.note(Note::Complete, false)?;
+                break Some(stream.0.text("Last_SQL_Error").to_owned()).filter(|error| !error.is_empty());
+            }
+            if patience.begun.elapsed() > READER_GRACE && std::mem::take(&mut has_readers) {
+                self.end_sessions(files).await?;
+            }
+            patience.pause().await?;
+        };
+        self.ask(files, "STOP SLAVE").await?;
+        self.ask(files, "RESET SLAVE ALL").await?;
+        Ok(error)
+    }
+
+    /// Starts the stream of a halted standby. `confirms`: in semi-synchronous mode, with the account for it.
+    async fn connect(&mut self, ctx: &Context, files: &Files, host: &str, confirms: bool) -> Outcome<()> {
+        files.set_unapplied(true).await?;
+        let end = self.log(files).await?.history.end();
+        let change = format!(
+            "CHANGE MASTER TO master_host = {}, master_port = {}, master_user = '{}', master_password = '{}', \
+            master_ssl = 1, master_ssl_verify_server_cert = 0, master_use_gtid = slave_pos, master_connect_retry = 1, \
+            master_heartbeat_period = 2",
+            literal(host),
+            ctx.job.database.port,
+            stream_user(ctx.job.node.0, confirms),
+            replication_password(ctx)?,
+        );
+        let position = format!("SET GLOBAL gtid_slave_pos = '{end}'");
+        let mode = format!("SET GLOBAL rpl_semi_sync_slave_enabled = {}", u8::from(confirms));
+        for statement in [position.as_str(), mode.as_str(), change.as_str(), "START SLAVE"] {
+            self.ask(files, statement).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn join(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<Fit> {
+        let peer = Peer::of(ctx, source)?;
+        let is_refused = |it: Stream| it.host() == peer.host && it.0.number("Last_IO_Errno") == Some(LOG_IS_GONE);
+        let is_refused = self.stream(files).await?.is_some_and(is_refused);
+        if let Some(error) = self.halt(files).await? {
+            return Ok(Fit::NeedsCopy(format!("it cannot apply a commit: {error}")));
+        }
+        let own = self.log(files).await?.history;
+        let Log { has_term, history } = match peer.ask(None, LOG).await {
+            Ok((_, rows)) => Log::read(&rows)?,
+            Err(why) => return Ok(Fit::Later(why)),
+        };
+        match (history.contains(&own), has_term) {
+            (false, false) => return Ok(Fit::Later("it is not promoted, and lacks commits of this copy".into())),
+            (false, true) => return Ok(Fit::NeedsCopy(format!("it has commits that {source} lacks"))),
+            (true, true) if is_refused => return Ok(Fit::NeedsCopy(format!("{source} no longer has the log"))),
+            (true, _) => {}
+        }
+        self.connect(ctx, files, &peer.host, true).await?;
+        Ok(Fit::Follows { behind: (!has_term).then(|| history.position()) })
+    }
+
+    /// Changes to the account that the primary has unlocked, and notes when the copy has become complete.
+    pub(super) async fn steer_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
+        let stream = self.stream(files).await?.filter(|stream| stream.host() == ctx.host(source));
+        let Some(stream) = stream else { return Ok(()) };
+        if stream.applies() && !stream.flows() && stream.0.number("Last_IO_Errno") == Some(ACCOUNT_IS_LOCKED) {
+            let confirms = stream.0.text("Master_User") != stream_user(ctx.job.node.0, true);
+            self.halt(files).await?;
+            return self.connect(ctx, files, stream.host(), confirms).await;
+        }
+        if stream.flows() && !files.has(Note::Complete) {
+            // The primary has every commit that this copy has ever confirmed.
+            if self.goal.is_none() {
+                let asked = Peer::of(ctx, source)?.ask(None, LOG).await.and_then(|(_, rows)| Log::read(&rows));
+                self.goal = asked.ok().filter(|log| log.has_term).map(|log| log.history);
+            }
+            if self.goal.as_ref().is_some_and(|goal| stream.received().reaches(goal)) {
+                files.note(Note::Complete, true)?;
+            }
+        }
+        if self.tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
+            self.tended = Some(Instant::now());
+            if let Err(why) = self.keep_house(ctx, files).await {
+                tracing::warn!("database {}: {why}", ctx.job.database.name);
+            }
+        }
+        Ok(())
+    }
+}
