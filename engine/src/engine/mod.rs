@@ -250,7 +250,7 @@ impl Engine {
         state.requests.iter().find(|record| &record.id == id)?.outcome.as_ref()
     }
 
-    pub(crate) fn conf(&self) -> Option<&Arc<Conf>> {
+    pub fn conf(&self) -> Option<&Arc<Conf>> {
         self.joined.as_ref().map(|joined| &joined.conf).or(self.disk_conf.as_ref())
     }
 

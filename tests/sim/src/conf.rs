@@ -36,6 +36,8 @@ pub struct Spec {
     pub domains: Vec<DomainSpec>,
     pub services: Vec<ServiceSpec>,
     pub database: Option<DatabaseSpec>,
+    /// The seed of the placement rules.
+    pub rules: Option<u64>,
 }
 
 /// A failover domain: priority per node, 0 = not in it.
@@ -195,6 +197,7 @@ impl Spec {
             domains,
             services,
             database: None,
+            rules: None,
         }
     }
 
@@ -203,6 +206,16 @@ impl Spec {
         self.services.iter_mut().for_each(|service| service.needs_store = rng.chance(700));
         let drawn = ServiceSpec::draw(STORE, self.domains.len(), &[], rng);
         self.services.push(ServiceSpec { copies: true, machine: false, exclusive: 0, resources: 1, ..drawn });
+    }
+
+    /// Adds placement rules, and services for them to apply to. Many are guests, which migrate.
+    pub fn add_rules(&mut self, rng: &mut Rng) {
+        while self.services.len() < 4 {
+            let drawn =
+                ServiceSpec::draw(&format!("s{}", self.services.len()), self.domains.len(), &self.services, rng);
+            self.services.push(ServiceSpec { machine: rng.chance(500), ..drawn });
+        }
+        self.rules = Some(rng.draw());
     }
 
     /// Gives `STORE` an owner instead of copies, or the reverse.
@@ -336,6 +349,7 @@ impl Spec {
         }
         self.database.iter().for_each(|database| database.render(&mut text));
         text.push_str("</rm>\n</cluster>\n");
+        self.rules.into_iter().for_each(|seed| crate::rules::add(&mut text, self, seed));
         ConfText { version: ConfVersion(self.version), digest: shared::conf::digest(&text), text }
     }
 }

@@ -50,6 +50,9 @@ impl Sim {
         let Some(conf) = self.conf(&state.conf) else { return vec!["the configuration cannot be used".to_owned()] };
         for service in &conf.services {
             unmet.extend(self.unmet_by_service(&state, &conf, service));
+            if conf.has_rules(&service.name) {
+                unmet.extend(crate::rules::wrong_at_rest(&state, &conf, service));
+            }
             unmet.extend(self.unmet_by_database(&state, &conf, service));
         }
         self.unmet_requests(&state, &mut unmet);
@@ -122,6 +125,8 @@ impl Sim {
                 let kept_by_rule = alone
                     || service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
                     || service.exclusive > 0
+                    // Placement rules come before the failover domain.
+                    || conf.has_rules(name)
                     // The preferred node may have lacked the data.
                     || service.database.is_some()
                     // The preferred node may have lacked a copy.
@@ -143,7 +148,7 @@ impl Sim {
                 let is_allowed = |id| level(conf, service, id, situation) > Level::Illegal;
                 let place = online.iter().any(|&id| is_allowed(id) && self.has_needed_copies(state, service, id));
                 let exclusive = service.exclusive > 0 || conf.services.iter().any(|other| other.exclusive > 0);
-                (place && !waits_for_dependency(state, service) && !exclusive).then(|| {
+                (place && !waits_for_dependency(state, service) && !exclusive && !conf.has_rules(name)).then(|| {
                     format!(
                         "{name} is {} (parked {}, because {})",
                         other.name(),

@@ -37,6 +37,8 @@ impl Sim {
                 wrong = Some(format!("{service} is to be started on n{on} although n{owner} says that it runs it"));
             }
         }
+        let conf = self.daemon(id)?.engine.conf();
+        wrong = wrong.or_else(|| crate::rules::broken_by(state, conf?, &decide.decision));
         if let Decision::Reset { victim, .. } = &decide.decision {
             wrong = wrong.or_else(|| self.not_reset(state, *victim));
         }

@@ -5,7 +5,8 @@
 //! `invariants` and `goal` (checks at every step and at the end), `told` (checks of status output), `rogue` and `laws`
 //! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
 //! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
-//! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer).
+//! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer), `rules`
+//! (placement rules).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod any_conf;
@@ -27,6 +28,7 @@ pub mod quorum;
 pub mod random;
 pub mod rng;
 pub mod rogue;
+pub mod rules;
 pub mod scenario;
 pub mod sim;
 pub mod targets;

@@ -56,6 +56,8 @@ pub struct Options {
     pub watchdogs: bool,
     /// With `watchdogs`: they expire this much later than they report, which makes the wait too short.
     pub watchdogs_late_ms: u64,
+    /// Services have random placement rules. The run ends with a standby, its return and a rebalance.
+    pub rules: bool,
 }
 
 impl Default for Options {
@@ -75,6 +77,7 @@ impl Default for Options {
             shortcut: None,
             watchdogs: false,
             watchdogs_late_ms: 0,
+            rules: false,
         }
     }
 }
@@ -90,6 +93,9 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     let mut spec = Spec::draw(&mut rng);
     spec.require_witness = options.require_witness;
     spec.targets = options.targets;
+    if options.rules {
+        spec.add_rules(&mut rng);
+    }
     if options.databases {
         spec.add_database(&mut rng, options.shortcut);
     }
@@ -123,7 +129,7 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
         node.drift_permille = if sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };
         node.watchdog.late_ms = options.watchdogs_late_ms;
     }
-    if sim.rng.chance(250) && !options.watchdogs && !options.copies && !options.databases {
+    if sim.rng.chance(250) && !options.watchdogs && !options.copies && !options.databases && !options.rules {
         // A rolling upgrade is under way.
         let ids: Vec<NodeId> = sim.nodes.keys().copied().collect();
         for id in ids {
@@ -143,6 +149,9 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     if sim.violation.is_none() {
         // The beats for watchdogs and the writes to databases are most of the steps.
         settle(&mut sim, if options.watchdogs || options.databases { 5 * STEPS_MAX } else { STEPS_MAX });
+    }
+    if options.rules && sim.violation.is_none() {
+        sim.exercise_rules();
     }
     look(&mut sim);
     let trace = sim.trace.take().map(|trace| trace.lines).unwrap_or_default();
@@ -256,6 +265,10 @@ fn work(sim: &mut Sim, spec: &mut Spec, options: Options) {
             let before = spec.domains.clone();
             let rng = &mut sim.rng;
             spec.change(rng);
+            if options.rules && rng.chance(400) {
+                spec.rules = Some(rng.draw());
+                sim.changed_domains.extend((0..spec.domains.len()).map(crate::conf::domain_name));
+            }
             if options.copies && rng.chance(250) {
                 spec.toggle_copies();
             }

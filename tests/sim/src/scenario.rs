@@ -84,6 +84,10 @@ impl Stage<'_> {
                     std::fs::read_to_string(self.confs.join(file)).with_context(|| format!("cannot read {file}"))?;
                 Ok(())
             }
+            ["rule", ref element @ ..] => {
+                self.text = self.text.replacen("</rm>", &format!("{}</rm>", element.join(" ")), 1);
+                Ok(())
+            }
             ["set", tag, name, attribute] if self.sim.is_none() => self.set(tag, name, attribute),
             _ => {
                 if self.sim.is_none() {
@@ -296,6 +300,7 @@ impl Stage<'_> {
             ["predict", node, ref rest @ ..] => {
                 let assumption = match *rest {
                     ["loss", "of", lost] => Assumption::NodeLost { node: lost.into() },
+                    ["rebalance"] => Assumption::Rebalance,
                     _ => Assumption::Request { command: parse_command(rest)? },
                 };
                 sim.tell_prediction(parse_node(node)?, &assumption)

@@ -25,13 +25,15 @@ const LOSS_MAX: Duration = Duration::from_millis(50);
 const ALL_MAX: Duration = Duration::from_secs(60);
 /// Maximum cost factor when the number of services doubles.
 const DOUBLING_MAX: f64 = 2.2;
+/// Maximum cost factor of placement rules.
+const RULES_MAX: f64 = 2.0;
 
 /// Measures the engines of simulated clusters.
 #[derive(Debug, Parser)]
 #[command(name = "engine_bench")]
 struct Arguments {
-    /// NODESxSERVICES; several are measured in turn.
-    #[arg(default_values = ["3x50", "16x500", "32x1000", "32x2000"], value_parser = parse_size)]
+    /// NODESxSERVICES, or NODESxSERVICES+RULES with placement rules; several are measured in turn.
+    #[arg(default_values = ["3x50", "16x500", "32x1000", "32x2000", "32x2000+200"], value_parser = parse_size)]
     sizes: Vec<Size>,
     /// How many times each cluster forms, loses a node and recovers.
     #[arg(long, default_value_t = 20)]
@@ -42,11 +44,14 @@ struct Arguments {
 struct Size {
     nodes: u32,
     services: u32,
+    rules: u32,
 }
 
 fn parse_size(text: &str) -> Result<Size> {
     let (nodes, services) = text.split_once('x').context("write NODESxSERVICES, for example 3x50")?;
-    let size = Size { nodes: nodes.parse()?, services: services.parse()? };
+    let (services, rules) = services.split_once('+').unwrap_or((services, "0"));
+    let size = Size { nodes: nodes.parse()?, services: services.parse()?, rules: rules.parse()? };
+    ensure!(size.rules <= size.services / 2, "each rule needs two services");
     ensure!(size.nodes >= 3, "a cluster that goes on after a loss has at least 3 nodes");
     Ok(size)
 }
@@ -79,6 +84,10 @@ fn main() -> Result<()> {
         writeln!(out, "twice the services cost {factor:.2} times as much")?;
         missed.extend((factor > DOUBLING_MAX).then(|| format!("the limit is {DOUBLING_MAX} times")));
     }
+    for (rules, factor) in measured.windows(2).filter_map(|pair| cost_of_rules(&pair[0], &pair[1])) {
+        writeln!(out, "{rules} rules cost {factor:.2} times as much as none")?;
+        missed.extend((factor > RULES_MAX).then(|| format!("the limit is {RULES_MAX} times")));
+    }
     for what in &missed {
         writeln!(out, "{what}")?;
     }
@@ -87,7 +96,10 @@ fn main() -> Result<()> {
 
 fn measure(figures: &mut Figures, run: u32) -> Result<()> {
     let size = figures.size;
-    let conf = sim::conf::of_size(size.nodes, size.services);
+    let mut conf = sim::conf::of_size(size.nodes, size.services);
+    if size.rules > 0 {
+        conf = sim::conf::from_text(&sim::rules::add_many(&conf.text, size.services, size.rules));
+    }
     let params = Params { wire: false, ..Params::calm(false) };
     let mut sim = Sim::new(params, Rng::calm(), law::check, size.nodes, &conf);
     sim.compares = false;
@@ -147,9 +159,10 @@ impl Figures {
     fn row(&self) -> String {
         let cell = |times, unit: fn(Duration) -> String| spread(times).map(unit).join(" / ");
         format!(
-            "| {} × {} | {} µs | {} ms | {} s | {:.0} MiB |",
+            "| {} × {}{} | {} µs | {} ms | {} s | {:.0} MiB |",
             self.size.nodes,
             self.size.services,
+            if self.size.rules > 0 { format!(", {} rules", self.size.rules) } else { String::new() },
             cell(&self.events, micros),
             cell(&self.losses, millis),
             cell(&self.totals, |time| format!("{:.1}", time.as_secs_f64())),
@@ -176,6 +189,13 @@ impl Figures {
 fn doubling(half: &Figures, whole: &Figures) -> Option<f64> {
     let is_double = half.size.nodes == whole.size.nodes && half.size.services * 2 == whole.size.services;
     is_double.then(|| spread(&whole.totals)[1].as_secs_f64() / spread(&half.totals)[1].as_secs_f64())
+}
+
+/// The number of rules, and how many times as much the same cluster costs with them.
+fn cost_of_rules(plain: &Figures, ruled: &Figures) -> Option<(u32, f64)> {
+    let is_same = (plain.size.nodes, plain.size.services) == (ruled.size.nodes, ruled.size.services);
+    let factor = spread(&ruled.totals)[1].as_secs_f64() / spread(&plain.totals)[1].as_secs_f64();
+    (is_same && plain.size.rules == 0 && ruled.size.rules > 0).then_some((ruled.size.rules, factor))
 }
 
 /// Minimum, median and maximum.

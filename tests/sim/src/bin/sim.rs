@@ -62,6 +62,9 @@ struct Arguments {
     /// With `--watchdogs`: they expire this many milliseconds later than they report.
     #[arg(long, default_value_t = 0)]
     watchdogs_late: u64,
+    /// Services have random placement rules.
+    #[arg(long)]
+    rules: bool,
     /// Continue after a violation and list all violations.
     #[arg(long)]
     all: bool,
@@ -87,6 +90,7 @@ fn main() -> anyhow::Result<ExitCode> {
         shortcut: arguments.shortcut,
         watchdogs: arguments.watchdogs,
         watchdogs_late_ms: arguments.watchdogs_late,
+        rules: arguments.rules,
         ..Options::default()
     };
     if let Some(rule) = arguments.break_law {

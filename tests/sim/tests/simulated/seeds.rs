@@ -194,3 +194,10 @@ fn every_shortcut_of_the_database_protocol_loses_a_commit() {
         assert!(violations.any(|violation| violation.contains("is promoted without")), "{shortcut:?} is not detected");
     }
 }
+
+#[test]
+fn random_placement_rules_are_never_broken() {
+    if let Some(verdict) = first_violation(0..150, Options { rules: true, ..Options::default() }) {
+        panic!("{}; with --rules", describe(&verdict));
+    }
+}
