@@ -26,7 +26,7 @@ pub struct Dialect {
     pub kill: &'static str,
 }
 
-pub const DIALECTS: &[Dialect] = &[POSTGRESQL];
+pub const DIALECTS: &[Dialect] = &[POSTGRESQL, MARIADB];
 
 pub const POSTGRESQL: Dialect = Dialect {
     kind: "postgresql",
@@ -40,6 +40,21 @@ pub const POSTGRESQL: Dialect = Dialect {
     insert: |number| format!("insert into numbers values ({number}) returning n;"),
     list: "select n from numbers;",
     kill: "pkill -KILL -o -x postgres",
+};
+
+pub const MARIADB: Dialect = Dialect {
+    kind: "mariadb",
+    port: 3306,
+    client: || {
+        let options = "--no-defaults -BN --unbuffered --skip-reconnect --skip-ssl --connect-timeout=10";
+        let command = format!("mariadb {options} --host={SERVICE_ADDRESS} --user={USER} --password={PASSWORD} {USER}");
+        command.split(' ').map(str::to_owned).collect()
+    },
+    local_client: "mariadb -BN app",
+    create: "create table if not exists numbers (n bigint primary key);",
+    insert: |number| format!("insert into numbers values ({number}); select {number};"),
+    list: "select n from numbers;",
+    kill: "pkill -KILL -o -x mariadbd",
 };
 
 /// The connection string of the tests' account.

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use shared::status::{CopyRole, DatabaseStatus, Protection};
 use shared::text::ServiceState;
 
-pub use self::dialect::{DIALECTS, Dialect, POSTGRESQL, postgresql_login, postgresql_program};
+pub use self::dialect::{DIALECTS, Dialect, MARIADB, POSTGRESQL, postgresql_login, postgresql_program};
 pub use self::writer::Writer;
 use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use crate::{Lab, Place, host_name, wait_for};

@@ -15,6 +15,7 @@ mod heartbeat;
 mod identity;
 mod leftovers;
 mod machines;
+mod mariadb;
 mod overlap;
 mod policy;
 mod postgresql;
