@@ -97,7 +97,8 @@ Services:
   --addsubservice SERVICE PATH [OPTIONS]  --rmsubservice SERVICE PATH
   --addaction NAME ACTION [OPTIONS]  --rmaction NAME [ACTION [OPTIONS]]
 Replicated databases (--adddatabase and --addcopy require -h):
-  --adddatabase NAME type=postgresql address=ADDRESS [clients=NETWORK,...]
+  --adddatabase NAME type=postgresql|mariadb|redis|valkey
+                address=ADDRESS [clients=NETWORK,...]
                 [nodes=NODE,...] [source=NODE] [read_address=ADDRESS]
                 [mode=sync|strict|async] [replace=NODE,...]
   --setdatabase NAME [clients=NETWORK,...] [mode=MODE]  --rmdatabase NAME

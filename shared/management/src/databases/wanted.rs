@@ -19,7 +19,7 @@ use super::{CopyQuery, OFFERS, Offer};
 pub struct NewDatabase {
     /// Also the name of its service.
     pub name: String,
-    /// The server: `postgresql`.
+    /// The server: `postgresql`, `mariadb`, `redis` or `valkey`.
     #[serde(rename = "type")]
     pub kind: String,
     /// The floating address of the primary, optionally with a prefix length.
