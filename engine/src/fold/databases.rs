@@ -15,10 +15,9 @@ use crate::database::{Condition, Roster, RosterVersion, SavedRoster};
 use crate::fold::membership::names;
 use crate::fold::step::{Folded, Step};
 use crate::message::{DatabaseNews, RosterChange};
+use crate::state::database_view::{DatabaseView, could_have_quorum};
 use crate::state::replicated::{Replicated, node_name};
-use crate::state::replication::{
-    CopyReport, DatabaseView, Promotion, Purpose, Replication, Vacancy, could_have_quorum,
-};
+use crate::state::replication::{CopyReport, Promotion, Purpose, Replication, Vacancy};
 
 impl Replicated {
     /// Applies one change to the database of a service.

@@ -12,9 +12,10 @@ use crate::database::{Condition, Roster};
 use crate::message::{Decision, RosterChange};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
+use crate::state::database_view::DatabaseView;
 use crate::state::placement::{Load, Rank, rank};
 use crate::state::replicated::node_name;
-use crate::state::replication::{DatabaseView, Purpose};
+use crate::state::replication::Purpose;
 use crate::types::AfterStop;
 
 /// After a promotion, commits wait this long for a standby that has not connected yet.

@@ -8,8 +8,9 @@ use shared::status::{CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Prote
 
 use crate::database::{Condition, Link, Observation, Position, Role};
 use crate::message::DatabaseNews;
+use crate::state::database_view::DatabaseView;
 use crate::state::replicated::node_name;
-use crate::state::replication::{CopyReport, DatabaseView, Purpose};
+use crate::state::replication::{CopyReport, Purpose};
 
 impl DatabaseView<'_> {
     pub(super) fn status(&self) -> DatabaseStatus {

@@ -9,8 +9,9 @@ use shared::ids::{ConfVersion, NodeId, Time};
 use crate::database::{Condition, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
 use crate::event::Action;
 use crate::message::DatabaseNews;
+use crate::state::database_view::DatabaseView;
 use crate::state::replicated::{Replicated, node_name};
-use crate::state::replication::{CopyReport, DatabaseView, Purpose};
+use crate::state::replication::{CopyReport, Purpose};
 
 /// The pause before a failed job or a failed save is repeated. It doubles with each further failure.
 const RETRY_MS: u64 = 1_000;

@@ -7,8 +7,9 @@ use shared::ids::NodeId;
 use shared::text::ServiceState;
 
 use crate::database::{Condition, Position, Repair, Role, Roster};
+use crate::state::database_view::DatabaseView;
 use crate::state::replicated::node_name;
-use crate::state::replication::{DatabaseView, Purpose};
+use crate::state::replication::Purpose;
 use crate::types::AfterStop;
 
 impl DatabaseView<'_> {

@@ -5,6 +5,7 @@ pub(crate) mod connectivity;
 pub(crate) mod copies;
 pub(crate) mod copy_tasks;
 mod database_roles;
+pub(crate) mod database_view;
 pub(crate) mod dependency;
 pub(crate) mod features;
 pub(crate) mod leftovers;

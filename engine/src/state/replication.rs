@@ -1,17 +1,11 @@
-//! A replicated database in the shared state (architecture.md#databases): its roster, the reports of its copies, and
-//! which copy may be promoted.
+//! A replicated database in the shared state (architecture.md#databases): its roster and the reports of its copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use shared::conf::database::Database;
-use shared::conf::model::{Conf, Service};
-use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
-use shared::status::DatabaseReason;
+use shared::ids::{ConfVersion, NodeId, NodeName, Time};
 
 use crate::database::{Condition, Link, Observation, Position, Roster, RosterVersion, SavedRoster};
-use crate::state::record::Record;
-use crate::state::replicated::{Replicated, node_name};
 
 /// The database of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -86,26 +80,6 @@ pub enum Purpose {
     Freeze,
     /// It follows a frozen copy that is ahead.
     CatchUp,
-}
-
-/// The database of a service, with everything that its queries need.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct DatabaseView<'a> {
-    pub(crate) state: &'a Replicated,
-    pub(crate) conf: &'a Conf,
-    pub(crate) service: &'a Service,
-    pub(crate) database: &'a Database,
-    pub(crate) record: &'a Record,
-    pub(crate) replication: &'a Replication,
-}
-
-impl Replicated {
-    /// `None`: the service has no database.
-    pub(crate) fn database<'a>(&'a self, conf: &'a Conf, name: &ServiceName) -> Option<DatabaseView<'a>> {
-        let service = conf.services_with_database().get(name).and_then(|name| conf.service(name))?;
-        let (database, record) = (service.database.as_deref()?, self.services.get(name)?);
-        Some(DatabaseView { state: self, conf, service, database, record, replication: record.database.as_deref()? })
-    }
 }
 
 impl Roster {
@@ -199,189 +173,5 @@ impl Replication {
             // A node gives these jobs only to a copy that it has demoted.
             Purpose::Follow | Purpose::Freeze | Purpose::CatchUp => true,
         })
-    }
-}
-
-/// Whether these nodes could have quorum, with the help of the quorum device.
-pub(crate) fn could_have_quorum(conf: &Conf, is_included: impl Fn(NodeId) -> bool) -> bool {
-    let nodes = conf.nodes.iter().filter(|node| is_included(node.id));
-    let Some(votes) = nodes.map(|node| node.votes).reduce(u32::saturating_add) else { return false };
-    let device = conf.qdevice.as_ref().map_or(0, |device| device.votes_of(conf.nodes.len()));
-    conf.cman.two_node || votes.saturating_add(device) >= Conf::quorum_of(conf.votes())
-}
-
-impl DatabaseView<'_> {
-    pub(crate) fn is_copy_node(&self, node: NodeId) -> bool {
-        self.conf.copy_nodes(self.service).any(|it| it.id == node)
-    }
-
-    pub(crate) fn copy_nodes(&self) -> Vec<NodeId> {
-        self.conf.copy_nodes(self.service).map(|node| node.id).collect()
-    }
-
-    pub(crate) fn names(&self, nodes: impl IntoIterator<Item = NodeId>) -> Vec<NodeName> {
-        nodes.into_iter().map(|node| node_name(self.conf, node)).collect()
-    }
-
-    fn is_member(&self, node: NodeId) -> bool {
-        self.state.members.contains_key(&node)
-    }
-
-    /// Why the newest roster on the members' disks cannot be taken over; `None`: it can.
-    pub(crate) fn doubts_roster(&self) -> Option<DatabaseReason> {
-        let Replication { disks, .. } = self.replication;
-        let unheard = self.names(self.state.members.keys().copied().filter(|node| !disks.contains_key(node)));
-        if !unheard.is_empty() {
-            return Some(DatabaseReason::Reports { nodes: unheard });
-        }
-        let Some(newest) = self.replication.newest().filter(|roster| roster.term > 0) else {
-            let nodes = self.names(self.copy_nodes().into_iter().filter(|node| !self.is_member(*node)));
-            return (!nodes.is_empty()).then_some(DatabaseReason::FirstStart { nodes });
-        };
-        // A node without a roster may have lost the newest one.
-        let is_absent = |node: NodeId| disks.get(&node).is_none_or(Option::is_none);
-        let is_sole = |saved: &SavedRoster| {
-            saved.is_sole
-                && (saved.roster.lineage, saved.roster.version.forced) == (newest.lineage, newest.version.forced)
-        };
-        // No other copy is promoted before the primary has stopped.
-        let still_runs = self.replication.links().is_some() && self.record.owner == Some(newest.primary);
-        if still_runs || disks.values().flatten().any(is_sole) || !could_have_quorum(self.conf, is_absent) {
-            return None;
-        }
-        let nodes = self.names(self.conf.nodes.iter().map(|node| node.id).filter(|node| is_absent(*node)));
-        Some(DatabaseReason::NewerRecord { nodes })
-    }
-
-    /// Whether the nodes that have saved the roster include one of every set of nodes that may take it over later.
-    pub(crate) fn has_votes(&self) -> bool {
-        could_have_quorum(self.conf, |node| self.replication.saved_by.get(&node) == Some(&true))
-    }
-
-    /// Why the roster cannot come into force; `None`: it can.
-    pub(crate) fn unsaved(&self, roster: &Roster) -> Option<DatabaseReason> {
-        let Replication { saved_by, vacancy, sole, ignores_votes, .. } = self.replication;
-        let is_missing = |node: &NodeId| match saved_by.get(node) {
-            Some(false) => *node == roster.primary && vacancy.is_none(),
-            answer => answer.is_none(),
-        };
-        // A lost member may go on with the roster that it has.
-        let members = self.state.members.keys().copied().filter(is_missing);
-        let nodes = self.names(members.chain(self.state.lost.keys().copied()));
-        if !nodes.is_empty() {
-            return Some(DatabaseReason::Saving { nodes });
-        }
-        let stays_sole =
-            roster.is_sole() && *sole == Some(roster.primary) && saved_by.get(&roster.primary) == Some(&true);
-        if stays_sole || *ignores_votes || self.has_votes() {
-            return None;
-        }
-        let nodes = self.names(saved_by.iter().filter(|(_, saved)| !**saved).map(|(&node, _)| node));
-        Some(if nodes.is_empty() { DatabaseReason::TooFewMembers } else { DatabaseReason::Saving { nodes } })
-    }
-
-    /// A member whose copy has neither reported a position nor turned out to have none.
-    pub(crate) fn is_pending(&self, node: NodeId) -> bool {
-        let has_answered = self.replication.report(node).is_some_and(|report| match report.purpose {
-            Purpose::Freeze | Purpose::CatchUp => report.observation.condition != Condition::Starting,
-            Purpose::Demote => matches!(report.observation.condition, Condition::Failed(_)),
-            _ => false,
-        });
-        self.is_member(node) && !has_answered
-    }
-
-    /// A copy with this position has every acknowledged commit; `None`: that position is not known.
-    fn floor(&self) -> Option<Position> {
-        let (roster, vacancy) = (self.replication.roster.as_ref()?, self.replication.vacancy.as_ref()?);
-        let of = |node: &NodeId| vacancy.positions.get(node).copied();
-        let of_witnesses = roster.witnesses.iter().map(of).collect::<Option<Vec<_>>>().into_iter().flatten().max();
-        let floor = of_witnesses.into_iter().chain(of(&roster.primary)).min()?;
-        if roster.is_synchronous {
-            return Some(floor);
-        }
-        // Any copy may be ahead, and the loss of the last commits is accepted.
-        let is_awaited = |node: &NodeId| {
-            of(node).is_none() && self.is_pending(*node) && !(*node == roster.primary && vacancy.has_crashed)
-        };
-        (!roster.informants().iter().any(is_awaited)).then_some(Position { offset: 0, ..floor })
-    }
-
-    /// Whether the copy has every acknowledged commit, and may be promoted for that reason.
-    pub(crate) fn is_complete(&self, node: NodeId) -> bool {
-        let Some(roster) = &self.replication.roster else { return false };
-        // The disk of a sole witness says that nobody continues without it.
-        let is_allowed = node == roster.primary || (!roster.is_sole() && self.is_copy_node(node));
-        let reaches = self.replication.position(node).zip(self.floor()).is_some_and(|(own, floor)| own >= floor);
-        is_allowed && reaches && !self.replication.is_doubtful(node)
-    }
-
-    /// The copies that may be promoted: the complete ones, or else the best ones if an operator accepts the loss.
-    pub(crate) fn candidates(&self) -> Vec<NodeId> {
-        let reported = || self.replication.reports.keys().copied();
-        let complete: Vec<NodeId> = reported().filter(|node| self.is_complete(*node)).collect();
-        let is_accepted = complete.is_empty()
-            && self.replication.vacancy.as_ref().is_some_and(|vacancy| vacancy.accepts_loss)
-            && self.awaited().is_empty();
-        let Some((best, position)) = self.replication.best().filter(|_| is_accepted) else { return complete };
-        let is_doubtful = |node| self.replication.is_doubtful(node);
-        let is_as_good = |node: &NodeId| {
-            self.replication.position(*node) == Some(position) && is_doubtful(*node) == is_doubtful(best)
-        };
-        reported().filter(is_as_good).collect()
-    }
-
-    /// The members whose reports can still change which copy is promoted.
-    fn awaited(&self) -> Vec<NodeId> {
-        let mut nodes = self.replication.newest().map(Roster::informants).unwrap_or_default();
-        nodes.extend(self.copy_nodes().into_iter().filter(|node| self.wants_copy(*node)));
-        nodes.into_iter().filter(|node| self.is_pending(*node)).collect()
-    }
-
-    /// Why the roster cannot be changed, or why no copy can be promoted; `None`: nothing is missing.
-    pub(crate) fn obstacle(&self) -> Option<DatabaseReason> {
-        let Some(roster) = &self.replication.roster else { return self.doubts_roster() };
-        if !self.replication.is_in_force {
-            return self.unsaved(roster);
-        }
-        self.replication.vacancy.as_ref()?;
-        if self.is_member(roster.primary) && !self.replication.has_stepped_down(roster.primary) {
-            return Some(DatabaseReason::OldPrimary { node: node_name(self.conf, roster.primary) });
-        }
-        if !self.candidates().is_empty() {
-            return None;
-        }
-        let awaited = self.names(self.awaited());
-        if !awaited.is_empty() {
-            return Some(DatabaseReason::Reports { nodes: awaited });
-        }
-        let is_there = |node: &NodeId| {
-            let is_counted = self.replication.vacancy.as_ref().is_some_and(|it| it.positions.contains_key(node));
-            is_counted && self.replication.position(*node).is_some()
-        };
-        // Waiting for a copy without data is useless.
-        let is_gone = |node: &NodeId| {
-            roster.term > 0 && matches!(self.replication.condition(*node), Some(Condition::Empty | Condition::Foreign))
-        };
-        let mut nodes = self.names(roster.informants().into_iter().filter(|node| !is_there(node) && !is_gone(node)));
-        if nodes.is_empty() {
-            nodes = self.names(roster.informants());
-        }
-        Some(if roster.term == 0 {
-            DatabaseReason::FirstStart { nodes }
-        } else {
-            DatabaseReason::MissingCopies { nodes }
-        })
-    }
-
-    /// Whether an operator can end the wait by accepting a loss.
-    pub(crate) fn can_accept_loss(&self) -> bool {
-        let is_useful = match self.obstacle() {
-            Some(DatabaseReason::TooFewMembers) => true,
-            Some(DatabaseReason::NewerRecord { .. } | DatabaseReason::MissingCopies { .. }) => {
-                self.replication.best().is_some()
-            }
-            _ => false,
-        };
-        is_useful && self.state.lost.is_empty() && self.is_wanted() && !self.record.frozen
     }
 }

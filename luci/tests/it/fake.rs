@@ -982,7 +982,7 @@ async fn storage(State(server): State<Server>) -> Response {
 }
 
 /// node3 has no watchdog.
-fn armed_watchdog(conf: &shared::conf::model::Conf, name: &NodeName) -> Option<shared::status::WatchdogStatus> {
+fn armed_watchdog(conf: &Conf, name: &NodeName) -> Option<shared::status::WatchdogStatus> {
     let node = conf.node(name).filter(|_| name.as_str() != "node3")?;
     Some(shared::status::WatchdogStatus {
         device: "/dev/watchdog0".into(),
