@@ -217,6 +217,16 @@ impl Mariadb {
         Ok(())
     }
 
+    /// Returns whether the value is in force. The server refuses or cuts a value that needs a restart.
+    async fn set_variable(&mut self, files: &Files, name: &str, value: &str) -> bool {
+        let value = files::expression(value);
+        if self.ask(files, &format!("SET GLOBAL {name} = {value}")).await.is_err() {
+            return false;
+        }
+        let query = format!("SELECT 1 FROM DUAL WHERE @@global.{name} = {value}");
+        value.starts_with('\'') || self.ask(files, &query).await.is_ok_and(|rows| !rows.is_empty())
+    }
+
     async fn keep_house(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
         if let Some(purge) = files.purge() {
             self.ask(files, &purge).await?;
@@ -355,9 +365,7 @@ impl Server for Mariadb {
         let wanted = self.settings(ctx, &files).await;
         let mut in_force: Settings = serde_json::from_str(&files.generated("settings.json")).unwrap_or_default();
         for (name, value) in &wanted {
-            // The server refuses a variable that only a restart can change.
-            let statement = format!("SET GLOBAL {name} = {}", files::expression(value));
-            if in_force.get(name) != Some(value) && self.ask(&files, &statement).await.is_ok() {
+            if in_force.get(name) != Some(value) && self.set_variable(&files, name, value).await {
                 in_force.insert(name.clone(), value.clone());
                 files.generate("settings.json", &serde_json::to_string(&in_force).map_err(text)?)?;
             }
