@@ -22,7 +22,7 @@ pub mod factors;
 pub mod fence_key;
 pub mod fence_tests;
 pub mod health;
-pub mod heartbeat;
+pub mod import;
 pub mod incidents;
 pub mod known_storage;
 pub mod login;

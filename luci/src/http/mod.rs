@@ -29,7 +29,7 @@ mod fence_tests;
 mod fenced_nodes;
 mod forms;
 mod guide;
-mod heartbeat;
+mod import;
 mod live;
 mod login;
 mod logs;
@@ -141,8 +141,10 @@ fn entrance() -> Vec<Route> {
         post("/create-cluster", Rule::Luci(ADMINISTRATOR), clusters::create),
         get("/add-cluster", Rule::Luci(ADMINISTRATOR), clusters::add_form),
         post("/add-cluster", Rule::Luci(ADMINISTRATOR), clusters::add),
-        get("/import-heartbeat", Rule::Luci(ADMINISTRATOR), heartbeat::form),
-        post("/import-heartbeat", Rule::Luci(ADMINISTRATOR), heartbeat::submit),
+        get("/import-heartbeat", Rule::Luci(ADMINISTRATOR), import::heartbeat_form),
+        post("/import-heartbeat", Rule::Luci(ADMINISTRATOR), import::heartbeat_submit),
+        get("/import-pacemaker", Rule::Luci(ADMINISTRATOR), import::pacemaker_form),
+        post("/import-pacemaker", Rule::Luci(ADMINISTRATOR), import::pacemaker_submit),
         get("/events-stream", Rule::Account, live::home_stream),
         get("/tasks", Rule::Account, tasks::task_list),
         get("/tasks/{task}", Rule::Task(VIEWER), tasks::task),

@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use imports::heartbeat::HeartbeatFiles;
+use imports::pacemaker::PacemakerFiles;
 use management::api::{
     AgentSummary, Alive, ConfAccepted, ConfDocument, CorosyncKey, FenceKey, FenceTest, FenceTested, MakeFenceKey,
     NodeHealth, NodeReport, PairRequest, Paired, Problem, ProblemCode, PutConf, Secret, SecretNames, StartCluster,
@@ -256,6 +257,8 @@ fn ability(asked: &str) -> &'static str {
         "update packages"
     } else if asked == path::HEARTBEAT {
         "read the files of Heartbeat"
+    } else if asked == path::PACEMAKER {
+        "read the files of Pacemaker"
     } else if asked == path::SURVIVAL {
         "search for weak points"
     } else if asked == path::USAGE {
@@ -364,6 +367,10 @@ impl Ricci {
 
     pub async fn storage(&self) -> Result<NodeStorage> {
         self.patient()?.call(Method::GET, path::STORAGE, None::<&()>, STORAGE).await
+    }
+
+    pub async fn pacemaker_files(&self) -> Result<PacemakerFiles> {
+        self.call(Method::GET, path::PACEMAKER, None::<&()>, QUICK).await
     }
 
     pub async fn heartbeat_files(&self) -> Result<HeartbeatFiles> {

@@ -28,7 +28,7 @@ pub mod fields;
 pub mod form_errors;
 pub mod guide;
 pub mod head;
-pub mod heartbeat;
+pub mod import;
 pub mod incidents;
 pub mod login;
 pub mod logs;

@@ -1050,6 +1050,21 @@ impl Play {
         }
     }
 
+    /// The rest of this form is the same as for Heartbeat.
+    async fn preview_pacemaker(&mut self) {
+        let page = "/import-pacemaker";
+        self.pressed.insert(page);
+        self.window.visit(&format!("{}{page}", self.base)).await;
+        let cib = "<configuration><nodes><node id='1' uname='node7'/></nodes></configuration>";
+        self.press(page, &[("cib", cib)], None).await.expect("files");
+        let end = tokio::time::Instant::now() + PATIENCE;
+        while self.window.ask("document.querySelector('[data-test=submit-create]') === null").await == Value::Bool(true)
+        {
+            assert!(tokio::time::Instant::now() < end, "the CIB was not read");
+        }
+        self.look_around().await;
+    }
+
     /// Starts creating a cluster from Heartbeat files, then abandons it.
     async fn come_from_heartbeat(&mut self) {
         let page = "/import-heartbeat";
@@ -1149,6 +1164,7 @@ impl Play {
         );
 
         self.come_from_heartbeat().await;
+        self.preview_pacemaker().await;
 
         let remove = story(
             of_cluster!("/remove"),

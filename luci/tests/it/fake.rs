@@ -28,6 +28,7 @@ use axum_server::accept::Accept;
 use axum_server::tls_rustls::{RustlsAcceptor, RustlsConfig};
 use base64::Engine as _;
 use imports::heartbeat::HeartbeatFiles;
+use imports::pacemaker::PacemakerFiles;
 use management::api::{
     AgentSaid, AgentSummary, Alive, Certificate, ConfAccepted, ConfDocument, ConfOnDisk, CorosyncCluster, CorosyncKey,
     DaemonState, FenceKey, FenceTest, FenceTestAction, FenceTested, FileSystem, MakeFenceKey, NodeHealth, NodeLink,
@@ -259,6 +260,7 @@ impl Fake {
             .merge(witness::routes())
             .route(path::DIAGNOSIS, get(diagnosis))
             .route(path::HEARTBEAT, get(heartbeat_files))
+            .route(path::PACEMAKER, get(pacemaker_files))
             .route(path::BALANCER_NETWORK, get(balancer_network))
             .route(path::BALANCER, get(load_balancer))
             .route(path::BALANCER_TEST, post(test_load_balancer))
@@ -771,6 +773,11 @@ async fn only_paired(
         return next.run(request).await;
     }
     problem(StatusCode::FORBIDDEN, ProblemCode::NotPaired, "this certificate is not paired with the node")
+}
+
+async fn pacemaker_files() -> Json<PacemakerFiles> {
+    let cib_xml = include_str!("../../../shared/imports/tests/fixtures/pacemaker/shop.xml").into();
+    Json(PacemakerFiles { cib_xml, corosync_conf: String::new() })
 }
 
 async fn heartbeat_files() -> Json<HeartbeatFiles> {

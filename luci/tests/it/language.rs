@@ -179,6 +179,8 @@ const FOUND: &[&str] = &[
     "/agents/kinds/",
     "/agents/mapping.rs",
     "/heartbeat/",
+    "/pacemaker/",
+    "/safety.rs",
 ];
 
 #[test]

@@ -40,6 +40,7 @@ mod metrics;
 mod notifications;
 mod offers;
 mod overview;
+mod pacemaker;
 mod pages;
 mod postgres;
 mod predictions;

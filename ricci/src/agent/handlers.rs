@@ -11,6 +11,7 @@ use axum::extract::{Extension, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use imports::heartbeat::HeartbeatFiles;
+use imports::pacemaker::PacemakerFiles;
 use management::api::{
     AgentMetadata, AgentSummary, Alive, CheckConf, Checked, ConfAccepted, ConfDocument, ConfPreview, CorosyncKey,
     FenceKey, FenceTest, FenceTested, HostOperationKind, LogLine, MakeFenceKey, NodeHealth, NodeReport, PairRequest,
@@ -452,6 +453,12 @@ pub(super) async fn storage() -> Answered<NodeStorage> {
 pub(super) async fn heartbeat_files(Extension(manager): Extension<Manager>) -> Answered<HeartbeatFiles> {
     let files = heartbeat::read().await?;
     tracing::info!(who = %manager, "configuration of Heartbeat read");
+    Ok(Json(files))
+}
+
+pub(super) async fn pacemaker_files(Extension(manager): Extension<Manager>) -> Answered<PacemakerFiles> {
+    let files = super::pacemaker::read().await?;
+    tracing::info!(who = %manager, "configuration of Pacemaker read");
     Ok(Json(files))
 }
 

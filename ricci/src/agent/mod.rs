@@ -28,6 +28,7 @@ mod old_certificate;
 mod openapi;
 mod operations;
 pub mod options;
+mod pacemaker;
 mod packages;
 mod pairing;
 mod pam;

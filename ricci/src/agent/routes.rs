@@ -14,6 +14,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use imports::heartbeat::HeartbeatFiles;
+use imports::pacemaker::PacemakerFiles;
 use management::api::schemas::BodyType;
 use management::api::{self, ProblemCode, path};
 use management::balancer::{KernelTable, NodeNetwork, TestedServer};
@@ -270,6 +271,8 @@ pub(super) fn table() -> Vec<Route> {
             .gives::<NodeNetwork>(200),
         route(Get, path::HEARTBEAT, "The configuration of Heartbeat, without authkeys.", handlers::heartbeat_files)
             .gives::<HeartbeatFiles>(200),
+        route(Get, path::PACEMAKER, "The CIB of Pacemaker, and corosync.conf.", handlers::pacemaker_files)
+            .gives::<PacemakerFiles>(200),
         route(Get, path::STATUS, "Status of the cluster, as reported by this member.", handlers::status)
             .gives::<ClusterStatus>(200),
         route(

@@ -232,6 +232,7 @@ async fn the_openapi_document_has_every_path() {
         path::BALANCER_TEST,
         path::BALANCER_NETWORK,
         path::HEARTBEAT,
+        path::PACEMAKER,
         path::SERVER_INSPECTION,
         path::SERVER_STEP,
         path::STORAGE,

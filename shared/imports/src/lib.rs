@@ -4,14 +4,21 @@
 //! This crate is pure: it uses no files, sockets, clocks or randomness.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
+mod answers;
 pub mod heartbeat;
+pub mod keepalived;
+mod ledger;
+pub mod pacemaker;
 pub mod report;
 mod result;
+mod safety;
 mod source;
+mod specs;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
+pub use answers::Answers;
 use report::Place;
 pub use report::Report;
 pub use result::{Import, ImportedGroup};
@@ -27,6 +34,8 @@ pub enum File {
     Haresources,
     Ldirectord,
     Cib,
+    Corosync,
+    Keepalived,
     ClusterConf,
 }
 
@@ -39,6 +48,8 @@ impl File {
             Self::Haresources => "haresources",
             Self::Ldirectord => "ldirectord.cf",
             Self::Cib => "cib.xml",
+            Self::Corosync => "corosync.conf",
+            Self::Keepalived => "keepalived.conf",
             Self::ClusterConf => "cluster.conf",
         }
     }

@@ -30,7 +30,7 @@ impl fmt::Display for Place {
 }
 
 /// What became of a line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "ImportOutcome")]
 pub enum Outcome {
@@ -39,6 +39,10 @@ pub enum Outcome {
     /// Something else has the same effect.
     Translated,
     Dropped,
+    /// The new cluster behaves differently.
+    Changed,
+    /// Missing in the result. A service that it belongs to does not start.
+    NotTranslated,
 }
 
 impl Outcome {
@@ -48,6 +52,8 @@ impl Outcome {
             Self::Used => "used",
             Self::Translated => "translated",
             Self::Dropped => "dropped",
+            Self::Changed => "changed",
+            Self::NotTranslated => "not translated",
         }
     }
 }
@@ -134,6 +140,11 @@ impl Report {
     /// Whether a part of the old files is missing in the result.
     pub fn has_errors(&self) -> bool {
         self.mistakes.iter().any(|mistake| mistake.severity == Severity::Error)
+    }
+
+    /// The lines with this outcome.
+    pub fn lines_with(&self, outcome: Outcome) -> Vec<&Fate> {
+        self.lines.iter().filter(|line| line.outcome == outcome).collect()
     }
 
     pub(crate) fn fate(&mut self, place: Place, text: &str, outcome: Outcome, reason: impl Into<Text>) {

@@ -24,10 +24,9 @@ pub struct Import {
 impl Import {
     /// The error that prevents a usable cluster.conf, even without the parts that have errors.
     pub fn blocker(&self) -> Option<&Mistake> {
-        self.report
-            .mistakes
-            .iter()
-            .find(|mistake| matches!(mistake.rule, "nodes-missing" | "not-created" | "not-valid"))
+        let errors = || self.report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error);
+        let of_result = errors().find(|mistake| matches!(mistake.rule, "nodes-missing" | "not-created" | "not-valid"));
+        of_result.or_else(|| errors().next().filter(|_| self.document.is_none()))
     }
 }
 

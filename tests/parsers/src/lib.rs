@@ -6,10 +6,12 @@
 mod answers;
 mod conf;
 mod heartbeat;
+mod keepalived;
 mod kernel;
 mod ldirectord;
 mod lines;
 mod logs;
+mod pacemaker;
 mod secrets;
 mod servers;
 mod values;
@@ -36,7 +38,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 15] = [
+pub const PARSERS: [Parser; 17] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -57,6 +59,20 @@ pub const PARSERS: [Parser; 15] = [
         samples: heartbeat::samples,
         large: heartbeat::large,
         sources: &["shared/imports/src/heartbeat", "shared/tests/it/heartbeat.rs"],
+    },
+    Parser {
+        name: "pacemaker",
+        check: pacemaker::check,
+        samples: pacemaker::samples,
+        large: pacemaker::large,
+        sources: &["shared/imports/src/pacemaker"],
+    },
+    Parser {
+        name: "keepalived",
+        check: keepalived::check,
+        samples: keepalived::samples,
+        large: keepalived::large,
+        sources: &["shared/imports/src/keepalived"],
     },
     Parser {
         name: "ldirectord",

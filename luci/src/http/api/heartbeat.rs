@@ -15,7 +15,8 @@ use shared::ids::NodeName;
 
 use super::clusters::{Begun, NewNodeBody, begun};
 use super::{Answer, Body, LUCI, says};
-use crate::app::heartbeat::Source;
+use crate::app::clusters::NodeEntry;
+use crate::app::import::{Files, Format, Source};
 use crate::app::tasks::PairSecret;
 use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, post};
@@ -42,7 +43,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct SourceBody {
+pub(super) struct SourceBody {
     host: String,
     port: Option<u16>,
     /// The output of `ricci fingerprint` on the node.
@@ -53,10 +54,16 @@ struct SourceBody {
     token: Option<String>,
 }
 
-async fn read(State(app): State<App>, who: Who, Body(body): Body<SourceBody>) -> Answer<Json<HeartbeatFiles>> {
-    let source = Source { host: body.host, port: body.port.unwrap_or(management::api::PORT) };
-    let secret = body.token.map(PairSecret::Token).or(body.password.map(PairSecret::Password));
-    Ok(Json(app.read_heartbeat(&who, &source, &body.fingerprint, secret).await?))
+impl SourceBody {
+    pub(super) async fn read(self, app: &App, who: &Who, format: Format) -> Result<Files, AppError> {
+        let source = Source { host: self.host, port: self.port.unwrap_or(management::api::PORT) };
+        let secret = self.token.map(PairSecret::Token).or(self.password.map(PairSecret::Password));
+        app.read_old_files(who, format, &source, &self.fingerprint, secret).await
+    }
+}
+
+async fn read(State(app): State<App>, who: Who, Body(body): Body<SourceBody>) -> Answer<Json<Files>> {
+    Ok(Json(body.read(&app, &who, Format::Heartbeat).await?))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -84,7 +91,7 @@ impl InputBody {
 
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HeartbeatPreview")]
-struct PreviewBody {
+pub(super) struct PreviewBody {
     report: Report,
     nodes: Vec<NodeName>,
     groups: Vec<ImportedGroup>,
@@ -95,9 +102,14 @@ struct PreviewBody {
     edits: Vec<Edit>,
 }
 
+impl From<Import> for PreviewBody {
+    fn from(Import { report, document, edits, nodes, groups }: Import) -> Self {
+        Self { report, nodes, groups, config: document.as_ref().map(Document::print), edits }
+    }
+}
+
 async fn preview(Body(input): Body<InputBody>) -> Json<PreviewBody> {
-    let Import { report, document, edits, nodes, groups } = input.import();
-    Json(PreviewBody { report, nodes, groups, config: document.as_ref().map(Document::print), edits })
+    Json(input.import().into())
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -112,14 +124,21 @@ struct ImportBody {
     ignore_errors: bool,
 }
 
-async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) -> Answer<Response> {
-    let import = body.heartbeat.import();
-    let entries: Vec<_> = body.nodes.into_iter().map(NewNodeBody::entry).collect();
+/// The nodes to create, which must be those of the import.
+pub(super) fn entries(nodes: Vec<NewNodeBody>, import: &Import) -> Result<Vec<NodeEntry>, AppError> {
+    let entries: Vec<_> = nodes.into_iter().map(NewNodeBody::entry).collect();
     let is_listed = |name: &NodeName| entries.iter().any(|entry| entry.node.name == *name);
     if import.blocker().is_none() && (entries.len() != import.nodes.len() || !import.nodes.iter().all(is_listed)) {
         let names = import.nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
         let text = format!("the import has the nodes {names}; list exactly these, or use `renamed` and `added`");
-        return Err(AppError::field("nodes", text).into());
+        return Err(AppError::field("nodes", text));
     }
-    Ok(begun(app.create_from_heartbeat(&who, &body.name, entries, &import, body.ignore_errors).await?))
+    Ok(entries)
+}
+
+async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) -> Answer<Response> {
+    let import = body.heartbeat.import();
+    let entries = entries(body.nodes, &import)?;
+    let imported = (Format::Heartbeat, &import);
+    Ok(begun(app.create_from_import(&who, &body.name, entries, imported, body.ignore_errors).await?))
 }

@@ -19,6 +19,7 @@ mod nodes;
 mod notifications;
 pub(super) mod once;
 pub(super) mod openapi;
+mod pacemaker;
 pub(super) mod problem;
 mod resources;
 mod services;
@@ -76,6 +77,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(clusters::routes());
     routes.extend(services::routes());
     routes.extend(heartbeat::routes());
+    routes.extend(pacemaker::routes());
     routes.extend(availability::routes());
     routes.extend(incidents::routes());
     routes.extend(detection::routes());

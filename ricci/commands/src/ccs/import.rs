@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use imports::heartbeat::{self, Folder};
-use imports::{BYTES_MAX, Import, Report, decode};
+use imports::pacemaker::{self, CIB_BYTES_MAX, Input, PacemakerFiles};
+use imports::report::Outcome;
+use imports::{Answers, BYTES_MAX, Import, Report, decode, keepalived};
 use shared::conf::Severity;
+use shared::ids::NodeName;
 
 use super::fault::Fault;
 use super::options::Options;
@@ -20,12 +23,15 @@ use crate::console::print;
 /// Maximum number of ldirectord files to read per folder.
 const DIRECTORS_MAX: usize = 20;
 
-/// Imports the files at a path, with new node names keyed by the old name.
-type Format = fn(&Path, BTreeMap<String, String>) -> Result<Import, Fault>;
+/// Imports the files that the arguments name. The first argument is separate because it always exists.
+type Format = fn(&str, &[String]) -> Result<Import, Fault>;
 
 /// Each format with its option.
-const FORMATS: &[(&str, Format)] =
-    &[("import-heartbeat", |directory, renamed| Ok(heartbeat::import(&read_folder(directory, renamed)?)))];
+const FORMATS: &[(&str, Format)] = &[
+    ("import-heartbeat", from_heartbeat),
+    ("import-pacemaker", from_pacemaker),
+    ("import-keepalived", from_keepalived),
+];
 
 /// The format of a command, if it is an import.
 pub(super) fn format_of(command: &str) -> Option<Format> {
@@ -34,8 +40,8 @@ pub(super) fn format_of(command: &str) -> Option<Format> {
 
 /// Runs the command. The report is printed even if nothing can be written.
 pub(super) fn run(command: &str, format: Format, options: &Options) -> Result<String, Fault> {
-    let Some((directory, renamed)) = options.words.split_first() else {
-        return Err(Fault::usage(format!("--{command} requires a directory")));
+    let Some((first, rest)) = options.words.split_first() else {
+        return Err(Fault::usage(format!("--{command} requires the files to import")));
     };
     if options.host.is_some() {
         return Err(Fault::usage(format!("--{command} writes to a file; use -f FILE, then --setconf -h HOST -f FILE")));
@@ -43,18 +49,79 @@ pub(super) fn run(command: &str, format: Format, options: &Options) -> Result<St
     if let Some(file) = options.file.as_ref().filter(|file| file.exists()) {
         return Err(Fault::new(format!("{} already exists; specify a new file", file.display())));
     }
-    let import = format(Path::new(directory), read_names(renamed)?)?;
-    let report = render(&import.report);
+    let import = format(first, rest)?;
+    // The questions of a Heartbeat import are answered only in luci.
+    let report = render(&import.report, command != "import-heartbeat");
     let errors = import.report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error).count();
     if errors > 0 && !options.ignore {
         print(&report);
         let them = if errors == 1 { "1 error".to_owned() } else { format!("{errors} errors") };
-        return Err(Fault::new(format!("{them} in {directory}; correct the files, or import the rest with -i")));
+        let source = if command == "import-heartbeat" { first.as_str() } else { "the files" };
+        let rest = if import.document.is_some() || command == "import-heartbeat" {
+            ", or import the rest with -i"
+        } else {
+            ""
+        };
+        return Err(Fault::new(format!("{them} in {source}; correct the files{rest}")));
     }
     match &options.file {
         None => Ok(report),
         Some(file) => write(&import, file, options).map(|()| report),
     }
+}
+
+fn from_heartbeat(directory: &str, renamed: &[String]) -> Result<Import, Fault> {
+    Ok(heartbeat::import(&read_folder(Path::new(directory), read_names(renamed)?)?))
+}
+
+fn from_pacemaker(cib: &str, rest: &[String]) -> Result<Import, Fault> {
+    let (corosync, rest) = match rest.split_first() {
+        Some((file, rest)) if !file.contains('=') => (Some(file), rest),
+        _ => (None, rest),
+    };
+    let (answers, renamed) = split_answers(rest.iter());
+    let files = PacemakerFiles {
+        cib_xml: read_required(cib, CIB_BYTES_MAX)?,
+        corosync_conf: corosync.map(|file| read_required(file, 4 * BYTES_MAX)).transpose()?.unwrap_or_default(),
+    };
+    let renamed = read_names(&renamed)?;
+    Ok(pacemaker::import(&Input { files, renamed, added: Vec::new(), answers, keeps_node_ids: true }))
+}
+
+fn from_keepalived(first: &str, rest: &[String]) -> Result<Import, Fault> {
+    let (answers, words) = split_answers([first.to_owned()].iter().chain(rest));
+    let mut files: Vec<(NodeName, String)> = Vec::new();
+    for word in &words {
+        let Some((node, file)) = word.split_once('=').filter(|(node, file)| !node.is_empty() && !file.is_empty())
+        else {
+            return Err(Fault::usage(format!("invalid argument '{word}'; name the file of each node as NODE=FILE")));
+        };
+        if files.iter().any(|(known, _)| known.as_str().eq_ignore_ascii_case(node)) {
+            return Err(Fault::usage(format!("{node} is named twice; give one file per node")));
+        }
+        files.push((NodeName::from(node), read_required(file, 4 * BYTES_MAX)?));
+    }
+    Ok(keepalived::import(&files, &answers))
+}
+
+/// Separates `KEY=ANSWER` from the other words.
+fn split_answers<'w>(words: impl Iterator<Item = &'w String>) -> (Answers, Vec<String>) {
+    let (mut answers, mut others) = (Answers::default(), Vec::new());
+    for word in words {
+        match word.split_once('=').filter(|(key, _)| Answers::is_key(key)) {
+            Some((key, answer)) => answers.0.extend([(key.to_owned(), answer.to_owned())]),
+            None => others.push(word.clone()),
+        }
+    }
+    (answers, others)
+}
+
+fn read_required(path: &str, limit: usize) -> Result<String, Fault> {
+    let bytes = read_bytes(Path::new(path), limit)?.ok_or_else(|| Fault::new(format!("{path} does not exist")))?;
+    if bytes.len() > limit {
+        return Err(Fault::new(format!("{path} is larger than {} KiB", limit / 1024)));
+    }
+    Ok(decode(&bytes))
 }
 
 /// `OLD=NEW` for each node that is to be renamed.
@@ -108,17 +175,22 @@ fn read_directors(directory: &Path) -> Result<BTreeMap<String, String>, Fault> {
 }
 
 /// `None`: there is no such file.
-fn read(path: &PathBuf) -> Result<Option<String>, Fault> {
+fn read(path: &Path) -> Result<Option<String>, Fault> {
+    // A character takes up to four bytes; longer input is rejected by the length check.
+    Ok(read_bytes(path, 4 * BYTES_MAX)?.map(|bytes| decode(&bytes)))
+}
+
+/// Reads a little more than `limit`, so that the caller notices a longer file.
+fn read_bytes(path: &Path, limit: usize) -> Result<Option<Vec<u8>>, Fault> {
     let failed = |error| Fault::new(format!("cannot read {} ({error})", path.display()));
     let file = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(failed)?,
     };
-    // A character takes up to four bytes; longer input is rejected by the length check.
-    let limit = u64::try_from(4 * BYTES_MAX).unwrap_or(u64::MAX).saturating_add(4);
+    let limit = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(4);
     let mut bytes = Vec::new();
     file.take(limit).read_to_end(&mut bytes).map_err(failed)?;
-    Ok(Some(decode(&bytes)))
+    Ok(Some(bytes))
 }
 
 fn is_executable(path: &Path) -> bool {
@@ -131,7 +203,8 @@ fn names_in(directory: &Path) -> Vec<String> {
     entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
-fn render(report: &Report) -> String {
+/// `in_full` adds how to answer the questions, and the totals.
+fn render(report: &Report, in_full: bool) -> String {
     let mut text = String::new();
     for line in &report.lines {
         text.push_str(&format!("{}: {}: {}\n    {}\n", line.place, line.outcome.name(), line.text, line.reason));
@@ -155,6 +228,15 @@ fn render(report: &Report) -> String {
     }
     for question in &report.questions {
         text.push_str(&format!("{}: {}\n    default: {}\n", question.place, question.text, question.default));
+        for control in question.controls.iter().filter(|_| in_full) {
+            let value = if control.is_switch { "yes" } else { "ADDRESS" };
+            text.push_str(&format!("    {}: add {}={value}\n", control.label, control.key));
+        }
+    }
+    if in_full && !report.lines.is_empty() {
+        let total = |outcome: Outcome| format!("{} {}", report.lines_with(outcome).len(), outcome.name());
+        let totals = [Outcome::Translated, Outcome::Changed, Outcome::NotTranslated].map(total);
+        text.push_str(&format!("\n{}\n", totals.join(", ")));
     }
     text
 }

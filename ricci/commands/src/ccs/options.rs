@@ -69,6 +69,8 @@ Whole configuration:
   --movesecrets (move passwords to a file on each node)
   --createcluster NAME  --getversion  --setversion N  --incversion
   --import-heartbeat DIR [OLDNODE=NEWNODE...] (with -f FILE: create FILE)
+  --import-pacemaker CIB [COROSYNC_CONF] [OLDNODE=NEWNODE...] [KEY=ANSWER...]
+  --import-keepalived NODE=FILE... [KEY=ANSWER...]
   --start  --stop  --startall  --stopall  [--noenable | --nodisable]
   --destroycluster NAME
 Nodes:
@@ -158,6 +160,10 @@ const OPTIONS: &[OptionDefinition] = &[
     long("discard", "delete the draft"),
     long_value("createcluster", "NAME", NOTHING, "create a new configuration"),
     long_value("import-heartbeat", "DIR", Completes::File, "create a configuration from the files of Heartbeat")
+        .then("[OPTIONS]"),
+    long_value("import-pacemaker", "CIB", Completes::File, "create a configuration from the CIB of Pacemaker")
+        .then("[OPTIONS]"),
+    long_value("import-keepalived", "NODE=FILE", NOTHING, "create a configuration from the files of keepalived")
         .then("[OPTIONS]"),
     long("getversion", "print the configuration version"),
     long_value("setversion", "NUMBER", NOTHING, "set the configuration version"),

@@ -1,6 +1,6 @@
-//! The administrator's answers to the questions of an import: which questions take one, and what each answer changes.
+//! The questions of a Heartbeat import that take an answer, and what each answer changes.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use shared::conf::edit::{AttributeChanges, ResourceSpec};
 use shared::conf::{Edit, ldirectord};
@@ -8,32 +8,10 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
 
-use crate::File;
-use crate::report::{Control, Question, Report, short};
-
-/// Answers by the key of their control: `yes` or `no` for a switch, otherwise a text. An empty one keeps the default.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Answers(pub BTreeMap<String, String>);
+use crate::report::{Control, Question, Report};
+use crate::{Answers, File};
 
 impl Answers {
-    /// The answer without the blanks and quotes around it.
-    pub fn text(&self, key: &str) -> Option<&str> {
-        Some(self.0.get(key)?.trim().trim_matches(['"', '\''])).filter(|text| !text.is_empty())
-    }
-
-    /// `None` for an answer that is neither yes nor no.
-    fn switch(&self, key: &str) -> Option<bool> {
-        match self.text(key).unwrap_or("no").to_ascii_lowercase().as_str() {
-            "yes" | "on" | "true" | "1" => Some(true),
-            "no" | "off" | "false" | "0" => Some(false),
-            _ => None,
-        }
-    }
-
-    pub fn is_yes(&self, key: &str) -> bool {
-        self.switch(key) == Some(true)
-    }
-
     /// Changes the resources of one group, which are in start order.
     pub(super) fn change_resources(&self, resources: &mut [ResourceSpec]) {
         for ResourceSpec { kind, attributes, .. } in resources.iter_mut() {
@@ -62,21 +40,14 @@ impl Answers {
 
     /// Gives each question its controls, and returns the edits for the answers about the cluster.
     pub(super) fn settle(&self, nodes: &[NodeName], report: &mut Report) -> Vec<Edit> {
-        let mut offered: BTreeMap<String, bool> = BTreeMap::new();
+        let mut offered: BTreeSet<String> = BTreeSet::new();
         for question in &mut report.questions {
             question.controls = controls(question, nodes);
             // An answer applies to all groups, so its control appears once.
-            question.controls.retain(|control| offered.insert(control.key.clone(), control.is_switch).is_none());
+            question.controls.retain(|control| offered.insert(control.key.clone()));
         }
-        for key in self.0.keys().filter(|key| self.text(key).is_some()) {
-            let text = match offered.get(key) {
-                None => sentence!("the files raise no question {key}", key = short(key)),
-                Some(true) if self.switch(key).is_none() => sentence!("the answer to {key} must be yes or no", key),
-                Some(_) => continue,
-            };
-            report.warning(File::HaCf.whole(), "answer-unused", text, "the default applies");
-        }
-        offered.keys().filter_map(|key| self.edit(key, nodes)).collect()
+        self.report_unused(File::HaCf.whole(), report);
+        offered.iter().filter_map(|key| self.edit(key, nodes)).collect()
     }
 
     fn edit(&self, key: &str, nodes: &[NodeName]) -> Option<Edit> {

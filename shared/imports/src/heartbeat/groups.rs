@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::answers::Answers;
+use super::Answers;
 use super::haresources::{Group, Resource};
 use super::scripts::{Ground, Translation, translate};
 use super::sharing::{label, share};

@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use answers::Answers;
+pub use crate::Answers;
 pub use groups::{GROUPS_MAX, RESOURCES_MAX};
 
 use crate::report::Place;

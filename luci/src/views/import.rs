@@ -1,42 +1,54 @@
-//! Import from Heartbeat: the old files, how each line is converted, and the form for the new cluster.
+//! Import from Heartbeat or Pacemaker: the old files, how each line is converted, and the form for the new cluster.
 
 use askama::Template;
-use imports::heartbeat::{Answers, HeartbeatFiles};
-use imports::report::{Place, Question};
-use imports::{Import, ImportedGroup};
+use imports::report::{Fate, Outcome, Place, Question};
+use imports::{Answers, Import, ImportedGroup};
 use shared::ids::NodeName;
 
 use super::Shell;
 use super::form_errors::FormErrors;
 use super::node_row::NodeRowForm;
+use crate::app::import::{Files, Format};
 use crate::language::filters;
 
 #[derive(Debug, Template)]
-#[template(path = "clusters/heartbeat.html")]
-pub struct HeartbeatPage {
+#[template(path = "clusters/import.html")]
+pub struct ImportPage {
     pub shell: Shell,
-    pub files: HeartbeatFiles,
+    pub files: Files,
     pub source: SourceForm,
     /// `None` until the files have been read.
     pub read: Option<Read>,
     pub errors: FormErrors,
 }
 
-impl HeartbeatPage {
+impl ImportPage {
     /// The files are collapsed unless the user must enter or correct them.
     fn shows_files(&self) -> bool {
         self.read.as_ref().is_none_or(|read| read.import.report.has_errors())
     }
 
+    fn is_heartbeat(&self) -> bool {
+        self.files.format() == Format::Heartbeat
+    }
+
+    fn address(&self) -> &'static str {
+        if self.is_heartbeat() { "/import-heartbeat" } else { "/import-pacemaker" }
+    }
+
     /// Form field, file name and text of each file.
-    fn file_fields(&self) -> [(&str, &str, &String); 4] {
-        let HeartbeatFiles { ha_cf, haresources, ldirectord_cf, cib_xml } = &self.files;
-        [
-            ("ha-cf", "ha.cf", ha_cf),
-            ("haresources", "haresources", haresources),
-            ("ldirectord", "ldirectord.cf", ldirectord_cf),
-            ("cib", "cib.xml", cib_xml),
-        ]
+    fn file_fields(&self) -> Vec<(&str, &str, &String)> {
+        match &self.files {
+            Files::Heartbeat(files) => vec![
+                ("ha-cf", "ha.cf", &files.ha_cf),
+                ("haresources", "haresources", &files.haresources),
+                ("ldirectord", "ldirectord.cf", &files.ldirectord_cf),
+                ("cib", "cib.xml", &files.cib_xml),
+            ],
+            Files::Pacemaker(files) => {
+                vec![("cib", "cib.xml", &files.cib_xml), ("corosync", "corosync.conf", &files.corosync_conf)]
+            }
+        }
     }
 }
 
@@ -88,6 +100,14 @@ impl Read {
 
     fn notes(&self) -> Vec<&Question> {
         self.import.report.questions.iter().filter(|question| question.controls.is_empty()).collect()
+    }
+
+    fn missing(&self) -> Vec<&Fate> {
+        self.import.report.lines_with(Outcome::NotTranslated)
+    }
+
+    fn changed(&self) -> Vec<&Fate> {
+        self.import.report.lines_with(Outcome::Changed)
     }
 
     fn place(place: &Place) -> String {

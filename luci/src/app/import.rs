@@ -1,9 +1,11 @@
-//! Creates a cluster from Heartbeat configuration files. The new cluster contains only the nodes; everything else goes
-//! into the user's draft, to be reviewed and applied like any other change.
+//! Creates a cluster from the files of Heartbeat or Pacemaker. The new cluster contains only the nodes; everything else
+//! goes into the user's draft, to be reviewed and applied like any other change.
 
 use imports::Import;
 use imports::heartbeat::HeartbeatFiles;
+use imports::pacemaker::{self, Input, PacemakerFiles};
 use management::api::ProblemCode;
+use serde::Serialize;
 use shared::sentence;
 
 use super::clusters::{NodeEntry, check_host_name};
@@ -11,10 +13,47 @@ use super::tasks::PairSecret;
 use super::{App, AppError, Who};
 use crate::tls::spoken_fingerprint;
 
-/// The message of the draft's first change.
-const MESSAGE: &str = "Import from Heartbeat";
+/// The cluster manager that an import comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    Heartbeat,
+    Pacemaker,
+}
 
-/// The ricci of a Heartbeat node.
+impl Format {
+    /// The title of its page, and the message of the draft's first change.
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Heartbeat => "Import from Heartbeat",
+            Self::Pacemaker => "Import from Pacemaker",
+        }
+    }
+}
+
+/// The files of the old cluster.
+#[derive(Debug, Clone, Serialize)]
+#[serde(untagged)]
+pub enum Files {
+    Heartbeat(HeartbeatFiles),
+    Pacemaker(PacemakerFiles),
+}
+
+impl Files {
+    pub fn format(&self) -> Format {
+        match self {
+            Self::Heartbeat(_) => Format::Heartbeat,
+            Self::Pacemaker(_) => Format::Pacemaker,
+        }
+    }
+}
+
+/// A large CIB takes seconds, so it is translated on a thread of its own.
+pub async fn translate_pacemaker(input: Input) -> Import {
+    let translated = tokio::task::spawn_blocking(move || pacemaker::import(&input)).await;
+    translated.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+}
+
+/// The ricci of an old node.
 #[derive(Debug)]
 pub struct Source {
     pub host: String,
@@ -30,13 +69,14 @@ impl App {
     }
 
     /// Reads the files from a node with a confirmed fingerprint. An unpaired node is paired only for this call.
-    pub async fn read_heartbeat(
+    pub async fn read_old_files(
         &self,
         who: &Who,
+        format: Format,
         source: &Source,
         fingerprint: &str,
         secret: Option<PairSecret>,
-    ) -> Result<HeartbeatFiles, AppError> {
+    ) -> Result<Files, AppError> {
         let Source { host, port } = source;
         let plain = |text: &str| text.trim().replace(':', "").to_lowercase();
         let fingerprint = plain(fingerprint);
@@ -45,9 +85,16 @@ impl App {
                 sentence!("{host} has a different fingerprint; check it on the node with: ricci fingerprint", host);
             return Err(AppError::field("fingerprint", text));
         }
-        self.audit(who, None, "read-heartbeat", host, "", "requested").await?;
+        let action = if format == Format::Heartbeat { "read-heartbeat" } else { "read-pacemaker" };
+        self.audit(who, None, action, host, "", "requested").await?;
         let ricci = self.clients.pinned(&host.as_str().into(), host, *port, &fingerprint)?;
-        match ricci.heartbeat_files().await {
+        let read = || async {
+            match format {
+                Format::Heartbeat => ricci.heartbeat_files().await.map(Files::Heartbeat),
+                Format::Pacemaker => ricci.pacemaker_files().await.map(Files::Pacemaker),
+            }
+        };
+        match read().await {
             Err(error) if error.problem().is_some_and(|problem| problem.code == ProblemCode::NotPaired) => {}
             files => return Ok(files?),
         }
@@ -58,7 +105,7 @@ impl App {
             )
         };
         ricci.pair(&secret.ok_or_else(missing)?.request("luci")).await?;
-        let files = ricci.heartbeat_files().await;
+        let files = read().await;
         if let Err(error) = ricci.unpair().await {
             tracing::warn!(host, %error, "cannot unpair the node after reading its files");
         }
@@ -66,12 +113,12 @@ impl App {
     }
 
     /// Starts creating the cluster; returns the task ID. `ignore_errors` imports the parts that have no errors.
-    pub async fn create_from_heartbeat(
+    pub async fn create_from_import(
         &self,
         who: &Who,
         name: &str,
         entries: Vec<NodeEntry>,
-        import: &Import,
+        (format, import): (Format, &Import),
         ignore_errors: bool,
     ) -> Result<String, AppError> {
         if let Some(mistake) = import.blocker() {
@@ -83,7 +130,7 @@ impl App {
         let task = self.create_cluster(who, name, entries, &super::setup::Setup::default()).await?;
         let cluster = self.cluster(name).await?;
         let first = self.current_conf(&cluster).await?.stored.version;
-        self.change_in_draft(who, &cluster, first, MESSAGE, |_| Ok(import.edits.clone())).await?;
+        self.change_in_draft(who, &cluster, first, format.title(), |_| Ok(import.edits.clone())).await?;
         Ok(task)
     }
 }

@@ -1,0 +1,4 @@
+//! Any bytes for the parser `keepalived` (tests/parsers).
+#![no_main]
+
+fuzz::parser!("keepalived");

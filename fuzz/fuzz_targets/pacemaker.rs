@@ -1,0 +1,4 @@
+//! Any bytes for the parser `pacemaker` (tests/parsers).
+#![no_main]
+
+fuzz::parser!("pacemaker");

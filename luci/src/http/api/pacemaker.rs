@@ -1,0 +1,90 @@
+//! Import from Pacemaker in the API: read the files from a node, preview the result, create the cluster.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::Response;
+use imports::pacemaker::{Input, PacemakerFiles};
+use imports::{Answers, Import};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use shared::ids::NodeName;
+
+use super::clusters::{Begun, NewNodeBody, begun};
+use super::heartbeat::{PreviewBody, SourceBody, entries};
+use super::{Answer, Body, LUCI, says};
+use crate::app::import::{Files, Format, translate_pacemaker};
+use crate::app::{App, Who};
+use crate::http::auth::{Route, post};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        post("/api/v1/import-pacemaker/read", LUCI, read).doc(
+            says("Read the CIB and corosync.conf from a node of a Pacemaker cluster", 200)
+                .takes_as::<SourceBody>("HeartbeatSource")
+                .gives::<PacemakerFiles>(),
+        ),
+        post("/api/v1/import-pacemaker/preview", LUCI, preview).doc(
+            says("Translate the files of Pacemaker; nothing is changed", 200)
+                .takes::<InputBody>()
+                .gives::<PreviewBody>(),
+        ),
+        post("/api/v1/import-pacemaker", LUCI, create).doc(
+            says("Create a cluster from the files of Pacemaker; its services go into your draft", 202)
+                .takes_as::<ImportBody>("PacemakerCluster")
+                .gives_as::<Begun>("Task"),
+        ),
+    ]
+}
+
+async fn read(State(app): State<App>, who: Who, Body(body): Body<SourceBody>) -> Answer<Json<Files>> {
+    Ok(Json(body.read(&app, &who, Format::Pacemaker).await?))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "PacemakerInput")]
+struct InputBody {
+    files: PacemakerFiles,
+    /// New node names by their names in the files.
+    #[serde(default)]
+    renamed: BTreeMap<String, String>,
+    /// Nodes that the old cluster did not have.
+    #[serde(default)]
+    added: Vec<NodeName>,
+    /// Answers to the questions of the preview, by the `key` of their controls.
+    #[serde(default)]
+    answers: BTreeMap<String, String>,
+}
+
+impl InputBody {
+    async fn import(self) -> Import {
+        let Self { files, renamed, added, answers } = self;
+        let renamed = renamed.into_iter().map(|(old, new)| (old.to_lowercase(), new)).collect();
+        translate_pacemaker(Input { files, renamed, added, answers: Answers(answers), keeps_node_ids: false }).await
+    }
+}
+
+async fn preview(Body(input): Body<InputBody>) -> Json<PreviewBody> {
+    Json(input.import().await.into())
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ImportBody {
+    name: String,
+    pacemaker: InputBody,
+    /// Address and credentials of each node of the preview.
+    nodes: Vec<NewNodeBody>,
+    /// Import without the parts that have errors.
+    #[serde(default)]
+    ignore_errors: bool,
+}
+
+async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) -> Answer<Response> {
+    let import = body.pacemaker.import().await;
+    let entries = entries(body.nodes, &import)?;
+    let imported = (Format::Pacemaker, &import);
+    Ok(begun(app.create_from_import(&who, &body.name, entries, imported, body.ignore_errors).await?))
+}

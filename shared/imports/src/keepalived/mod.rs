@@ -1,0 +1,67 @@
+//! Import of a keepalived cluster: the `keepalived.conf` of every node becomes one cluster.conf, and a report about each
+//! line. `ccs` passes in the text of the files. The import changes nothing and never fails.
+
+mod balancer;
+mod groups;
+mod services;
+mod syntax;
+mod tracking;
+
+use shared::ids::NodeName;
+use shared::sentence;
+
+pub use services::SERVICES_MAX;
+
+use crate::ledger::Ledger;
+use crate::report::Outcome;
+use crate::safety::Fencing;
+use crate::{Answers, File, Import, result, source};
+use syntax::Statement;
+
+const CLUSTER_NAME: &str = "keepalived";
+
+/// Translates the files, each with the name of its node.
+pub fn import(files: &[(NodeName, String)], answers: &Answers) -> Import {
+    let (mut ledger, mut all_groups) = (Ledger::default(), Vec::new());
+    let whole = File::Keepalived.whole();
+    for (node, text) in files {
+        let errors = ledger.report.mistakes.len();
+        let text = source::usable(Some(text), File::Keepalived, "", &mut ledger.report);
+        let file = syntax::parse(node.as_str(), text, &mut ledger);
+        let mut groups = groups::read(&file, &mut ledger);
+        if groups.is_empty() && ledger.report.mistakes.len() == errors {
+            let text = sentence!("the file of {node} has no vrrp_instance", node);
+            ledger.report.error(whole, "groups-missing", text, "copy /etc/keepalived/keepalived.conf from the node");
+        }
+        balancer::read(&file, &mut groups, &mut ledger);
+        file.iter()
+            .filter(|statement| statement.word(0) == "global_defs")
+            .for_each(|own| report_globals(own, &mut ledger));
+        all_groups.extend(groups.into_iter().map(|group| (node.clone(), group)));
+    }
+    let nodes: Vec<NodeName> = files.iter().map(|(node, _)| node.clone()).collect();
+    let methods = nodes.iter().map(|node| (node.clone(), Vec::new())).collect();
+    let fencing = Fencing { methods, has_watchdog: false, has_quorum_device: false };
+    let mut edits = fencing.edits(answers, whole, &mut ledger.report);
+    let (services, groups) = services::edits(&all_groups, &mut ledger);
+    edits.extend(services);
+    // The report is not sorted by line, which would mix the files.
+    let mut report = ledger.close();
+    answers.report_unused(whole, &mut report);
+    let document = result::build(CLUSTER_NAME, &nodes, &edits, &mut report);
+    Import { report, document, edits, nodes, groups }
+}
+
+fn report_globals(globals: &Statement, ledger: &mut Ledger) {
+    ledger.translated(globals.item, "same effect");
+    for statement in &globals.block {
+        let reason = match statement.word(0) {
+            word if word.starts_with("notification_") || word.starts_with("smtp_") => {
+                "not run; set up notifications in luci"
+            }
+            "script_user" | "enable_script_security" => "scripts run as root unless they name a user",
+            _ => "not needed; corosync replaces VRRP",
+        };
+        statement.note_all(Outcome::Changed, reason, ledger);
+    }
+}

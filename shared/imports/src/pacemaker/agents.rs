@@ -1,0 +1,401 @@
+//! What each primitive becomes. A resource gets a type of cluster.conf if that passes exactly the same parameters to the
+//! agent, and `<ocf>` otherwise.
+
+use std::collections::BTreeSet;
+
+use shared::agents::mapping::{self, INSTANCE};
+use shared::conf::edit::{Attributes, ResourceSpec};
+use shared::conf::model::{Isolation, Resource};
+use shared::conf::{is_xml_name, overlap};
+use shared::ids::ResourceName;
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::cib::{Cib, KNOWN_META, Primitive, Shape};
+use super::values::{Values, get, seconds, switch};
+use crate::ledger::Ledger;
+use crate::report::short;
+use crate::specs::{attributes, resource};
+
+/// Agents that cannot work without `crm_attribute`, `attrd_updater` or a similar tool.
+const NEED_PACEMAKER: &[&str] = &[
+    "ClusterMon",
+    "HealthCPU",
+    "HealthIOWait",
+    "HealthSMART",
+    "NodeUtilization",
+    "NovaCompute",
+    "NovaEvacuate",
+    "SAPHana",
+    "SAPHanaController",
+    "SAPHanaFilesystem",
+    "SAPHanaTopology",
+    "Stateful",
+    "SysInfo",
+    "SystemHealth",
+    "attribute",
+    "azure-events",
+    "azure-events-az",
+    "booth-site",
+    "conntrackd",
+    "ethmonitor",
+    "galera",
+    "ifspeed",
+    "lxd-info",
+    "machine-info",
+    "mariadb",
+    "mpathpersist",
+    "openstack-cinder-volume",
+    "openstack-floating-ip",
+    "openstack-info",
+    "openstack-virtual-ip",
+    "ovsmonitor",
+    "pgsqlms",
+    "rabbitmq-cluster",
+    "rabbitmq-server-ha",
+    "redis",
+    "sg_persist",
+    "storage-mon",
+];
+
+/// Agents of the provider `heartbeat`, each with the type that runs it.
+const TYPES: [(&str, &str); 8] = [
+    ("Filesystem", "fs"),
+    ("LVM-activate", "lvm"),
+    ("SAPDatabase", "SAPDatabase"),
+    ("SAPInstance", "SAPInstance"),
+    ("apache", "apache"),
+    ("db2", "db2"),
+    ("mysql", "mysql"),
+    ("named", "named"),
+];
+
+/// What a primitive becomes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Part {
+    Resource(ResourceSpec),
+    /// A fence device or a ping resource, which belongs to no service.
+    Elsewhere,
+    /// Another resource does its work.
+    Needless,
+    /// Not translated.
+    Missing,
+}
+
+pub(super) fn is_fence_device(primitive: &Primitive) -> bool {
+    primitive.class == "stonith"
+}
+
+pub(super) fn is_ping(primitive: &Primitive) -> bool {
+    primitive.class == "ocf" && matches!(primitive.agent.as_str(), "ping" | "pingd")
+}
+
+fn count(primitive: &Primitive, name: &str) -> Option<usize> {
+    get(&primitive.meta, name).parse().ok()
+}
+
+/// Whether the primitive runs on several nodes. A clone with one instance is an ordinary resource.
+pub(super) fn has_copies(cib: &Cib, primitive: &Primitive) -> bool {
+    cib.units[primitive.unit].shape == Shape::Clone && count(primitive, "clone-max") != Some(1)
+}
+
+/// One part for each primitive.
+pub(super) fn translate(cib: &Cib, ledger: &mut Ledger) -> Vec<Part> {
+    let mut unique_values = BTreeSet::new();
+    let part = |primitive: &Primitive| {
+        if is_fence_device(primitive) || is_ping(primitive) {
+            return Part::Elsewhere;
+        }
+        if let Some(reason) = needless(cib, primitive) {
+            ledger.changed(primitive.item, reason);
+            return Part::Needless;
+        }
+        match checked(cib, primitive, &mut unique_values, ledger) {
+            Ok(spec) => {
+                report_differences(primitive, ledger);
+                Part::Resource(spec)
+            }
+            Err(reason) => {
+                ledger.refused(primitive.item, reason);
+                Part::Missing
+            }
+        }
+    };
+    cib.primitives.iter().map(part).collect()
+}
+
+fn is_gfs2(primitive: &Primitive) -> bool {
+    let names = ["device", "directory", "fstype", "options", "force_unmount"];
+    primitive.agent == "Filesystem"
+        && get(&primitive.parameters, "fstype") == "gfs2"
+        && matches!(get(&primitive.parameters, "force_unmount"), "" | "true" | "false")
+        && primitive.parameters.keys().all(|name| names.contains(&name.as_str()))
+}
+
+/// `<clusterfs>` starts the lock managers and activates its shared volume.
+fn needless(cib: &Cib, primitive: &Primitive) -> Option<&'static str> {
+    let mounts = || cib.primitives.iter().filter(|other| is_gfs2(other));
+    let is_mounted = |volume: &Primitive| {
+        let (group, name) = (get(&volume.parameters, "vgname"), get(&volume.parameters, "lvname"));
+        mounts().any(|mount| get(&mount.parameters, "device") == format!("/dev/{group}/{name}"))
+    };
+    let is_shared = |volume: &Primitive| get(&volume.parameters, "vg_access_mode") == "lvmlockd";
+    let only_gfs2_locks = || {
+        let is_other_user = |other: &Primitive| match other.agent.as_str() {
+            "LVM-activate" => is_shared(other) && !is_mounted(other),
+            "Filesystem" => matches!(get(&other.parameters, "fstype"), "ocfs2" | "gfs2") && !is_gfs2(other),
+            agent => matches!(agent, "clvm" | "clvmd"),
+        };
+        mounts().next().is_some() && !cib.primitives.iter().any(is_other_user)
+    };
+    match primitive.agent.as_str() {
+        "controld" | "lvmlockd" if only_gfs2_locks() => Some("not needed; the GFS2 resource starts the lock managers"),
+        "LVM-activate" if is_shared(primitive) && is_mounted(primitive) => {
+            Some("not needed; the GFS2 resource activates its volume")
+        }
+        "o2cb" => Some("not needed; current versions of OCFS2 use dlm directly"),
+        _ => None,
+    }
+}
+
+/// The resource, or why the primitive has none. `unique_values` are the files, units and disks that are taken.
+fn checked(
+    cib: &Cib,
+    primitive: &Primitive,
+    unique_values: &mut BTreeSet<String>,
+    ledger: &mut Ledger,
+) -> Result<ResourceSpec, Text> {
+    let is_promotable = cib.units[primitive.unit].shape == Shape::Promotable;
+    let is_cloned = has_copies(cib, primitive);
+    if let Some(reason) = obstacle(cib, primitive) {
+        return Err(reason);
+    }
+    let mut spec = if is_promotable { promotable(cib, primitive, ledger)? } else { plain(primitive, ledger)? };
+    let mut take = |spec: &ResourceSpec| {
+        let rows = mapping::kind(&spec.kind).into_iter().flat_map(|kind| kind.attributes).filter(|row| row.unique);
+        let value = |name: &str| Some(format!("{} {name} {}", spec.kind, spec.attributes.get(name)?));
+        rows.filter_map(|row| value(row.name)).all(|value| unique_values.insert(value))
+    };
+    if !take(&spec) {
+        if spec.kind != "fs" {
+            return Err("another resource has the same address, script, unit or device".into());
+        }
+        spec = generic(primitive);
+    }
+    mapping::map(&model(&spec)).map_err(|error| error.sentence())?;
+    if is_cloned && !overlap::can_overlap(&model(&spec)) {
+        return Err("an address, a volume or a local file system cannot run on several nodes".into());
+    }
+    if !is_promotable {
+        spec.actions = actions(primitive, &cib.operation_defaults, ledger);
+    }
+    if !matches!(spec.kind.as_str(), "ip" | "systemd" | "script" | "drbd") {
+        spec.attributes.insert(INSTANCE.to_owned(), primitive.id.clone());
+    }
+    Ok(spec)
+}
+
+fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
+    let agent = primitive.agent.as_str();
+    let is_ers = agent == "SAPInstance" && switch(get(&primitive.parameters, "IS_ERS")) == Some(true);
+    let reason = match cib.units[primitive.unit].shape {
+        Shape::Bundle => "bundles are not supported",
+        _ if agent == "remote" || primitive.meta.contains_key("remote-node") => {
+            "remote and guest nodes are not supported"
+        }
+        _ if primitive.has_rules => "the value depends on a rule",
+        _ if !mapping::is_instance(&primitive.id) => "the ID is missing or invalid",
+        _ if !primitive.parameters.keys().all(|name| is_xml_name(name)) => "a parameter has an invalid name",
+        _ if primitive.parameters.values().any(|value| value == "lrm://") => {
+            "a parameter is stored with cibsecret; put its value into the CIB and import again"
+        }
+        Shape::Promotable => return None,
+        Shape::Clone if count(primitive, "clone-node-max").is_some_and(|count| count > 1) => {
+            "several instances on one node are not supported"
+        }
+        _ if is_ers || (primitive.class == "ocf" && NEED_PACEMAKER.contains(&agent)) => {
+            return Some(sentence!("the agent {agent} needs the tools of Pacemaker", agent).into());
+        }
+        _ => return None,
+    };
+    Some(reason.into())
+}
+
+/// Every promotable resource is decided here. Only DRBD with one primary has an equivalent.
+fn promotable(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Text> {
+    let has_one_primary = count(primitive, "promoted-max").is_none_or(|count| count == 1);
+    if primitive.agent != "drbd" || cib.members(primitive.unit).len() > 1 {
+        return Err(
+            sentence!("promotable resources are not supported ({agent})", agent = short(&primitive.agent)).into()
+        );
+    }
+    if !has_one_primary {
+        return Err("DRBD with several primaries is not supported".into());
+    }
+    ledger.changed(primitive.item, "requires DRBD 8.4 with the fence-peer handler /usr/libexec/ricci/fence_drbd");
+    report_unused(primitive.parameters.keys().filter(|name| *name != "drbd_resource"), primitive, ledger);
+    let name = get(&primitive.parameters, "drbd_resource");
+    Ok(resource("drbd", attributes([("name", primitive.id.as_str()), ("resource", name)])))
+}
+
+fn plain(primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Text> {
+    let (name, agent) = (("name", primitive.id.as_str()), primitive.agent.as_str());
+    let unit = |unit: &str| resource("systemd", attributes([name, ("unit", unit)]));
+    let spec = match primitive.class.as_str() {
+        "ocf" if agent == "controld" => {
+            ledger.changed(primitive.item, "systemd starts dlm instead of Pacemaker's agent");
+            unit("dlm.service")
+        }
+        "ocf" => {
+            match primitive.provider.as_str() {
+                "" | "heartbeat" => {}
+                "pacemaker" => ledger.changed(primitive.item, "keep the package with Pacemaker's agents installed"),
+                _ => ledger.changed(primitive.item, "check that this agent does not call the tools of Pacemaker"),
+            }
+            return Ok(typed(primitive).unwrap_or_else(|| generic(primitive)));
+        }
+        "systemd" | "service" => unit(agent),
+        "lsb" if agent.starts_with('/') => resource("script", attributes([name, ("file", agent)])),
+        "lsb" => resource("script", attributes([name, ("file", format!("/etc/init.d/{agent}").as_str())])),
+        class => return Err(sentence!("the resource class {class} is not supported", class = short(class)).into()),
+    };
+    report_unused(primitive.parameters.keys(), primitive, ledger);
+    Ok(spec)
+}
+
+fn model(spec: &ResourceSpec) -> Resource {
+    Resource {
+        name: ResourceName(crate::specs::label(spec)),
+        kind: spec.kind.clone(),
+        attributes: spec.attributes.clone(),
+        isolation: Isolation::default(),
+        actions: Vec::new(),
+        children: Vec::new(),
+    }
+}
+
+fn generic(primitive: &Primitive) -> ResourceSpec {
+    let provider = if primitive.provider == "heartbeat" { "" } else { primitive.provider.as_str() };
+    let mut own =
+        attributes([("name", primitive.id.as_str()), ("provider", provider), ("type", primitive.agent.as_str())]);
+    for (name, value) in &primitive.parameters {
+        let attribute = mapping::kind("ocf").and_then(|kind| mapping::attribute_for(kind, name));
+        own.extend(attribute.map(|attribute| (attribute, value.clone())));
+    }
+    resource("ocf", own)
+}
+
+/// The resource as one of the types of cluster.conf, if the agent then gets the same parameters.
+fn typed(primitive: &Primitive) -> Option<ResourceSpec> {
+    let mut wanted = primitive.parameters.clone();
+    let mut default = |name: &str, value: &str| {
+        wanted.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+    };
+    let kind = match primitive.agent.as_str() {
+        _ if primitive.provider != "heartbeat" => return None,
+        "IPaddr2" | "IPaddr" => "ip",
+        _ if is_gfs2(primitive) => "clusterfs",
+        agent => TYPES.iter().find(|(known, _)| *known == agent)?.1,
+    };
+    match kind {
+        "fs" | "clusterfs" => default("force_unmount", "true"),
+        "lvm" => default("activation_mode", "exclusive"),
+        _ => {}
+    }
+    let is_local = shared::agents::footprint::is_on_device(get(&wanted, "fstype"));
+    let address = [get(&wanted, "ip"), get(&wanted, "cidr_netmask")].join("/");
+    let composed = match kind {
+        "fs" if !is_local => return None,
+        "ip" => Some(("address", address.trim_end_matches('/'))),
+        "apache" => Some(("config_file", get(&wanted, "configfile"))),
+        _ => None,
+    };
+    with_parameters(kind, attributes(composed), &primitive.id, &wanted)
+}
+
+/// Completes the attributes of a resource; `None` unless its agent then gets exactly the `wanted` parameters.
+fn with_parameters(kind: &str, mut own: Attributes, name: &str, wanted: &Values) -> Option<ResourceSpec> {
+    let row = mapping::kind(kind)?;
+    own.extend(wanted.iter().filter_map(|(name, value)| Some((mapping::attribute_for(row, name)?, value.clone()))));
+    own.extend(row.attribute("name").map(|_| ("name".to_owned(), name.to_owned())));
+    let spec = resource(kind, own);
+    (mapping::map(&model(&spec)).ok()?.parameters == *wanted).then_some(spec)
+}
+
+/// The attributes of `<vm>` for a guest of libvirt.
+pub(super) fn guest(primitive: &Primitive) -> Option<Attributes> {
+    if primitive.agent != "VirtualDomain" || primitive.provider != "heartbeat" {
+        return None;
+    }
+    let mut wanted = primitive.parameters.clone();
+    // These write to the CIB.
+    wanted.retain(|name, _| !name.starts_with("autoset_utilization_"));
+    let own = attributes([("xmlfile", get(&wanted, "config")), ("hypervisor_uri", get(&wanted, "hypervisor"))]);
+    with_parameters("vm", own, &primitive.id, &wanted).map(|spec| spec.attributes)
+}
+
+/// `defaults` are those of `<op_defaults>`.
+fn actions(primitive: &Primitive, defaults: &Values, ledger: &mut Ledger) -> Vec<Attributes> {
+    let mut time = |values: &Values, name: &str| {
+        let text = values.get(name).or(defaults.get(name).filter(|_| name == "timeout"))?;
+        let time = seconds(text);
+        if time.is_none() {
+            ledger.changed(
+                primitive.item,
+                sentence!("{time} is not a valid time; the default applies", time = short(text)),
+            );
+        }
+        time.filter(|time| *time > 0).map(|time| time.to_string())
+    };
+    let mut actions = Vec::new();
+    for name in ["start", "stop", "migrate_to", "migrate_from"] {
+        let own = primitive.operations.iter().rev().find(|operation| get(operation, "name") == name);
+        let values = own.or(Some(defaults).filter(|_| !name.starts_with("migrate")));
+        if let Some(timeout) = values.and_then(|values| time(values, "timeout")) {
+            actions.push(attributes([("name", name), ("timeout", timeout.as_str())]));
+        }
+    }
+    let is_check = |operation: &&Values| {
+        matches!(get(operation, "name"), "monitor" | "status") && matches!(get(operation, "role"), "" | "Started")
+    };
+    let before = actions.len();
+    for operation in primitive.operations.iter().filter(is_check) {
+        let Some(interval) = time(operation, "interval") else { continue };
+        let timeout = time(operation, "timeout").unwrap_or_default();
+        let depth = get(operation, "OCF-CHECK-LEVEL").parse::<u32>().unwrap_or(0).to_string();
+        let values = [("name", "status"), ("depth", &*depth), ("interval", &*interval), ("timeout", &*timeout)];
+        actions.push(attributes(values));
+    }
+    if actions.len() == before {
+        ledger.changed(primitive.item, "Pacemaker did not monitor it; now it is checked every 10 s");
+    }
+    actions
+}
+
+fn report_unused<'n>(names: impl Iterator<Item = &'n String>, primitive: &Primitive, ledger: &mut Ledger) {
+    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    if !names.is_empty() {
+        let names = Vec::from_iter(names.into_iter().take(10).map(short)).join(", ");
+        ledger.changed(primitive.item, sentence!("no effect: {names}", names));
+    }
+}
+
+/// Reports the meta attributes and options of operations that have no equivalent.
+fn report_differences(primitive: &Primitive, ledger: &mut Ledger) {
+    const OF_OPERATIONS: [&str; 10] = [
+        "id",
+        "name",
+        "interval",
+        "timeout",
+        "role",
+        "on-fail",
+        "enabled",
+        "description",
+        "record-pending",
+        "OCF-CHECK-LEVEL",
+    ];
+    let meta = primitive.meta.keys().filter(|name| !KNOWN_META.contains(&name.as_str()));
+    let options = primitive.operations.iter().flatten();
+    let options = options.filter(|(name, value)| !OF_OPERATIONS.contains(&name.as_str()) && seconds(value) != Some(0));
+    report_unused(meta.chain(options.map(|(name, _)| name)), primitive, ledger);
+}

@@ -1,0 +1,115 @@
+//! Ping resources become connectivity targets. Services with a rule on their attributes follow them.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use shared::conf::Edit;
+use shared::conf::connectivity::TARGETS_MAX;
+use shared::conf::edit::{AttributeChanges, TargetSpec};
+use shared::sentence;
+
+use super::agents::is_ping;
+use super::cib::{Cib, Primitive};
+use super::constraints::Location;
+use super::expressions::Effect;
+use super::values::get;
+use crate::Answers;
+use crate::answers::ADDRESS_OF;
+use crate::ledger::Ledger;
+use crate::report::{Control, Question, short};
+
+#[derive(Debug, Default)]
+pub(super) struct Connectivity {
+    targets: Vec<TargetSpec>,
+    /// The names of the targets behind each node attribute.
+    pub(super) by_attribute: BTreeMap<String, Vec<String>>,
+}
+
+fn attribute(ping: &Primitive) -> &str {
+    Some(get(&ping.parameters, "name")).filter(|name| !name.is_empty()).unwrap_or("pingd")
+}
+
+/// The node attributes that ping resources set.
+pub(super) fn attributes(cib: &Cib) -> Vec<&str> {
+    cib.primitives.iter().filter(|primitive| is_ping(primitive)).map(attribute).collect()
+}
+
+impl Connectivity {
+    pub(super) fn read(cib: &Cib, locations: &[Location], answers: &Answers, ledger: &mut Ledger) -> Self {
+        let mut read = Self::default();
+        for ping in cib.primitives.iter().filter(|primitive| is_ping(primitive)) {
+            let is_counted = locations.iter().any(|location| match &location.effect {
+                Effect::Connectivity { attributes, counts_hosts } => {
+                    *counts_hosts && attributes.iter().any(|name| name == attribute(ping))
+                }
+                Effect::Scores(_) => false,
+            });
+            let addresses = addresses(ping, answers, ledger);
+            let target = |name: String, address: String| TargetSpec { name, address, port: None, arp: false };
+            let targets: Vec<TargetSpec> = match addresses.len() {
+                2.. if is_counted => {
+                    let numbered = addresses.into_iter().zip(1..);
+                    numbered
+                        .map(|(address, number): (String, u32)| target(format!("{}-{number}", ping.id), address))
+                        .collect()
+                }
+                1.. => vec![target(ping.id.clone(), addresses.join(","))],
+                0 => Vec::new(),
+            };
+            if targets.is_empty() {
+                ledger.refused(ping.item, "host_list has no IP address");
+            } else if read.targets.len() + targets.len() > TARGETS_MAX {
+                ledger.refused(
+                    ping.item,
+                    sentence!("a cluster has at most {limit} connectivity targets", limit = TARGETS_MAX),
+                );
+            } else {
+                ledger.translated(ping.item, "connectivity target");
+                let names = targets.iter().map(|target| target.name.clone());
+                read.by_attribute.entry(attribute(ping).to_owned()).or_default().extend(names);
+                read.targets.extend(targets);
+            }
+        }
+        read
+    }
+
+    pub(super) fn has_targets(&self) -> bool {
+        !self.targets.is_empty()
+    }
+
+    pub(super) fn edit(&self) -> Option<Edit> {
+        let targets = Some(self.targets.clone());
+        self.has_targets().then(|| Edit::SetConnectivity { attributes: AttributeChanges::new(), targets })
+    }
+}
+
+/// Targets are IP addresses, so each host name becomes a question.
+fn addresses(ping: &Primitive, answers: &Answers, ledger: &mut Ledger) -> Vec<String> {
+    let mut addresses = Vec::new();
+    let hosts = get(&ping.parameters, "host_list").split([' ', '\t', ',']).filter(|host| !host.is_empty());
+    for host in hosts.take(TARGETS_MAX + 1) {
+        if host.parse::<IpAddr>().is_ok() {
+            addresses.push(host.to_owned());
+            continue;
+        }
+        let (key, host) = (format!("{ADDRESS_OF}{host}"), short(host));
+        match answers.text(&key).filter(|answer| answer.parse::<IpAddr>().is_ok()) {
+            Some(address) => addresses.push(address.to_owned()),
+            None => ledger.changed(ping.item, sentence!("{host} is left out until its IP address is known", host)),
+        }
+        let place = ledger.place(ping.item);
+        let questions = &mut ledger.report.questions;
+        if questions.iter().flat_map(|question| &question.controls).all(|control| control.key != key) {
+            let controls = vec![Control { key, label: "IP address".into(), is_switch: false }];
+            let text = sentence!("What is the IP address of the ping host {host}?", host).into();
+            questions.push(Question {
+                rule: "ping-address",
+                place,
+                text,
+                default: "the host is left out".into(),
+                controls,
+            });
+        }
+    }
+    addresses
+}

@@ -1,0 +1,281 @@
+//! Fence resources become fence devices, and fencing levels become methods. Without levels, each device is a method.
+//! No value of a parameter is reported, because it can be a password.
+
+use std::collections::BTreeMap;
+
+use shared::agents::fence_names::{is_same_argument, name_of_today};
+use shared::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
+use shared::agents::sbd;
+use shared::conf::edit::{Attributes, InstanceSpec, MethodSpec};
+use shared::conf::{Edit, ElementId, is_xml_name, secret, watchdog};
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::agents::is_fence_device;
+use super::cib::{Cib, Primitive};
+use super::values::{get, matches_pattern, seconds, switch};
+use super::xml::Xml;
+use crate::ledger::Ledger;
+use crate::report::short;
+use crate::safety::Fencing;
+use crate::specs::attributes;
+
+/// Pacemaker's own options that the import translates.
+const KNOWN_OPTIONS: [&str; 9] = [
+    "action",
+    "pcmk_delay_base",
+    "pcmk_host_argument",
+    "pcmk_host_check",
+    "pcmk_host_list",
+    "pcmk_host_map",
+    "pcmk_reboot_action",
+    "priority",
+    "provides",
+];
+
+struct Device<'c> {
+    primitive: &'c Primitive,
+    agent: &'c str,
+    arguments: Attributes,
+    /// The nodes that it fences, each with its own arguments.
+    nodes: BTreeMap<usize, Attributes>,
+}
+
+/// The edits for devices and unfencing, and the methods of each node.
+pub(super) fn read(xml: &Xml, cib: &Cib, names: &[NodeName], ledger: &mut Ledger) -> (Vec<Edit>, Fencing) {
+    let mut devices = Vec::new();
+    let mut has_watchdog = !matches!(cib.property("fencing-watchdog-timeout"), "" | "0" | "0s");
+    for primitive in cib.primitives.iter().filter(|primitive| is_fence_device(primitive)) {
+        if primitive.agent == watchdog::AGENT {
+            has_watchdog = true;
+            ledger.changed(primitive.item, "rgmanager feeds the watchdog; disable sbd");
+            continue;
+        }
+        match device(cib, primitive) {
+            Ok(device) => {
+                report_device(cib, &device, names, ledger);
+                devices.push(device);
+            }
+            Err(reason) => ledger.refused(primitive.item, reason),
+        }
+    }
+    devices.sort_by_key(|device| {
+        std::cmp::Reverse(get(&device.primitive.parameters, "priority").parse().unwrap_or(0_i64))
+    });
+    let add = |device: &Device<'_>| Edit::AddFenceDevice {
+        name: device.primitive.id.clone(),
+        agent: device.agent.to_owned(),
+        attributes: device.arguments.clone(),
+    };
+    let mut edits: Vec<Edit> = devices.iter().map(add).collect();
+    let mut levels = levels(xml, cib, &devices, ledger);
+    let mut methods = Vec::new();
+    for (node, name) in names.iter().enumerate() {
+        let own = devices.iter().filter(|device| device.nodes.contains_key(&node));
+        let unfenced = own.clone().filter(|device| needs_unfencing(device));
+        let unfence: Vec<InstanceSpec> = unfenced.map(|device| instance(device, node, Some("on"))).collect();
+        if !unfence.is_empty() {
+            edits.push(Edit::SetUnfence { node: name.clone(), devices: unfence });
+        }
+        let alone = |device: &Device<'_>| method(device.primitive.id.clone(), &[device], node);
+        let own = match levels.remove(&node) {
+            Some(levels) => levels.into_values().collect(),
+            None => own.map(alone).collect(),
+        };
+        methods.push((name.clone(), own));
+    }
+    (edits, Fencing { methods, has_watchdog, has_quorum_device: false })
+}
+
+fn needs_unfencing(device: &Device<'_>) -> bool {
+    fence_target(device.agent) == Some(FenceTarget::Registration)
+        || get(&device.primitive.meta, "provides") == "unfencing"
+}
+
+fn is_option(name: &str) -> bool {
+    name.starts_with("pcmk_") || name.starts_with("stonith-") || KNOWN_OPTIONS.contains(&name)
+}
+
+/// The agent and its arguments. Two plugins of cluster-glue have an agent with the same parameters.
+fn agent_and_arguments(primitive: &Primitive) -> Result<(&str, Attributes), Text> {
+    let value = |name: &str| get(&primitive.parameters, name);
+    Ok(match primitive.agent.as_str() {
+        "external/sbd" => (sbd::AGENT, attributes([("devices", value("sbd_device").replace(';', ",").as_str())])),
+        "external/ipmi" => {
+            let lanplus = if value("interface") == "lanplus" { "1" } else { "" };
+            let login = [("ip", value("ipaddr")), ("username", value("userid")), ("password", value("passwd"))];
+            ("fence_ipmilan", attributes(login.into_iter().chain([("lanplus", lanplus)])))
+        }
+        agent if agent.starts_with("fence_") && agent != "fence_legacy" => {
+            let own = primitive.parameters.iter().filter(|(name, _)| !is_option(name));
+            (agent, own.map(|(name, value)| (name.clone(), value.clone())).collect())
+        }
+        plugin => return Err(sentence!("no fence agent is known to replace {plugin}", plugin = short(plugin)).into()),
+    })
+}
+
+/// `node1:3;node2:4,5`, as in `pcmk_host_map` and `pcmk_delay_base`.
+fn by_node<'t>(cib: &Cib, text: &'t str) -> BTreeMap<usize, &'t str> {
+    let pairs = text.split([';', ' ', '\t']).filter_map(|pair| pair.split_once([':', '=']));
+    pairs.filter_map(|(node, value)| Some((cib.node(node)?, value))).collect()
+}
+
+fn device<'c>(cib: &Cib, primitive: &'c Primitive) -> Result<Device<'c>, Text> {
+    let value = |name: &str| get(&primitive.parameters, name);
+    let (agent, arguments) = agent_and_arguments(primitive)?;
+    let argument =
+        |name: &str| arguments.iter().find(|(own, _)| is_same_argument(own, name)).map(|(_, value)| value.as_str());
+    let plug_name = Some(value("pcmk_host_argument")).filter(|name| !name.is_empty()).unwrap_or("plug");
+    let plugs = by_node(cib, value("pcmk_host_map"));
+    if get(&primitive.meta, "target-role").eq_ignore_ascii_case("stopped") {
+        return Err("the fence device is disabled".into());
+    } else if primitive.has_rules {
+        return Err("the value depends on a rule".into());
+    } else if arguments.values().any(|value| value == "lrm://") {
+        return Err("a parameter is stored with cibsecret; put its value into the CIB and import again".into());
+    } else if !arguments.keys().all(|name| is_xml_name(name) && !matches!(name.as_str(), "name" | "agent")) {
+        return Err("a parameter has an invalid name".into());
+    } else if agent == sbd::AGENT && argument("devices").is_none() {
+        return Err("the CIB does not name the disks; set up SBD with ccs --addsbd".into());
+    } else if needs_address(agent) && argument("ip").is_none() && plugs.is_empty() {
+        return Err("the fence device has no address".into());
+    }
+    let is_board = fence_target(agent) == Some(FenceTarget::Board) && argument("ip").is_some();
+    let is_fixed = is_board || argument(plug_name).or(argument("plug")).is_some();
+    let words = [value("pcmk_host_list"), value("hostname"), value("hostlist")].join(" ");
+    let mut listed: Vec<usize> = words.split([' ', '\t', ',', ';']).filter_map(|name| cib.node(name)).collect();
+    listed.extend(plugs.keys().filter(|_| value("pcmk_host_list").is_empty()));
+    if words.trim().is_empty() && value("pcmk_host_map").is_empty() {
+        listed = if is_fixed {
+            argument("plug").and_then(|plug| cib.node(plug)).into_iter().collect()
+        } else {
+            (0..cib.nodes.len()).collect()
+        };
+    }
+    if listed.is_empty() {
+        return Err("the CIB does not say which node it fences; set pcmk_host_list and import again".into());
+    }
+    let has_plug = !is_fixed && plug_name != "none" && agent != "fence_kdump";
+    let actions = [value("pcmk_reboot_action"), value("action"), cib.property("fencing-action")];
+    let is_off = actions.iter().any(|action| matches!(*action, "off" | "poweroff"));
+    let delays = by_node(cib, value("pcmk_delay_base"));
+    let of_node = |node: usize| {
+        let plug = plugs.get(&node).copied().unwrap_or(cib.nodes[node].name.as_str());
+        let delay = seconds(delays.get(&node).copied().unwrap_or(value("pcmk_delay_base"))).filter(|delay| *delay > 0);
+        let mut own = attributes(is_off.then_some(("action", "off")));
+        own.extend(has_plug.then(|| (name_of_today(plug_name), plug.to_owned())));
+        own.extend(delay.map(|delay| ("delay".to_owned(), delay.to_string())));
+        (node, own)
+    };
+    let nodes = listed.into_iter().map(of_node).collect();
+    Ok(Device { primitive, agent, arguments, nodes })
+}
+
+fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mut Ledger) {
+    let Device { primitive, agent, .. } = *device;
+    let item = primitive.item;
+    let nodes: Vec<&str> = device.nodes.keys().map(|node| names[*node].as_str()).collect();
+    let (name, nodes) = (&primitive.id, short(&nodes.join(", ")));
+    let text = sentence!(
+        "fence device {device} with {agent} for {node}; test it before the switch",
+        device = name,
+        agent,
+        node = nodes
+    );
+    ledger.translated(item, text);
+    let unused = primitive.parameters.keys().filter(|name| is_option(name) && !KNOWN_OPTIONS.contains(&name.as_str()));
+    let unused: Vec<String> = unused.take(10).map(|name| short(name)).collect();
+    if !unused.is_empty() {
+        ledger.changed(item, sentence!("no effect: {names}", names = unused.join(", ")));
+    }
+    if agent == sbd::AGENT {
+        ledger.changed(item, "sbd must run without Pacemaker; set up SBD with ccs --addsbd");
+    }
+    if switch(cib.property("fencing-enabled")) == Some(false) {
+        ledger.changed(item, "Pacemaker did not use it; now failed nodes are fenced");
+    }
+    let has_password = device.arguments.keys().any(|name| secret::is_secret(name));
+    if has_password && ledger.report.mistakes.iter().all(|mistake| mistake.rule != "passwords") {
+        let (text, place) = ("the passwords of fence devices are in cluster.conf", ledger.place(item));
+        ledger.report.note(place, "passwords", text, "once the cluster runs, move them with ccs --movesecrets");
+    }
+}
+
+fn instance(device: &Device<'_>, node: usize, action: Option<&str>) -> InstanceSpec {
+    let mut own = device.nodes.get(&node).cloned().unwrap_or_default();
+    if let Some(action) = action {
+        own.insert("action".to_owned(), action.to_owned());
+        own.retain(|name, _| action != "on" || name != "delay");
+    }
+    InstanceSpec { device: device.primitive.id.clone(), attributes: own }
+}
+
+/// Like Pacemaker, turns several power supplies off before it turns any on.
+fn method(name: String, devices: &[&Device<'_>], node: usize) -> MethodSpec {
+    let is_rebooted = |device: &Device<'_>| {
+        switches_power(device.agent) && device.nodes.get(&node).is_some_and(|own| !own.contains_key("action"))
+    };
+    let is_split = devices.iter().filter(|device| is_rebooted(device)).count() > 1;
+    let off = devices.iter().map(|device| instance(device, node, (is_split && is_rebooted(device)).then_some("off")));
+    let on = devices.iter().filter(|device| is_split && is_rebooted(device));
+    MethodSpec { name, devices: off.chain(on.map(|device| instance(device, node, Some("on")))).collect() }
+}
+
+/// The nodes of a fencing level; `None` if its pattern is not understood.
+fn targets(xml: &Xml, level: ElementId, cib: &Cib) -> Option<Vec<usize>> {
+    let (pattern, attribute) = (xml.text(level, "target-pattern"), xml.text(level, "target-attribute"));
+    let mut targets = Vec::new();
+    for (index, node) in cib.nodes.iter().enumerate() {
+        let is_target = match (pattern, attribute) {
+            ("", "") => node.name.eq_ignore_ascii_case(xml.text(level, "target")),
+            ("", _) => get(&node.attributes, attribute) == xml.text(level, "target-value"),
+            _ => matches_pattern(pattern, &node.name)?,
+        };
+        targets.extend(is_target.then_some(index));
+    }
+    Some(targets)
+}
+
+/// For each node with levels, its methods by level.
+fn levels(
+    xml: &Xml,
+    cib: &Cib,
+    devices: &[Device<'_>],
+    ledger: &mut Ledger,
+) -> BTreeMap<usize, BTreeMap<u32, MethodSpec>> {
+    let mut levels: BTreeMap<usize, BTreeMap<u32, MethodSpec>> = BTreeMap::new();
+    for level in xml.section("fencing-topology") {
+        let (item, index) = (xml.item(level, ledger), xml.text(level, "index").parse().unwrap_or(1));
+        let Some(nodes) = targets(xml, level, cib) else {
+            ledger.refused(item, "the pattern is too complex; name the nodes instead");
+            continue;
+        };
+        if nodes.is_empty() {
+            ledger.refused(item, "the level applies to no node of the cluster");
+        }
+        let is_watchdog = |id: &&str| {
+            *id == watchdog::NAME
+                || cib.primitives.iter().any(|other| other.id == *id && other.agent == watchdog::AGENT)
+        };
+        let ids: Vec<&str> = xml.text(level, "devices").split(',').map(str::trim).collect();
+        if ids.iter().all(is_watchdog) {
+            ledger.changed(item, "the watchdog is the last method of each node");
+            continue;
+        }
+        for node in nodes {
+            let find = |id: &&str| {
+                devices.iter().find(|device| device.primitive.id == *id && device.nodes.contains_key(&node))
+            };
+            let (methods, name) = (levels.entry(node).or_default(), format!("level{index}"));
+            match ids.iter().map(find).collect::<Option<Vec<_>>>() {
+                Some(devices) => {
+                    ledger.translated(item, sentence!("fence method {name}", name));
+                    methods.insert(index, method(name, &devices, node));
+                }
+                None => ledger.refused(item, "a device of the level is not translated, or does not fence this node"),
+            }
+        }
+    }
+    levels
+}

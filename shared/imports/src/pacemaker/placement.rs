@@ -1,0 +1,105 @@
+//! Location constraints: the nodes that may run a resource, and how much it prefers each.
+
+use std::collections::BTreeSet;
+
+use super::agents::{Part, has_copies};
+use super::cib::{Cib, Shape};
+use super::connectivity::Connectivity;
+use super::constraints::{Constraints, Role};
+use super::expressions::Effect;
+use super::values::{add_scores, switch};
+use crate::ledger::Ledger;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Placement {
+    /// For each node; `None` if the node is excluded.
+    pub(super) scores: Vec<Option<i64>>,
+    /// The connectivity targets to follow.
+    pub(super) targets: BTreeSet<String>,
+}
+
+impl Placement {
+    /// The placement of resources that run on one node.
+    pub(super) fn merged<'p>(mut all: impl Iterator<Item = &'p Self>) -> Self {
+        let mut merged = all.next().cloned().unwrap_or_default();
+        for other in all {
+            for (own, other) in merged.scores.iter_mut().zip(&other.scores) {
+                *own = own.zip(*other).map(|(own, other)| add_scores(own, other));
+            }
+            merged.targets.extend(other.targets.iter().cloned());
+        }
+        merged
+    }
+
+    pub(super) fn allows_all_of(&self, other: &Self) -> bool {
+        self.scores.iter().zip(&other.scores).all(|(own, other)| own.is_some() || other.is_none())
+    }
+
+    /// Excludes the nodes that the other placement excludes.
+    pub(super) fn restrict_to(&mut self, other: &Self) {
+        for (own, other) in self.scores.iter_mut().zip(&other.scores) {
+            *own = other.and(*own);
+        }
+    }
+}
+
+/// The placement of each unit. Reports the location constraints.
+pub(super) fn of_units(
+    cib: &Cib,
+    parts: &[Part],
+    constraints: &mut Constraints,
+    connectivity: &Connectivity,
+    ledger: &mut Ledger,
+) -> Vec<Placement> {
+    // In an opt-in cluster, a node needs a constraint before it may run a resource.
+    let start = Some(0).filter(|_| switch(cib.property("symmetric-cluster")) != Some(false));
+    let mut placements =
+        vec![Placement { scores: vec![start; cib.nodes.len()], targets: BTreeSet::new() }; cib.units.len()];
+    for location in &constraints.locations {
+        let (item, unit, placement) = (location.item, &cib.units[location.unit], &mut placements[location.unit]);
+        let own = &parts[unit.members.clone()];
+        if unit.shape == Shape::Bundle || own.iter().all(|part| *part == Part::Missing) {
+            ledger.refused(item, "its resource is not translated");
+            continue;
+        }
+        if own.iter().all(|part| *part == Part::Elsewhere) {
+            ledger.changed(item, "no effect; fence devices and connectivity targets are used by all nodes");
+            continue;
+        }
+        if location.role == Role::Unpromoted {
+            ledger.changed(item, "no effect; DRBD runs on both nodes all the time");
+            continue;
+        }
+        match &location.effect {
+            Effect::Scores(scores) => {
+                for (sum, score) in placement.scores.iter_mut().zip(scores) {
+                    *sum = score.map(|score| add_scores(sum.unwrap_or(0), score)).or(*sum);
+                }
+                ledger.translated(item, "part of the failover domain");
+            }
+            Effect::Connectivity { attributes, .. } => {
+                let targets: Option<Vec<_>> =
+                    attributes.iter().map(|name| connectivity.by_attribute.get(name)).collect();
+                let Some(targets) = targets else {
+                    ledger.refused(item, "its ping resource is not translated");
+                    constraints.refused.push((item, location.unit));
+                    continue;
+                };
+                if cib.members(location.unit).iter().all(|member| has_copies(cib, member)) {
+                    ledger.changed(item, "no effect; copies also run on nodes that reach no target");
+                    continue;
+                }
+                placement.targets.extend(targets.into_iter().flatten().cloned());
+                ledger.changed(
+                    item,
+                    "the service moves to a node that reaches more targets, but does not stop if there is none",
+                );
+            }
+        }
+    }
+    // Pacemaker starts nothing on a node with a negative score.
+    for sum in placements.iter_mut().flat_map(|placement| &mut placement.scores) {
+        *sum = sum.filter(|sum| *sum >= 0);
+    }
+    placements
+}

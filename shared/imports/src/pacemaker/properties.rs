@@ -1,0 +1,116 @@
+//! Reports what becomes of the nodes, the cluster properties and the defaults. Other steps use their values.
+
+use std::collections::BTreeSet;
+
+use shared::conf::Edit;
+use shared::conf::edit::Attributes;
+use shared::ids::NodeName;
+use shared::sentence;
+
+use super::cib::{Cib, KNOWN_META, Property};
+use super::values::{Values, get, switch};
+use crate::ledger::Ledger;
+use crate::report::{Outcome, short};
+use crate::specs::changes;
+
+/// Utilization attributes that count memory in MiB, and processors.
+const CAPACITIES: [(&str, &[&str]); 2] =
+    [("memory", &["memory", "hv_memory", "host_memory"]), ("cpus", &["cpu", "cpus"])];
+
+/// Properties that Pacemaker writes itself.
+const RECORDS: [&str; 6] = [
+    "cluster-infrastructure",
+    "dc-version",
+    "expected-quorum-votes",
+    "have-watchdog",
+    "last-lrm-refresh",
+    "probe-complete",
+];
+
+fn counts_capacity(cib: &Cib) -> bool {
+    !matches!(cib.property("placement-strategy"), "" | "default")
+}
+
+/// The sum of these utilizations, as the attributes `memory` and `cpus`.
+pub(super) fn capacity<'v>(cib: &Cib, all: impl Iterator<Item = &'v Values> + Clone) -> Attributes {
+    let mut sums = Attributes::new();
+    for (attribute, names) in CAPACITIES.into_iter().filter(|_| counts_capacity(cib)) {
+        let amount = |values: &Values| names.iter().find_map(|name| get(values, name).parse::<u32>().ok());
+        let sum: u64 = all.clone().filter_map(amount).map(u64::from).sum();
+        if sum > 0 {
+            sums.insert(attribute.to_owned(), if attribute == "memory" { format!("{sum}M") } else { sum.to_string() });
+        }
+    }
+    sums
+}
+
+/// Reports the nodes, and sets their capacity.
+pub(super) fn node_edits(cib: &Cib, names: &[NodeName], ledger: &mut Ledger) -> Vec<Edit> {
+    let mut edits = Vec::new();
+    for (node, name) in cib.nodes.iter().zip(names) {
+        let Some(item) = node.item else { continue };
+        ledger.translated(item, sentence!("node {node}", node = name));
+        let is_on = |attribute: &str| switch(get(&node.attributes, attribute)) == Some(true);
+        if is_on("standby") || is_on("maintenance") {
+            ledger.changed(item, "it will run services; standby and maintenance are not imported");
+        }
+        let capacity = capacity(cib, std::iter::once(&node.capacity));
+        if !capacity.is_empty() {
+            let attributes = changes(capacity.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+            edits.push(Edit::SetNode { name: name.clone(), attributes, altname: None });
+        }
+    }
+    edits
+}
+
+pub(super) fn report(cib: &Cib, ledger: &mut Ledger) {
+    let mut seen = BTreeSet::new();
+    for property in &cib.properties {
+        let (outcome, reason) = match seen.insert((property.section, &property.name)) {
+            true => outcome(property),
+            false => (Outcome::Translated, "no effect in Pacemaker either"),
+        };
+        ledger.note(property.item, outcome, reason.into());
+        if property.name == "placement-strategy" && counts_capacity(cib) {
+            let is_counted = |name: &str| CAPACITIES.iter().any(|(_, names)| names.contains(&name));
+            let used = cib.primitives.iter().flat_map(|primitive| primitive.load.keys());
+            let others: BTreeSet<&str> = used.map(String::as_str).filter(|name| !is_counted(name)).collect();
+            if !others.is_empty() {
+                let names = short(&Vec::from_iter(others).join(", "));
+                ledger.refused(property.item, sentence!("only memory and processors are counted, not {names}", names));
+            }
+        }
+    }
+}
+
+fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'static str) {
+    const SAME: (Outcome, &str) = (Outcome::Translated, "same effect");
+    const INHERITED: (Outcome, &str) = (Outcome::Translated, "copied to each resource");
+    let is_on = switch(value);
+    match (*section, name.as_str()) {
+        ("rsc_defaults", name) if KNOWN_META.contains(&name) => INHERITED,
+        ("op_defaults", "timeout" | "on-fail")
+        | ("crm_config", "default-resource-stickiness" | "is-managed-default" | "default-action-timeout") => INHERITED,
+        ("crm_config", name) => match name {
+            "cluster-name" | "symmetric-cluster" | "fencing-action" | "stop-all-resources" => SAME,
+            "fencing-enabled" if is_on == Some(false) => (Outcome::Changed, "services fail over only after fencing"),
+            "fencing-watchdog-timeout" if matches!(value.as_str(), "0" | "0s") => SAME,
+            "fencing-watchdog-timeout" => (Outcome::Changed, "rgmanager feeds the watchdog; disable sbd"),
+            "no-quorum-policy" if value != "stop" => (Outcome::Changed, "a node without quorum stops its services"),
+            "maintenance-mode" if is_on == Some(true) => (Outcome::Changed, "the cluster manages all services"),
+            "startup-fencing" if is_on == Some(false) => {
+                (Outcome::Changed, "nodes that are missing at startup are fenced")
+            }
+            "placement-strategy" if value != "default" => {
+                (Outcome::Changed, "capacity is a limit; running services are not rebalanced")
+            }
+            "start-failure-is-fatal" if is_on == Some(true) => SAME,
+            "fencing-enabled" | "no-quorum-policy" | "maintenance-mode" | "startup-fencing" | "placement-strategy" => {
+                SAME
+            }
+            _ if RECORDS.contains(&name) => (Outcome::Translated, "not needed; Pacemaker writes this value itself"),
+            _ => (Outcome::NotTranslated, "no equivalent"),
+        },
+        _ => (Outcome::NotTranslated, "no equivalent"),
+    }
+}

@@ -1,0 +1,232 @@
+//! Colocations and orders: the start order inside a service, and the rules between services.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::agents::Part;
+use super::cib::{Cib, Shape};
+use super::constraints::{Bond, Link, Role};
+use super::plan::{Home, Kind, Plan, is_binding};
+use super::values::INFINITY;
+use crate::ledger::Ledger;
+use crate::report::Outcome;
+
+/// Stays within the nesting limit of cluster.conf.
+const CHAIN_MAX: usize = 50;
+
+const NO_PREFERENCE: &str = "no effect; this preference has no equivalent";
+const CIRCLE: &str = "the order forms a circle";
+
+/// What must start before each primitive or service.
+#[derive(Debug, Default)]
+struct Precedence(BTreeMap<usize, BTreeSet<usize>>);
+
+impl Precedence {
+    /// Returns false, and changes nothing, if the order would form a circle.
+    fn add(&mut self, first: usize, then: usize) -> bool {
+        let (mut seen, mut waiting) = (BTreeSet::from([first]), vec![first]);
+        while let Some(next) = waiting.pop() {
+            if next == then {
+                return false;
+            }
+            waiting.extend(self.0.get(&next).into_iter().flatten().filter(|earlier| seen.insert(**earlier)));
+        }
+        self.0.entry(then).or_default().insert(first);
+        true
+    }
+
+    /// Keeps the given order where no constraint says otherwise.
+    fn sort(&self, mut open: Vec<usize>) -> Vec<usize> {
+        let (mut sorted, mut done) = (Vec::new(), BTreeSet::new());
+        while !open.is_empty() {
+            let is_ready = |one: &usize| self.0.get(one).is_none_or(|earlier| earlier.is_subset(&done));
+            let next = open.remove(open.iter().position(is_ready).unwrap_or(0));
+            done.insert(next);
+            sorted.push(next);
+        }
+        sorted
+    }
+}
+
+struct Relations<'a> {
+    cib: &'a Cib,
+    parts: &'a [Part],
+    plan: &'a mut Plan,
+    primitives: Precedence,
+    services: Precedence,
+}
+
+/// `Err`: the link is not translated.
+type Verdict = Result<(Outcome, Text), Text>;
+
+/// Translates and reports every link, and sorts the resources of each draft.
+pub(super) fn relate(cib: &Cib, parts: &[Part], links: &[Link], plan: &mut Plan, ledger: &mut Ledger) {
+    let mut relations =
+        Relations { cib, parts, plan, primitives: Precedence::default(), services: Precedence::default() };
+    for unit in &cib.units {
+        for member in unit.members.clone().skip(1) {
+            relations.primitives.add(member - 1, member);
+        }
+    }
+    // A preference must not close a circle that a mandatory order is then blamed for.
+    let (mandatory, optional): (Vec<&Link>, Vec<&Link>) = links.iter().partition(|link| relations.is_mandatory(link));
+    for link in mandatory.into_iter().chain(optional) {
+        match relations.translate(link) {
+            Ok((outcome, reason)) => ledger.note(link.item, outcome, reason),
+            Err(_) if !relations.is_mandatory(link) && !relations.is_missing(link) => {
+                ledger.changed(link.item, NO_PREFERENCE)
+            }
+            Err(reason) => {
+                ledger.refused(link.item, reason);
+                if relations.is_mandatory(link) {
+                    relations.plan.block(link.dependent.unit, link.item);
+                }
+            }
+        }
+    }
+    for draft in &mut relations.plan.drafts {
+        let mut order = std::mem::take(&mut draft.order);
+        order.sort_by_key(|member| cib.units[cib.primitives[*member].unit].shape != Shape::Promotable);
+        draft.order = relations.primitives.sort(order);
+        draft.order.retain(|member| matches!(parts[*member], Part::Resource(_)));
+        for member in draft.order.split_off(draft.order.len().min(CHAIN_MAX)) {
+            let item = cib.primitives[member].item;
+            ledger.refused(item, sentence!("a service can have at most {limit} resources in a row", limit = CHAIN_MAX));
+            draft.gaps.insert(item);
+        }
+    }
+}
+
+impl Relations<'_> {
+    fn is_missing(&self, link: &Link) -> bool {
+        [link.dependent.unit, link.base.unit].iter().any(|unit| self.plan.homes[*unit] == Home::Missing)
+    }
+
+    /// Whether this end means every instance of a DRBD resource. They run all the time, outside of any service.
+    fn is_whole_mirror(&self, unit: usize, role: Role) -> bool {
+        self.cib.units[unit].shape == Shape::Promotable
+            && role != Role::Promoted
+            && self.plan.homes[unit] != Home::Missing
+    }
+
+    fn is_mandatory(&self, link: &Link) -> bool {
+        match link.bond {
+            Bond::Colocation { score } => score.abs() >= INFINITY || is_binding(link),
+            Bond::Order { is_mandatory, .. } => is_mandatory && !self.is_whole_mirror(link.base.unit, link.roles[1]),
+        }
+    }
+
+    fn has_resources(&self, draft: usize) -> bool {
+        self.plan.drafts[draft].order.iter().any(|member| matches!(self.parts[*member], Part::Resource(_)))
+    }
+
+    fn translate(&mut self, link: &Link) -> Verdict {
+        let (own, other) = match (self.plan.homes[link.dependent.unit], self.plan.homes[link.base.unit]) {
+            (Home::Draft(own), Home::Draft(other)) => (own, other),
+            (Home::Missing, _) | (_, Home::Missing) => return Err("one of its resources is not translated".into()),
+            _ => {
+                return Ok((
+                    Outcome::Changed,
+                    "no effect; fence devices and connectivity targets are used by all nodes".into(),
+                ));
+            }
+        };
+        if own != other && !(self.has_resources(own) && self.has_resources(other)) {
+            if is_binding(link) {
+                let placement = self.plan.drafts[other].placement.clone();
+                self.plan.drafts[own].placement.restrict_to(&placement);
+            }
+            return Ok((Outcome::Changed, "no effect; one of its resources is no longer needed".into()));
+        }
+        match link.bond {
+            Bond::Colocation { .. } if link.roles.contains(&Role::Unpromoted) => {
+                Err("colocation with the unpromoted role is not supported".into())
+            }
+            Bond::Colocation { .. } if is_binding(link) => self.bind(own, other),
+            Bond::Colocation { score } if score < 0 => self.separate(link, own, other),
+            Bond::Colocation { .. } if own == other => Ok((Outcome::Translated, "same effect".into())),
+            Bond::Colocation { .. } => Err(NO_PREFERENCE.into()),
+            Bond::Order { .. } if own == other => self.order_inside(link, own),
+            Bond::Order { is_symmetrical, .. } => self.order_between(link, (own, other), is_symmetrical),
+        }
+    }
+
+    fn bind(&mut self, own: usize, other: usize) -> Verdict {
+        let drafts = &mut self.plan.drafts;
+        let (name, base) = (drafts[own].name.clone(), drafts[other].name.clone());
+        let text = match (drafts[own].kind, drafts[other].kind) {
+            _ if own == other => {
+                return Ok((
+                    Outcome::Changed,
+                    sentence!("both are in service {name}, which moves as a whole", name).into(),
+                ));
+            }
+            (Kind::Copies, Kind::Copies) => return Err("the clones run on different nodes".into()),
+            (Kind::Copies, _) => return Err("a clone cannot depend on a resource that moves".into()),
+            (_, Kind::Copies) => {
+                drafts[own].needs.insert(other);
+                sentence!("{name} runs only where a copy of {base} runs", name, base)
+            }
+            _ => {
+                drafts[own].beside.insert(other);
+                sentence!("{name} runs together with {base}", name, base)
+            }
+        };
+        Ok((Outcome::Translated, text.into()))
+    }
+
+    fn separate(&mut self, link: &Link, own: usize, other: usize) -> Verdict {
+        let (dependent, base) = (&self.plan.drafts[own], &self.plan.drafts[other]);
+        let is_mirror = self.is_whole_mirror(link.dependent.unit, link.roles[0])
+            || self.is_whole_mirror(link.base.unit, link.roles[1]);
+        if is_mirror || dependent.kind == Kind::Copies || base.kind == Kind::Copies {
+            return Err("a clone cannot be kept apart from a resource".into());
+        }
+        if own == other || self.plan.together.iter().any(|guests| guests.contains(&own) && guests.contains(&other)) {
+            return Err("other constraints put both resources on one node".into());
+        }
+        let (name, base, is_always) = (&dependent.name, &base.name, self.is_mandatory(link));
+        let text = match is_always {
+            true => sentence!("{name} never runs on the node of {base}", name, base),
+            false => sentence!("{name} avoids the node of {base} if possible", name, base),
+        };
+        // The mandatory rules come first.
+        let is_same = |(one, two, _): &(usize, usize, bool)| [(own, other), (other, own)].contains(&(*one, *two));
+        if !self.plan.apart.iter().any(is_same) {
+            self.plan.apart.insert((other, own, is_always));
+        }
+        Ok((Outcome::Translated, text.into()))
+    }
+
+    fn order_inside(&mut self, link: &Link, own: usize) -> Verdict {
+        let (first, then) = (link.base.members.clone().next_back(), link.dependent.members.clone().next());
+        if first.zip(then).is_some_and(|(first, then)| first != then && !self.primitives.add(first, then)) {
+            return Err(CIRCLE.into());
+        }
+        let name = &self.plan.drafts[own].name;
+        Ok((Outcome::Translated, sentence!("start order in service {name}", name).into()))
+    }
+
+    fn order_between(&mut self, link: &Link, (own, other): (usize, usize), is_symmetrical: bool) -> Verdict {
+        let (is_mandatory, drafts) = (self.is_mandatory(link), &mut self.plan.drafts);
+        match (drafts[own].kind, drafts[other].kind) {
+            (Kind::Copies, Kind::Copies) => return Err("the clones run on different nodes".into()),
+            (Kind::Copies, _) => return Err("a clone cannot depend on a resource that moves".into()),
+            _ if !self.services.add(other, own) => return Err(CIRCLE.into()),
+            _ => {}
+        }
+        let (name, base) = (drafts[own].name.clone(), drafts[other].name.clone());
+        let draft = &mut drafts[own];
+        let text = if is_mandatory {
+            draft.depend.insert(other);
+            draft.is_hard |= is_symmetrical;
+            sentence!("{name} depends on {base}", name, base)
+        } else {
+            draft.after.insert(other);
+            sentence!("{name} waits for {base} if both are starting", name, base)
+        };
+        Ok((Outcome::Translated, text.into()))
+    }
+}

@@ -1,0 +1,245 @@
+//! The import of Pacemaker's CIB and corosync.conf.
+
+use imports::Import;
+use imports::pacemaker::{self, Input, PacemakerFiles};
+use imports::report::Outcome::{Changed, NotTranslated, Translated};
+use shared::conf::Document;
+
+use crate::{answers, assert_line, assert_values, conf, not_started, rules, values};
+
+const SHOP: &str = include_str!("../fixtures/pacemaker/shop.xml");
+const GUESTS: &str = include_str!("../fixtures/pacemaker/guests.xml");
+const REPLICAS: &str = include_str!("../fixtures/pacemaker/replicas.xml");
+const COROSYNC: &str = include_str!("../fixtures/pacemaker/corosync.conf");
+
+fn input(cib: &str, corosync: &str) -> Input {
+    let files = PacemakerFiles { cib_xml: cib.to_owned(), corosync_conf: corosync.to_owned() };
+    Input { files, keeps_node_ids: true, ..Input::default() }
+}
+
+fn import(cib: &str) -> Import {
+    pacemaker::import(&input(cib, ""))
+}
+
+fn dummy(id: &str) -> String {
+    format!("<primitive id='{id}' class='ocf' provider='heartbeat' type='Dummy'/>")
+}
+
+/// Three nodes, the resources a, b and c, and the clone k.
+fn small(constraints: &str) -> Import {
+    let nodes = "<node id='1' uname='n1'/><node id='2' uname='n2'/><node id='3' uname='n3'/>";
+    let resources = format!("{}<clone id='k'>{}</clone>", ["a", "b", "c"].map(dummy).concat(), dummy("copy"));
+    import(&format!(
+        "<configuration><nodes>{nodes}</nodes><resources>{resources}</resources><constraints>{constraints}</constraints>\
+         </configuration>"
+    ))
+}
+
+#[test]
+fn groups_clones_and_constraints_become_services_domains_and_rules() {
+    let shop = import(SHOP);
+    assert_eq!(shop.groups[0].resources, ["ip:192.0.2.81/24", "lvm:db-vg", "fs:db-fs", "systemd:db-server"]);
+    assert_values(
+        &shop,
+        &[
+            ("rm/service", "name", &["db", "web", "cache", "reports"]),
+            ("rm/service", "autostart", &["1", "1", "1", "1"]),
+            ("rm/service", "copies", &["", "", "all", ""]),
+            ("rm/service", "needs", &["", "service:cache", "", ""]),
+            ("rm/service", "depend", &["", "service:db", "", ""]),
+            ("rm/service", "after", &["", "", "", "service:web"]),
+            ("rm/service", "targets", &["none", "gateway", "", "none"]),
+            ("rm/service", "recovery", &["restart", "restart", "", "fence"]),
+            ("rm/service", "max_restarts", &["", "2", "", ""]),
+            ("rm/service", "restart_expire_time", &["", "600", "", ""]),
+            ("rm/service", "hardrecovery", &["1", "1", "", "1"]),
+            ("rm/service/ip/lvm/fs", "force_unmount", &["true"]),
+            ("rm/service/ip/lvm/fs/systemd", "__independent_subtree", &["1"]),
+            ("rm/service/ip/lvm/fs/systemd/action", "interval", &["15"]),
+            ("rm/service/ocf", "iflabel", &["web", ""]),
+            ("rm/service/ocf", "__instance", &["web-ip", "reports"]),
+            ("rm/apart", "always", &["1"]),
+            ("rm/connectivity/target", "address", &["192.0.2.1,192.0.2.2"]),
+            // The stickiness of db is 4 × 100, less than the difference of its scores.
+            ("rm/failoverdomains/failoverdomain", "name", &["db", "web"]),
+            (
+                "rm/failoverdomains/failoverdomain/failoverdomainnode",
+                "name",
+                &["node1", "node2", "node2", "node1", "node3"],
+            ),
+        ],
+    );
+    let fails_back: Vec<bool> = shop.groups.iter().map(|group| group.failback).collect();
+    assert_eq!(fails_back, [true, false, false, false]);
+    assert_line(&shop, "rsc_location cli-prefer-reports", Changed, "manual move");
+    assert_line(&shop, "property no-quorum-policy", Changed, "stops its services");
+    assert!(shop.report.lines_with(NotTranslated).is_empty() && shop.report.questions.is_empty(), "{:#?}", shop.report);
+}
+
+#[test]
+fn fencing_levels_become_methods_and_no_password_is_reported() {
+    let shop = import(SHOP);
+    let of_node3 =
+        |attribute: &str| values(&shop, "clusternodes/clusternode/fence/method/device", attribute).split_off(10);
+    assert_eq!(of_node3("name"), ["bmc3", "pdu-a", "pdu-b", "pdu-a", "pdu-b"]);
+    assert_eq!(of_node3("action"), ["", "off", "off", "on", "on"]);
+    assert_eq!(of_node3("plug"), ["", "3,4", "3,4", "3,4", "3,4"]);
+    assert_eq!(values(&shop, "clusternodes/clusternode/fence/method/device", "delay")[0], "5");
+    assert!(conf(&shop).contains("hunter1") && !format!("{:?}", shop.report).contains("hunter"));
+}
+
+#[test]
+fn corosync_conf_gives_the_name_ids_links_and_effective_token() {
+    let shop = pacemaker::import(&input(SHOP, COROSYNC));
+    assert!(conf(&shop).contains("name=\"shop\""));
+    assert_values(
+        &shop,
+        &[
+            ("totem", "token", &["5650"]),
+            ("clusternodes/clusternode", "nodeid", &["1", "2", "7"]),
+            ("clusternodes/clusternode/altname", "name", &["198.51.100.1", "198.51.100.2", "198.51.100.3"]),
+        ],
+    );
+    assert_line(&shop, "nodelist.node.ring0_addr: 192.0.2.22", Changed, "resolves");
+    for (damaged, rule) in
+        [(COROSYNC.replace("ring1", "ring2"), "too-many-links"), (COROSYNC.replace("}\n\n", ""), "syntax")]
+    {
+        assert!(rules(&pacemaker::import(&input(SHOP, &damaged))).contains(&rule), "{rule}");
+    }
+}
+
+#[test]
+fn guests_keep_their_migration_capacity_and_shared_file_system() {
+    let guests = import(GUESTS);
+    assert_values(
+        &guests,
+        &[
+            ("rm/service/clusterfs", "mountpoint", &["/srv/images"]),
+            ("rm/service", "name", &["images"]),
+            ("rm/vm", "name", &["app", "proxy", "mail"]),
+            ("rm/vm", "needs", &["service:images"; 3]),
+            ("rm/vm", "memory", &["4096M"; 3]),
+            ("rm/vm", "autostart", &["1"; 3]),
+            ("rm/apart", "always", &[""]),
+            ("clusternodes/clusternode", "cpus", &["8"; 3]),
+            ("clusternodes/clusternode/unfence/device", "action", &["on"; 3]),
+            // The cluster is opt-in.
+            (
+                "rm/failoverdomains/failoverdomain/failoverdomainnode",
+                "name",
+                &["host1", "host2", "host1", "host2", "host3", "host1"],
+            ),
+        ],
+    );
+    assert_eq!(values(&guests, "rm/together", "services").len(), 1);
+    assert_line(&guests, "primitive dlm", Changed, "not needed");
+    assert_line(&guests, "tag machines", Translated, "");
+}
+
+#[test]
+fn service_with_an_untranslated_part_does_not_start() {
+    let replicas = import(REPLICAS);
+    assert_values(&replicas, &[("rm/service/drbd/fs/ip", "address", &["192.0.2.90"])]);
+    assert_eq!(not_started(&replicas), ["pg-ip", "shop", "batch", "site", "old"]);
+    assert_line(&replicas, "primitive pg", NotTranslated, "promotable");
+    assert_line(&replicas, "rsc_location", NotTranslated, "time rules");
+    assert_line(&replicas, "rsc_ticket", NotTranslated, "tickets");
+    assert_line(&replicas, "alert mail", Changed, "luci");
+    assert!(replicas.report.mistakes.iter().any(|mistake| mistake.text == "shop does not start: it relies on pg-ip"));
+}
+
+#[test]
+fn every_resource_constraint_and_property_has_one_line_with_a_reason() {
+    for cib in [SHOP, GUESTS, REPLICAS] {
+        let (document, report) = (Document::parse(cib).0, import(cib).report);
+        let properties = document.select("/cib/configuration/crm_config/cluster_property_set/nvpair");
+        let is_listed = |name: &str| {
+            ["node", "primitive", "group", "clone", "fencing-level"].contains(&name) || name.starts_with("rsc_")
+        };
+        let all = document.descendants(document.root().unwrap()).into_iter();
+        for element in
+            all.filter(|id| is_listed(document.name(*id)) && document.name(*id) != "rsc_defaults").chain(properties)
+        {
+            let number = document.place(element).line;
+            let lines: Vec<_> = report.lines.iter().filter(|line| line.place.line == number).collect();
+            assert!(matches!(lines[..], [line] if line.reason != "no equivalent"), "line {number}: {lines:?}");
+        }
+    }
+}
+
+#[test]
+fn cluster_without_fencing_gets_the_question_and_can_answer_it() {
+    let answered =
+        |pairs: &[(&str, &str)]| pacemaker::import(&Input { answers: answers(pairs), ..input(REPLICAS, "") });
+    assert_eq!(answered(&[]).report.questions[0].rule, "fencing");
+    let alone = answered(&[("watchdog", "yes")]);
+    assert!(rules(&alone).contains(&"watchdog-two-nodes") && !conf(&alone).contains("fence_watchdog"));
+    assert_values(
+        &answered(&[("watchdog", "yes"), ("quorum-device", "192.0.2.5")]),
+        &[("qdevice", "host", &["192.0.2.5"]), ("clusternodes/clusternode/fence/method", "name", &["watchdog"; 2])],
+    );
+}
+
+#[test]
+fn host_name_of_a_ping_resource_needs_an_address() {
+    let cib = SHOP.replace("192.0.2.1 192.0.2.2", "router");
+    assert_eq!(not_started(&import(&cib)), ["web"]);
+    let answered =
+        pacemaker::import(&Input { answers: answers(&[("address-of-router", "192.0.2.9")]), ..input(&cib, "") });
+    assert_values(&answered, &[("rm/connectivity/target", "address", &["192.0.2.9"])]);
+    assert!(not_started(&answered).is_empty());
+}
+
+#[test]
+fn old_and_new_spellings_give_the_same_configuration() {
+    let old = REPLICAS.replace("Promoted", "Master").replace("<clone ", "<master ").replace("</clone>", "</master>");
+    let old = old.replace("name=\"promotable\"", "name=\"master_max\"");
+    assert_eq!(conf(&import(&old)), conf(&import(REPLICAS)));
+    assert_eq!(conf(&import(&REPLICAS.replace("stonith-enabled", "fencing-enabled"))), conf(&import(REPLICAS)));
+    let heartbeat =
+        small("<rsc_colocation id='x' from='a' to='b' score='INFINITY'/><rsc_order id='y' from='a' to='b'/>");
+    assert_eq!(heartbeat.groups[0].resources, ["ocf:b", "ocf:a"]);
+}
+
+#[test]
+fn mandatory_constraint_without_an_equivalent_blocks_its_resource() {
+    let set = |ids: [&str; 2]| ids.map(|id| format!("<resource_ref id='{id}'/>")).concat();
+    let table: &[(&str, &[&str])] = &[
+        ("<rsc_order first='a' then='b'/><rsc_order id='x' first='b' then='a'/>", &["a", "b"]),
+        ("<rsc_order id='x' first='a' then='k'/>", &["copy"]),
+        ("<rsc_order id='x' first='a' then='b' kind='Serialize'/>", &["a", "b"]),
+        ("<rsc_order id='x' first='a' then='b' then-action='stop'/>", &["b"]),
+        ("<rsc_order id='x' first='gone' then='b'/>", &["b"]),
+        ("<rsc_colocation id='x' rsc='a' with-rsc='k' score='-INFINITY'/>", &["a"]),
+        ("<rsc_colocation id='x' rsc='a' with-rsc='b' score='INFINITY' node-attribute='site'/>", &["a"]),
+        (
+            "<rsc_location id='x' rsc='c'><rule score='1'><expression attribute='up' operation='defined'/></rule></rsc_location>",
+            &["c"],
+        ),
+        ("<rsc_location id='x' rsc-pattern='a|b' node='n1' score='-INFINITY'/>", &["a", "b", "c", "copy"]),
+        (
+            &format!("<rsc_ticket id='x' ticket='t'><resource_set>{}</resource_set></rsc_ticket>", set(["a", "c"])),
+            &["a", "c"],
+        ),
+    ];
+    for (constraints, blocked) in table.iter().copied() {
+        let import = small(constraints);
+        conf(&import);
+        assert_eq!(not_started(&import), blocked, "{constraints}");
+        let refused: Vec<&str> =
+            import.report.lines_with(NotTranslated).iter().map(|line| line.text.as_str()).collect();
+        assert!(matches!(refused[..], [line] if line.ends_with(" x")), "{constraints}: {refused:?}");
+    }
+}
+
+#[test]
+fn other_files_are_refused_with_the_command_that_exports_the_cib() {
+    for text in ["", "primitive ip IPaddr2 params ip=192.0.2.1", "<cluster name='a'/>", &SHOP[..2000]] {
+        let import = import(text);
+        assert!(
+            import.blocker().is_some_and(|mistake| mistake.hint.contains("cibadmin --query")),
+            "{:?}",
+            import.report
+        );
+    }
+}
