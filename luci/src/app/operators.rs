@@ -27,6 +27,16 @@ impl App {
             command,
             Command::Disable { .. } | Command::Stop { .. } | Command::Restart { .. } | Command::Relocate { .. }
         );
+        if let Command::Relocate { service, .. } | Command::Migrate { service, .. } = command
+            && who.access.operator_tags(cluster.id).is_some()
+            && let Some(conf) = self.known_conf(cluster.id).await?
+        {
+            // The services of a `<together>` move with it.
+            let partners: Vec<ServiceName> = conf.partners(service).map(|other| other.name.clone()).collect();
+            for partner in &partners {
+                self.check_services(who, cluster, partner, stops).await?;
+            }
+        }
         match command.service() {
             Some(service) => self.check_services(who, cluster, service, stops).await,
             None => check_role(who.access.on(cluster.id), Role::Operator),

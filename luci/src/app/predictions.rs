@@ -71,6 +71,18 @@ impl App {
         self.ask_members(cluster, |ricci| async move { ricci.predict(assumption).await }).await
     }
 
+    /// Predicts the moves of a rebalance.
+    pub async fn predict_rebalance(&self, cluster: &Cluster) -> Result<Told<Prediction>, AppError> {
+        let is_unreadable =
+            |error: &RicciError| error.problem().is_some_and(|it| it.code == management::api::ProblemCode::BadRequest);
+        match self.predict(cluster, &Assumption::Rebalance).await {
+            Err(AppError::Ricci(error)) if is_unreadable(&error) => {
+                Err(AppError::Conflict("rebalancing needs a newer ricci; upgrade the nodes first".into()))
+            }
+            told => told,
+        }
+    }
+
     /// Predicts the result of applying the user's draft now.
     pub async fn predict_draft(&self, who: &Who, cluster: &Cluster) -> Result<Told<Prediction>, AppError> {
         let text = self.draft_as_next(who, cluster).await?;

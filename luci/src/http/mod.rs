@@ -39,6 +39,7 @@ mod nodes;
 mod notifications;
 mod overview;
 mod pages;
+mod placement;
 mod predictions;
 mod resources;
 mod risks;
@@ -366,6 +367,13 @@ fn configuration_pages() -> Vec<Route> {
             Rule::Cluster(ADMINISTRATOR),
             failover_domains::delete_domain,
         ),
+        get("/clusters/{cluster}/placement", Rule::Cluster(VIEWER), placement::show),
+        post("/clusters/{cluster}/placement/relation", Rule::Cluster(ADMINISTRATOR), placement::add_relation),
+        post("/clusters/{cluster}/placement/condition", Rule::Cluster(ADMINISTRATOR), placement::add_condition),
+        post("/clusters/{cluster}/placement/delete", Rule::Cluster(ADMINISTRATOR), placement::delete),
+        post("/clusters/{cluster}/placement/nodes", Rule::Cluster(ADMINISTRATOR), placement::set_nodes),
+        get("/clusters/{cluster}/rebalance", Rule::Cluster(VIEWER), placement::rebalance_form),
+        post("/clusters/{cluster}/rebalance", Rule::Cluster(OPERATOR), placement::rebalance),
         get("/clusters/{cluster}/resources", Rule::Cluster(VIEWER), resources::list),
         get("/clusters/{cluster}/add-resource", Rule::Cluster(ADMINISTRATOR), resources::create_form),
         post("/clusters/{cluster}/add-resource", Rule::Cluster(ADMINISTRATOR), resources::create),

@@ -141,7 +141,7 @@ fn predicted(told: Result<Told<Prediction>, AppError>) -> Result<Result<Predicte
     Ok(spoken(told)?.map(|told| Predicted::new(&told)))
 }
 
-fn assuming(assumed: Text, told: Result<Told<Prediction>, AppError>) -> Result<WhatIf, PageError> {
+pub(super) fn assuming(assumed: Text, told: Result<Told<Prediction>, AppError>) -> Result<WhatIf, PageError> {
     Ok(WhatIf { assumed, predicted: predicted(told)? })
 }
 

@@ -40,6 +40,7 @@ pub mod node_row;
 pub mod nodes;
 pub mod notifications;
 pub mod overview;
+pub mod placement;
 pub mod predictions;
 pub mod requests;
 pub mod resources;

@@ -86,6 +86,7 @@ const OF_CLUSTER: &[Page] = &[
     ("Readiness", "drills", "warn", "Drills"),
     ("Configure", "fence-devices", "power", "Fence devices"),
     ("Configure", "failover-domains", "domain", "Failover domains"),
+    ("Configure", "placement", "fork", "Placement rules"),
     ("Configure", "resources", "layers", "Resources"),
     ("Configure", "configure", "sliders", "Configuration"),
 ];

@@ -588,6 +588,34 @@ fn things() -> Vec<Story> {
             Check::Conf("recovery=\"restart-disable\""),
         ),
         story(
+            of_cluster!("/placement/relation"),
+            alpha!("/placement"),
+            alpha!("/placement/relation"),
+            &[("names", "web, news")],
+            Check::Conf("<apart services=\"service:web, service:news\"/>"),
+        ),
+        story(
+            of_cluster!("/placement/delete"),
+            alpha!("/placement"),
+            alpha!("/placement/delete"),
+            &[],
+            Check::NoConf("<apart"),
+        ),
+        story(
+            of_cluster!("/placement/nodes"),
+            alpha!("/placement"),
+            alpha!("/placement/nodes"),
+            &[("attributes-node1", "site=east")],
+            Check::Conf("<attribute name=\"site\" value=\"east\"/>"),
+        ),
+        story(
+            of_cluster!("/placement/condition"),
+            alpha!("/placement"),
+            alpha!("/placement/condition"),
+            &[("service", "service:news"), ("attribute", "site"), ("value", "east")],
+            Check::Conf("<prefer attribute=\"site\" equals=\"east\"/>"),
+        ),
+        story(
             of_cluster!("/services/{service}/client-check"),
             alpha!("/services/service:news/client-check?type=http"),
             alpha!("/services/service:news/client-check"),
@@ -1222,6 +1250,8 @@ async fn set_up(seat: Seat) {
 /// Forms that other tests submit: `logs` and `survival` here, and `support`, `survival` and `templates` on hosts.
 /// `replication` submits those of databases.
 const ELSEWHERE: &[&str] = &[
+    // `placement`.
+    "/clusters/{cluster}/rebalance",
     "/clusters/{cluster}/add-database",
     "/clusters/{cluster}/services/{service}/database",
     "/clusters/{cluster}/services/{service}/add-copy",

@@ -42,6 +42,7 @@ mod offers;
 mod overview;
 mod pacemaker;
 mod pages;
+mod placement;
 mod postgres;
 mod predictions;
 mod program;

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use shared::conf::delta::{Delta, ServiceChange};
 use shared::conf::diff::diff;
 use shared::conf::edit::{self, Edit};
+use shared::conf::placement::PlacementRule;
 use shared::conf::{self, Document, Finding, Loaded};
 use shared::ids::{ConfVersion, ServiceName};
 use shared::sentence;
@@ -375,7 +376,17 @@ impl App {
             .iter()
             .map(|service| &service.name)
             .any(|name| placed(name).is_some_and(|domain| delta.domains.contains(domain)) && runs(name));
-        Ok(stops || moves)
+        let known = now.placement_rules();
+        let has_other_attributes =
+            now.nodes.iter().map(|it| &it.attributes).ne(next.nodes.iter().map(|it| &it.attributes));
+        let is_enforced = next.placement_rules().iter().any(|rule| match rule {
+            PlacementRule::Apart { services, always: true } | PlacementRule::Together { services } => {
+                !known.contains(rule) && services.iter().any(runs)
+            }
+            PlacementRule::Require { service, .. } => (has_other_attributes || !known.contains(rule)) && runs(service),
+            PlacementRule::Apart { .. } | PlacementRule::Prefer { .. } => false,
+        });
+        Ok(stops || moves || is_enforced)
     }
 
     async fn add_step(

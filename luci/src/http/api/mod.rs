@@ -20,7 +20,8 @@ mod notifications;
 pub(super) mod once;
 pub(super) mod openapi;
 mod pacemaker;
-pub(super) mod problem;
+pub(super) mod placement;
+mod problem;
 mod resources;
 mod services;
 mod storage;
@@ -89,6 +90,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(maintenance::routes());
     routes.extend(witness::routes());
     routes.extend(survival::routes());
+    routes.extend(placement::routes());
     routes.extend(versions::routes());
     routes.extend(resources::routes());
     routes.extend(client_checks::routes());

@@ -34,6 +34,7 @@ fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
     let recovery = fields.optional("recovery").filter(|recovery| recovery != "restart");
     let needs: Vec<String> =
         fields.all("needs").iter().map(|name| ServiceName::parse(name).bare().to_owned()).collect();
+    let list = |name: &str| Some(fields.all(name).join(", ")).filter(|names| !names.is_empty());
     let mut changes = AttributeChanges::from([
         ("autostart".to_owned(), (!fields.checked("autostart")).then(|| "0".to_owned())),
         ("exclusive".to_owned(), fields.checked("exclusive").then(|| "1".to_owned())),
@@ -41,7 +42,10 @@ fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
         ("recovery".to_owned(), recovery),
         ("max_restarts".to_owned(), max_restarts.map(|max| max.to_string())),
         ("restart_expire_time".to_owned(), fields.optional("restart_expire_time")),
-        ("depend".to_owned(), fields.optional("depend")),
+        ("depend".to_owned(), list("depend")),
+        ("after".to_owned(), list("after")),
+        ("memory".to_owned(), fields.optional("memory")),
+        ("cpus".to_owned(), fields.optional("cpus")),
         ("copies".to_owned(), fields.checked("copies").then(|| "all".to_owned())),
         ("needs".to_owned(), (!needs.is_empty()).then(|| needs.join(", "))),
     ]);
@@ -63,7 +67,10 @@ fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
         recovery: text("recovery"),
         max_restarts: text("max_restarts"),
         restart_expire_time: text("restart_expire_time"),
-        depend: text("depend"),
+        depend: fields.all("depend"),
+        after: fields.all("after"),
+        memory: text("memory"),
+        cpus: text("cpus"),
         copies: fields.checked("copies"),
         needs: fields.all("needs"),
         targets: text("targets"),

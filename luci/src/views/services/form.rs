@@ -20,7 +20,11 @@ pub struct ServiceForm {
     pub recovery: String,
     pub max_restarts: String,
     pub restart_expire_time: String,
-    pub depend: String,
+    /// Full names, like `after`.
+    pub depend: Vec<String>,
+    pub after: Vec<String>,
+    pub memory: String,
+    pub cpus: String,
     /// Whether it runs on every node of its domain.
     pub copies: bool,
     /// A virtual machine cannot have copies.
@@ -38,6 +42,21 @@ pub struct ServiceForm {
     pub others: Vec<String>,
 }
 
+/// A list from which one other service is selected.
+#[derive(Debug)]
+pub struct Selector<'a> {
+    pub id: String,
+    pub field: &'static str,
+    pub caption: &'static str,
+    chosen: &'a str,
+}
+
+impl Selector<'_> {
+    pub fn is_chosen(&self, name: &str) -> bool {
+        self.chosen == name
+    }
+}
+
 impl ServiceForm {
     /// Attributes that differ from another form. Stored values stay in this form, so submitting it again does not undo
     /// changes that others made in the meantime.
@@ -50,7 +69,10 @@ impl ServiceForm {
             ("recovery", self.recovery.clone(), other.recovery.clone()),
             ("max_restarts", self.max_restarts.clone(), other.max_restarts.clone()),
             ("restart_expire_time", self.restart_expire_time.clone(), other.restart_expire_time.clone()),
-            ("depend", self.depend.clone(), other.depend.clone()),
+            ("depend", self.depend.join(", "), other.depend.join(", ")),
+            ("after", self.after.join(", "), other.after.join(", ")),
+            ("memory", self.memory.clone(), other.memory.clone()),
+            ("cpus", self.cpus.clone(), other.cpus.clone()),
             ("copies", flag(self.copies), flag(other.copies)),
             ("needs", self.needs.join(", "), other.needs.join(", ")),
             ("targets", self.targets.clone(), other.targets.clone()),
@@ -68,7 +90,10 @@ impl ServiceForm {
             recovery: "relocate".into(),
             max_restarts: String::new(),
             restart_expire_time: String::new(),
-            depend: String::new(),
+            depend: Vec::new(),
+            after: Vec::new(),
+            memory: String::new(),
+            cpus: String::new(),
             copies: false,
             is_vm: false,
             needs: Vec::new(),
@@ -94,7 +119,10 @@ impl ServiceForm {
             recovery: service.recovery.name().into(),
             max_restarts: text("max_restarts"),
             restart_expire_time: text("restart_expire_time"),
-            depend: text("depend"),
+            depend: service.depend.iter().map(ToString::to_string).collect(),
+            after: service.rules.after.iter().map(ToString::to_string).collect(),
+            memory: text("memory"),
+            cpus: text("cpus"),
             copies: service.copies,
             is_vm: service.name.as_str().starts_with("vm:"),
             needs: service.needs.iter().map(ToString::to_string).collect(),
@@ -103,8 +131,17 @@ impl ServiceForm {
         }
     }
 
-    pub fn is_other(&self, name: &str) -> bool {
-        self.depend == name
+    /// A list for each service in `depend` and in `after`, and an empty one to add another.
+    pub fn selectors(&self) -> Vec<Selector<'_>> {
+        let mut all = Vec::new();
+        for (field, caption, names) in [("depend", "Depends on", &self.depend), ("after", "Starts after", &self.after)]
+        {
+            for (at, chosen) in names.iter().map(String::as_str).chain([""]).enumerate() {
+                let id = if at == 0 { field.to_owned() } else { format!("{field}-{at}") };
+                all.push(Selector { id, field, caption, chosen });
+            }
+        }
+        all
     }
 
     pub fn is_needed(&self, name: &str) -> bool {

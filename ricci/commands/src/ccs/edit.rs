@@ -98,6 +98,10 @@ fn one(command: &str, words: &[String], options: &Options, edited: &mut Edited) 
             apply(document, &Edit::RenameService { name: ServiceName::parse(name), to })?;
         }
         ("setservice", [name, first, rest @ ..]) => set_service(document, name, &[&[*first][..], rest].concat())?,
+        ("addrule" | "rmrule", rule) => super::placement::change_rule(document, rule, command == "addrule")?,
+        ("setnode" | "setnodeattr", [node, rest @ ..]) if !rest.is_empty() => {
+            super::placement::set_node(document, node, rest, command == "setnodeattr")?;
+        }
         ("addsubservice", [service, path, rest @ ..]) => *document = section::add_below(document, service, path, rest)?,
         ("rmsubservice", [service, path]) => *document = section::remove_below(document, service, path)?,
         ("addaction", [service, action, rest @ ..]) => {

@@ -19,6 +19,7 @@ pub(super) fn render(command: &str, words: &[String], document: &Document) -> Op
         "lsfailoverdomain" => domains(document),
         "lsfenceinst" => return Some(instances(document, words.first().map(String::as_str))),
         "lsservices" => services(document),
+        "lsrules" => super::placement::list(document),
         "lsquorum" => tags(document, &[("quorumd", "Quorumd"), ("heuristic", "  heuristic")]),
         "lsmisc" => tags(
             document,

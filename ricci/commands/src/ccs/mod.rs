@@ -12,6 +12,7 @@ mod hosts;
 mod import;
 mod list;
 mod options;
+mod placement;
 mod remote;
 mod section;
 mod storage;
@@ -133,7 +134,9 @@ fn activate(options: &Options) -> Result<bool, Fault> {
 /// Whether a command edits the configuration and takes arguments, so that extra words are a typo rather than another
 /// command.
 fn is_edit_of_words(command: &str) -> bool {
-    ["add", "rm", "exp", "renameservice", "setservice"].iter().any(|beginning| command.starts_with(beginning))
+    ["add", "rm", "exp", "renameservice", "setservice", "setnode"]
+        .iter()
+        .any(|beginning| command.starts_with(beginning))
 }
 
 fn credentials(options: &Options) -> Credentials {

@@ -44,6 +44,7 @@ const NODE: Completes = Completes::Live(Live::Nodes);
 const SERVICE: Completes = Completes::Live(Live::Services);
 const DEVICE: Completes = Completes::Live(Live::Devices);
 const DOMAIN: Completes = Completes::Live(Live::Domains);
+const RULE: Completes = Completes::Words(&["apart", "together", "require", "prefer"]);
 const NOTHING: Completes = Completes::Nothing;
 
 /// The output of `--help`.
@@ -98,6 +99,11 @@ Services:
   --addvm NAME [OPTIONS]  --rmvm NAME
   --addsubservice SERVICE PATH [OPTIONS]  --rmsubservice SERVICE PATH
   --addaction NAME ACTION [OPTIONS]  --rmaction NAME [ACTION [OPTIONS]]
+Placement rules:
+  --lsrules  --addrule RULE  --rmrule RULE, where RULE is one of:
+      apart SERVICE SERVICE... [always]    together SERVICE SERVICE...
+      require|prefer SERVICE attribute=NAME equals=VALUE|at_least=NUMBER
+  --setnode NODE [memory=SIZE] [cpus=N]  --setnodeattr NODE OPTIONS
 Replicated databases (--adddatabase and --addcopy require -h):
   --adddatabase NAME type=postgresql|mariadb|redis|valkey
                 address=ADDRESS [clients=NETWORK,...]
@@ -223,6 +229,11 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("rmsubservice", "SERVICE", SERVICE, "remove a resource from a service").then("PATH"),
     long_value("addaction", "NAME", NOTHING, "set the interval or timeout of an action").then("ACTION [OPTIONS]"),
     long_value("rmaction", "NAME", NOTHING, "reset the interval or timeout of an action").then("[ACTION [OPTIONS]]"),
+    long("lsrules", "list the placement rules"),
+    long_value("addrule", "KIND", RULE, "add a placement rule").then("SERVICE [OPTIONS]"),
+    long_value("rmrule", "KIND", RULE, "remove a placement rule").then("SERVICE [OPTIONS]"),
+    long_value("setnode", "NODE", NODE, "set the memory, processors or votes of a node").then("OPTIONS"),
+    long_value("setnodeattr", "NODE", NODE, "set attributes of a node for placement rules").then("OPTIONS"),
     long_value("adddatabase", "NAME", NOTHING, "check the nodes, and add a replicated database").then("OPTIONS"),
     long_value("setdatabase", "SERVICE", SERVICE, "change the clients or the mode of a database").then("OPTIONS"),
     long_value("setparameter", "SERVICE", SERVICE, "list or change the server settings of a database")

@@ -6,6 +6,7 @@
 mod options;
 mod plan;
 mod progress;
+mod rebalance;
 
 use std::process::ExitCode;
 
@@ -43,6 +44,7 @@ usage: clusvcadm [action] [options]
     -S                       show whether services are locked
     --standby NODE           move all services away from NODE; it stays a member
     --unstandby NODE         end standby; the services return to NODE
+    --rebalance [--apply]    show the moves to better nodes; --apply makes them
     -m MEMBER, -n MEMBER     target member
     --plan                   predict the result, change nothing; exit code 1 if
                              the request would be refused
@@ -60,6 +62,7 @@ pub fn main() -> ExitCode {
         Parsed::Do(job) => run(&job),
         Parsed::Lock { action, output } => run_lock(action, output),
         Parsed::Standby { node, standby, output } => run_standby(&node, standby, output),
+        Parsed::Rebalance { apply, output } => rebalance::run(apply, output),
         Parsed::Version => {
             print(&format!("{VERSION}\n"));
             return ExitCode::SUCCESS;

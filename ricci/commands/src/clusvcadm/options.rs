@@ -35,6 +35,8 @@ pub const DEFINITION: Definition = Definition {
         long("plan", "predict the result, change nothing"),
         long_value("standby", "NODE", MEMBER, "move all services away from NODE"),
         long_value("unstandby", "NODE", MEMBER, "end standby of NODE"),
+        long("rebalance", "show the moves that would bring services to better nodes"),
+        long("apply", "with --rebalance: make the moves"),
         long("wait", "wait for completion (default)"),
         long("no-wait", "return when the request is accepted"),
         value('o', "FORMAT", Completes::Words(&["text", "json"]), "output format"),
@@ -131,6 +133,10 @@ pub(super) enum Parsed {
         standby: bool,
         output: Output,
     },
+    Rebalance {
+        apply: bool,
+        output: Output,
+    },
     Version,
     Help,
     /// Print the usage after an invalid command line or `-h`, and exit with 1. The message describes the error.
@@ -143,6 +149,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let (mut wanted, mut member, mut by_domain) = (None, None, false);
     let (mut wait, mut plan, mut output) = (true, false, Output::Text);
+    let (mut rebalance, mut apply) = (false, false);
     for item in getopt.by_ref() {
         match item {
             Item::Flag('l') => return Parsed::Lock { action: LockAction::Lock, output },
@@ -159,6 +166,8 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Long("wait", _) => wait = true,
             Item::Long("no-wait", _) => wait = false,
             Item::Long("plan", _) => plan = true,
+            Item::Long("rebalance", _) => rebalance = true,
+            Item::Long("apply", _) => apply = true,
             Item::Value('o', name) => match name.as_str() {
                 "text" => output = Output::Text,
                 "json" => output = Output::Json,
@@ -175,6 +184,15 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
         if by_domain && member.is_some() {
             return Parsed::Refused("Cannot use '-F' with '-n' or '-m'".into());
         }
+    }
+    if rebalance {
+        if wanted.is_some() || member.is_some() || !getopt.into_operands().is_empty() {
+            return Parsed::Refused("clusvcadm: --rebalance takes no service or member".into());
+        }
+        return Parsed::Rebalance { apply: apply && !plan, output };
+    }
+    if apply {
+        return Parsed::Refused("clusvcadm: --apply requires --rebalance".into());
     }
     let Some((action, name)) = wanted else { return Parsed::Usage(None) };
     for operand in getopt.into_operands() {
@@ -244,6 +262,20 @@ mod tests {
             &["-F", "-e", "web", "node2"],
         ] {
             assert!(matches!(parsed(arguments), Parsed::Usage(Some(_))), "{arguments:?}");
+        }
+    }
+
+    #[test]
+    fn rebalance_moves_nothing_without_apply() {
+        for (arguments, apply) in [
+            (&["--rebalance"][..], false),
+            (&["--apply", "--rebalance"], true),
+            (&["--rebalance", "--apply", "--plan"], false),
+        ] {
+            assert_eq!(parsed(arguments), Parsed::Rebalance { apply, output: Output::Text });
+        }
+        for arguments in [&["--apply"][..], &["--rebalance", "web"], &["--rebalance", "-r", "web"]] {
+            assert!(matches!(parsed(arguments), Parsed::Refused(_)), "{arguments:?}");
         }
     }
 

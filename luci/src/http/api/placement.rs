@@ -1,0 +1,46 @@
+//! Placement rules and rebalancing in the API. Rules are changed with the edits of `config/edits`.
+
+use axum::Json;
+use axum::extract::State;
+use schemars::JsonSchema;
+use serde::Serialize;
+use shared::conf::placement::PlacementRule;
+use shared::status::Command;
+use shared::why::PredictedChange;
+
+use super::{Answer, VIEWER, says};
+use crate::app::{App, AppError};
+use crate::http::auth::{Route, get};
+use crate::repo::clusters::Cluster;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/api/v1/clusters/{cluster}/placement-rules", VIEWER, rules)
+            .doc(says("List the placement rules", 200).gives_as::<Vec<PlacementRule>>("PlacementRules")),
+        get("/api/v1/clusters/{cluster}/rebalance", VIEWER, rebalance)
+            .doc(says("List the moves that would rebalance the services", 200).gives::<Rebalance>()),
+    ]
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Rebalance {
+    /// The requests to send, in any order.
+    requests: Vec<Command>,
+    /// Their result, including services that follow.
+    changes: Vec<PredictedChange>,
+}
+
+async fn rules(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<PlacementRule>>> {
+    let conf = app.known_conf(cluster.id).await?;
+    let conf =
+        conf.ok_or_else(|| AppError::Conflict("the configuration of this cluster is not available yet".into()))?;
+    Ok(Json(conf.placement_rules()))
+}
+
+async fn rebalance(State(app): State<App>, cluster: Cluster) -> Answer<Json<Rebalance>> {
+    let prediction = app.predict_rebalance(&cluster).await?.what;
+    if let Some(refusal) = prediction.refused {
+        return Err(AppError::Conflict(refusal.text).into());
+    }
+    Ok(Json(Rebalance { requests: prediction.requests(), changes: prediction.changes }))
+}

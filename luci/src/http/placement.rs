@@ -1,0 +1,243 @@
+//! Placement rules, the capacity and attributes of nodes, and rebalancing.
+
+use axum::extract::State;
+use futures_util::future::join_all;
+use shared::conf::edit::{AttributeChanges, Edit};
+use shared::conf::model::{Conf, Node};
+use shared::conf::placement::{Condition, Dimension, PlacementRule, read_names};
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::status::{ClusterStatus, Command};
+
+use super::bulk::Tally;
+use super::conf::{WorkingConf, frame, known};
+use super::error::PageError;
+use super::forms::Fields;
+use super::pages::{Page, at, go, render, snapshot};
+use super::predictions::assuming;
+use super::session::Posted;
+use super::submit::{Next, respond};
+use crate::app::{App, AppError, Who};
+use crate::repo::clusters::Cluster;
+use crate::repo::requests::RequestState;
+use crate::views::form_errors::{FormErrors, explain};
+use crate::views::placement::{CapacityLine, PlacementPage, RebalancePage, RuleLine};
+
+fn attributes_text(node: &Node) -> String {
+    node.attributes.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
+}
+
+fn capacity_line(conf: &Conf, node: &Node, status: Option<&ClusterStatus>, sent: &Fields) -> CapacityLine {
+    let field = |stem: &str, stored: Option<String>| {
+        let name = format!("{stem}-{}", node.name);
+        if sent.checked(&name) { sent.text(&name).to_owned() } else { stored.unwrap_or_default() }
+    };
+    let services = status.map(|status| status.services.as_slice()).unwrap_or_default();
+    let there = services.iter().filter(|service| service.owner.as_ref() == Some(&node.name));
+    let demands: Vec<_> = there.filter_map(|service| Some(conf.service(&service.name)?.rules.demand)).collect();
+    let [memory, cpus] = Dimension::ALL.map(|it| it.write(demands.iter().filter_map(|demand| demand.of(it)).sum()));
+    CapacityLine {
+        name: node.name.to_string(),
+        memory: field("memory", node.capacity.text(Dimension::Memory)),
+        cpus: field("cpus", node.capacity.text(Dimension::Cpus)),
+        attributes: field("attributes", Some(attributes_text(node))),
+        used: match status {
+            Some(_) => sentence!("memory: {memory}, processors: {cpus}", memory, cpus).into(),
+            None => "unknown".into(),
+        },
+    }
+}
+
+async fn page(
+    app: &App,
+    who: Who,
+    known: WorkingConf,
+    sent: &Fields,
+    errors: FormErrors,
+) -> Result<PlacementPage, PageError> {
+    let (conf, snapshot) = (&known.conf, snapshot(app, &known.cluster));
+    let line = |rule: &PlacementRule| RuleLine {
+        text: rule.sentence().into(),
+        value: serde_json::to_string(rule).unwrap_or_default(),
+    };
+    let findings = shared::conf::load(&known.stored.text).findings;
+    let warnings = findings.iter().filter(|it| matches!(it.rule.as_str(), "rules-contradict" | "rule-unmet"));
+    let warnings = warnings.map(explain).collect();
+    let rules = conf.placement_rules().iter().map(line).collect();
+    let nodes = conf.nodes.iter().map(|node| capacity_line(conf, node, snapshot.live(), sent)).collect();
+    let services = conf.services.iter().filter(|it| !it.copies).map(|it| it.name.to_string()).collect();
+    let (shell, head) = frame(app, who, &known.cluster, "placement").await?;
+    Ok(PlacementPage {
+        shell,
+        head,
+        base: known.base(),
+        rules,
+        warnings,
+        nodes,
+        services,
+        sent: sent.pairs().to_vec(),
+        errors,
+    })
+}
+
+pub(super) async fn show(State(app): State<App>, who: Who, known: WorkingConf) -> Page {
+    render(&page(&app, who, known, &Fields::default(), FormErrors::default()).await?)
+}
+
+/// The edits that a form asks for, and the message of the new version.
+type Reading = fn(&Fields, &Conf) -> Result<(Vec<Edit>, Sentence), AppError>;
+
+async fn save(app: App, cluster: Cluster, Posted { who, fields }: Posted, read: Reading) -> Page {
+    let result = async {
+        let base = fields.base()?;
+        let (edits, message) = read(&fields, &known(&app, &who, &cluster.name).await?.conf)?;
+        let done = app.change_placement(&who, &cluster, base, &message, |_| Ok(edits.clone())).await?;
+        Ok(Next::placement(&cluster, at(&cluster, "/placement"), "Placement rules changed", base, done))
+    };
+    let next = result.await;
+    let form = async |who, errors| {
+        let known = known(&app, &who, &cluster.name).await?;
+        page(&app, who, known, &fields, errors).await
+    };
+    respond(&app, who, next, form).await
+}
+
+fn added(rule: PlacementRule) -> (Vec<Edit>, Sentence) {
+    let message = sentence!("placement rule added: {rule}", rule = rule.sentence());
+    (vec![Edit::AddRule { rule }], message)
+}
+
+fn read_relation(fields: &Fields, conf: &Conf) -> Result<(Vec<Edit>, Sentence), AppError> {
+    let exists = |name: &ServiceName| conf.service(name).is_some();
+    // Pages show virtual machines without `vm:`.
+    let complete = |name: ServiceName| {
+        let guest = ServiceName::from(format!("vm:{}", name.bare()));
+        if !exists(&name) && exists(&guest) { guest } else { name }
+    };
+    let typed = fields.text("names").replace(['\u{ff0c}', '\u{3001}'], ",");
+    let services: Vec<ServiceName> = read_names(&typed, exists).into_iter().map(complete).collect();
+    if services.len() < 2 {
+        return Err(AppError::field("names", "enter at least two services"));
+    }
+    Ok(added(match fields.text("relation") {
+        "together" => PlacementRule::Together { services },
+        relation => PlacementRule::Apart { services, always: relation == "always-apart" },
+    }))
+}
+
+fn read_condition(fields: &Fields, _: &Conf) -> Result<(Vec<Edit>, Sentence), AppError> {
+    let (Some(attribute), Some(value)) = (fields.optional("attribute"), fields.optional("value")) else {
+        return Err(AppError::field("attribute", "enter a node attribute and a value"));
+    };
+    let condition = match fields.text("comparison") {
+        "at_least" => Condition { attribute, equals: None, at_least: fields.number("value", sentence!("the value"))? },
+        _ => Condition { attribute, equals: Some(value), at_least: None },
+    };
+    let service = ServiceName::parse(fields.text("service"));
+    Ok(added(match fields.text("strength") {
+        "require" => PlacementRule::Require { service, condition },
+        _ => PlacementRule::Prefer { service, condition },
+    }))
+}
+
+fn read_deletion(fields: &Fields, _: &Conf) -> Result<(Vec<Edit>, Sentence), AppError> {
+    let rule: PlacementRule = serde_json::from_str(fields.text("rule"))
+        .map_err(|_| AppError::Conflict("the form names no rule; reload the page".into()))?;
+    let message = sentence!("placement rule deleted: {rule}", rule = rule.sentence());
+    Ok((vec![Edit::RemoveRule { rule }], message))
+}
+
+/// Only the fields that differ from the configuration become edits.
+fn read_nodes(fields: &Fields, conf: &Conf) -> Result<(Vec<Edit>, Sentence), AppError> {
+    let mut edits = Vec::new();
+    for node in &conf.nodes {
+        let changed = |stem: &str, stored: String| {
+            let name = format!("{stem}-{}", node.name);
+            (fields.checked(&name) && fields.text(&name) != stored).then(|| fields.text(&name).to_owned())
+        };
+        let amount = |it: Dimension| {
+            Some((it.name().to_owned(), Some(changed(it.name(), node.capacity.text(it).unwrap_or_default())?)))
+        };
+        let attributes: AttributeChanges = Dimension::ALL.into_iter().filter_map(amount).collect();
+        if !attributes.is_empty() {
+            edits.push(Edit::SetNode { name: node.name.clone(), attributes, altname: None });
+        }
+        if let Some(text) = changed("attributes", attributes_text(node)) {
+            edits.push(Edit::SetNodeAttributes { node: node.name.clone(), attributes: read_attributes(node, &text)? });
+        }
+    }
+    if edits.is_empty() {
+        return Err(AppError::Conflict("no field was changed".into()));
+    }
+    Ok((edits, sentence!("capacity or attributes of nodes changed")))
+}
+
+fn read_attributes(node: &Node, text: &str) -> Result<AttributeChanges, AppError> {
+    let mut changes: AttributeChanges = node.attributes.keys().map(|name| (name.clone(), None)).collect();
+    for pair in text.split([',', '\u{ff0c}']).map(str::trim).filter(|pair| !pair.is_empty()) {
+        let Some((name, value)) = pair.split_once('=').filter(|(_, value)| !value.contains('=')) else {
+            let text = sentence!("write the attributes of {node} as name=value, separated by commas", node = node.name);
+            return Err(AppError::field("attributes", text));
+        };
+        changes.insert(name.trim().to_owned(), Some(value.trim().trim_matches('"').to_owned()));
+    }
+    Ok(changes)
+}
+
+pub(super) async fn add_relation(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+    Box::pin(save(app, cluster, posted, read_relation)).await
+}
+
+pub(super) async fn add_condition(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+    Box::pin(save(app, cluster, posted, read_condition)).await
+}
+
+pub(super) async fn delete(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+    Box::pin(save(app, cluster, posted, read_deletion)).await
+}
+
+pub(super) async fn set_nodes(State(app): State<App>, cluster: Cluster, posted: Posted) -> Page {
+    Box::pin(save(app, cluster, posted, read_nodes)).await
+}
+
+pub(super) async fn rebalance_form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    let told = app.predict_rebalance(&cluster).await;
+    let requests = told.as_ref().map(|told| told.what.requests()).unwrap_or_default();
+    let target = |request: &Command| match request {
+        Command::Migrate { service, to } | Command::Relocate { service, to: Some(to) } => {
+            Some((service.to_string(), to.to_string()))
+        }
+        _ => None,
+    };
+    let moves = requests.iter().filter_map(target).collect();
+    let commands = requests.iter().map(management::commands::of_request).collect();
+    let what_if = assuming(Text::from("If you rebalance now"), told)?;
+    let (shell, head) = frame(&app, who, &cluster, "placement").await?;
+    render(&RebalancePage { shell, head, what_if, moves, commands })
+}
+
+/// Sends the moves that the page has shown. The cluster checks each of them again.
+pub(super) async fn rebalance(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let names = app.select_services(&cluster, &fields.all("service"), "").await?;
+    let nodes: Vec<(ServiceName, String)> =
+        fields.all("service").iter().map(|name| ServiceName::parse(name)).zip(fields.all("node")).collect();
+    let command = |name: &ServiceName| {
+        let (_, node) = nodes.iter().find(|(service, _)| service == name)?;
+        Some(Command::move_to(name.clone(), NodeName(node.clone())))
+    };
+    let commands: Option<Vec<Command>> = names.iter().map(command).collect();
+    let commands = commands.ok_or_else(|| AppError::field("node", "choose a target node"))?;
+    let results = join_all(commands.into_iter().map(|command| app.request(&who, &cluster, command))).await;
+    let mut tally = Tally::default();
+    for (name, result) in names.into_iter().zip(results) {
+        let result = match result {
+            Ok(request) if request.state == RequestState::Refused => Err(request.text.unwrap_or_default()),
+            Ok(_) => Ok(()),
+            Err(error) => Err(error.text()),
+        };
+        tally.add(name.into(), result);
+    }
+    let (kind, text) = tally.told("relocate");
+    go(&app, &who, &at(&cluster, "/services"), kind, text).await
+}
