@@ -17,6 +17,7 @@ mod leftovers;
 mod machines;
 mod mariadb;
 mod overlap;
+mod placement;
 mod policy;
 mod postgresql;
 mod probes;
