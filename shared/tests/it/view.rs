@@ -221,3 +221,19 @@ fn a_node_is_allowed_exactly_if_its_level_is_legal() {
     }
     assert!(refused > 0, "no sample has a restricted domain");
 }
+
+/// rgmanager saves the services that it has started, and the next release reads them after a reload.
+#[test]
+fn saved_service_has_one_dependency_as_in_earlier_releases_or_several() {
+    use serde_json::json;
+    use shared::conf::model::Service;
+    for (names, saved) in
+        [(&[][..], json!(null)), (&["a"], json!("service:a")), (&["a", "b"], json!(["service:a", "service:b"]))]
+    {
+        let depend = names.iter().map(|name: &&str| ServiceName::parse(name)).collect();
+        let service = Service { depend, ..Service::empty(ServiceName::parse("web")) };
+        let written = serde_json::to_value(&service).unwrap();
+        assert_eq!(written["depend"], saved);
+        assert_eq!(serde_json::from_value::<Service>(written).unwrap(), service);
+    }
+}
