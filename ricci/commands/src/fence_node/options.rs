@@ -48,11 +48,12 @@ pub(super) enum Parsed {
 pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let mut job = Job { operation: FenceOperation::Fence, node: None, verbosity: 0, tell: true, method: None };
+    let mut is_watchdog = false;
     for item in getopt.by_ref() {
         match item {
             Item::Flag('U') => job.operation = FenceOperation::Unfence,
             Item::Flag('S') => job.operation = FenceOperation::Status,
-            Item::Flag('w') => job.operation = FenceOperation::Watchdog,
+            Item::Flag('w') => is_watchdog = true,
             Item::Flag('v') => job.verbosity = job.verbosity.saturating_add(1),
             Item::Flag('V') | Item::Long("version", _) => return Parsed::Version,
             Item::Value('e', text) => match text.as_str() {
@@ -67,6 +68,13 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Unknown(sentence) => return Parsed::Unknown(sentence),
             Item::Flag(_) | Item::Value(..) | Item::Long(..) => return Parsed::Usage,
         }
+    }
+    if is_watchdog {
+        // `-S -w` looks like a query, and must not reset the node.
+        if job.operation != FenceOperation::Fence {
+            return Parsed::Unknown("-w resets the node and cannot be combined with -S or -U".into());
+        }
+        job.operation = FenceOperation::Watchdog;
     }
     let mut operands = getopt.into_operands().into_iter();
     job.node = operands.next();
@@ -95,6 +103,14 @@ mod tests {
         assert!(matches!(parsed(&["-U"]), Parsed::Do(Job { node: None, .. })));
         for arguments in [&[][..], &["-S"], &["-vv"]] {
             assert_eq!(parsed(arguments), Parsed::Unknown("no node specified".into()));
+        }
+    }
+
+    #[test]
+    fn watchdog_test_is_refused_beside_another_operation() {
+        assert!(matches!(parsed(&["-w", "n"]), Parsed::Do(Job { operation: FenceOperation::Watchdog, .. })));
+        for flags in ["-Sw", "-wS", "-Uw"] {
+            assert!(matches!(parsed(&[flags, "n"]), Parsed::Unknown(why) if why.starts_with("-w resets")), "{flags}");
         }
     }
 
