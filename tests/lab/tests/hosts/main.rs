@@ -21,6 +21,7 @@ mod placement;
 mod policy;
 mod postgresql;
 mod probes;
+mod quorum_device;
 mod redis;
 mod releases;
 mod renames;
