@@ -112,11 +112,17 @@ pub(super) async fn signal(unit: &str, signal: &str) {
     drop(systemctl(&["kill", "--kill-who=main", "--signal", signal, "--", unit], COMMAND_WAIT).await);
 }
 
-/// The last lines of the unit's log that contain one of these words.
+/// The last lines of the unit's last run that contain one of these words.
 pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
-    let arguments = ["--unit", unit, "--since=-1min", "--lines=30", "--output=cat", "--no-pager"];
+    drop(run("journalctl", &["--sync"], "", COMMAND_WAIT).await);
+    let arguments = ["--unit", unit, "--lines=30", "--output=cat", "--no-pager"];
     let log = run("journalctl", &arguments, "", COMMAND_WAIT).await.map(|ended| ended.stdout).unwrap_or_default();
-    failure(unit, log.lines().filter_map(|line| line.get(words.iter().find_map(|word| line.find(word))?..)))
+    let lines: Vec<&str> = log.lines().collect();
+    let begin = lines.iter().rposition(|line| line.starts_with("Starting ") && line.contains(unit)).unwrap_or(0);
+    failure(
+        unit,
+        lines.into_iter().skip(begin).filter_map(|line| line.get(words.iter().find_map(|word| line.find(word))?..)),
+    )
 }
 
 fn is_masked(unit: &str) -> bool {

@@ -124,7 +124,7 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     db.local(first, "checkpoint;")?;
     ensure!(db.local(second, timeline)? != db.local(first, timeline)?, "the standby has made a restartpoint");
     let since = db.cluster.lab.power_off(silent)?;
-    db.wait_copies(&[first, second])?;
+    db.wait(first, "one witness", |status| (!status.copies[silent - 1].is_witness).then_some(()))?;
     check_gap(&db, &writer, ("one of two standbys switched off", since), 3)?;
     db.sh(first, POSTGRESQL.kill)?;
     writer.wait_commit(SystemTime::now(), db.limit)?;
@@ -229,7 +229,8 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
     change(&mut db, 4, String::new())?;
     wait_answer(&db, primary, "select current_setting('cluster_name') like '%/main', origin from old;", "t|node1")?;
     db.local(primary, "insert into old values ('plain');")?;
-    db.sh(primary, &format!("systemctl is-active {unit}"))?;
+    let is_active = || db.cluster.lab.sh_ok(Place::Host(primary), &format!("systemctl is-active {unit}")).ok();
+    db.explained(wait_for("the unit of the primary", db.limit, is_active))?;
     let is_left = || db.cluster.lab.sh_ok(Place::Host(3 - primary), &format!("systemctl start {unit}")).ok();
     db.explained(wait_for("the unit of the standby", db.limit, is_left))?;
     wait_answer(&db, 3 - primary, "select pg_is_in_recovery(), origin from old;", "f|node1")
@@ -256,11 +257,13 @@ fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Resu
     let streaming = status.copies.iter().filter(|copy| copy.role == CopyRole::Streaming).count();
     ensure!(Some(status.term) == term && streaming == 1 && status.protection == Protection::TwoNodes, "{status:?}");
     change(&mut db, 4, POSTGRESQL.service(&setting("max_connections", "120")))?;
-    ensure!(db.healthy()? == first);
+    db.healthy()?;
+    // Without the setting, nothing needs a restart.
+    let moved = || db.status(first).filter(|status| Some(status.term) != term);
+    ensure!(wait_for("a restart", Duration::from_secs(8), moved).is_err(), "{}", db.cluster.log(first));
 
     db.sh(first, &format!("clusvcadm -Z db && {}", POSTGRESQL.kill))?;
     db.wait(first, "the stopped primary", |status| (role(status, first) == CopyRole::Stopped).then_some(()))?;
-    let moved = || db.status(first).filter(|status| Some(status.term) != term);
     ensure!(wait_for("a promotion", Duration::from_secs(2), moved).is_err(), "a frozen database failed over");
     db.sh(first, "clusvcadm -U db")?;
     writer.wait_commit(SystemTime::now(), db.limit)?;

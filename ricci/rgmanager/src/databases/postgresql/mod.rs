@@ -43,11 +43,13 @@ const LAST_RECORD_WAIT: Duration = Duration::from_millis(500);
 /// For the checkpoint that shortens a stop.
 const CHECKPOINT_WAIT: Duration = Duration::from_secs(10);
 
+/// `pending_restart` stays set after a setting that never took effect is removed again.
 const LOOK: &str = "select pg_is_in_recovery(), \
         case when pg_is_in_recovery() then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) \
             else pg_current_wal_flush_lsn() end, \
         (select received_tli from pg_stat_wal_receiver where status = 'streaming'), \
-        exists (select from pg_settings where pending_restart), \
+        exists (select from pg_settings where pending_restart \
+            and (source = 'configuration file' or lower(name) in (select lower(name) from pg_file_settings))), \
         (extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::bigint, \
         current_setting('synchronous_standby_names'); \
     select application_name, flush_lsn, replay_lsn, (extract(epoch from replay_lag) * 1e6)::bigint \
