@@ -94,6 +94,8 @@ pub(super) struct Mariadb {
     /// The standby has a source, which can lock its account at any time.
     has_source: bool,
     probes: BTreeMap<NodeName, Probe>,
+    /// False for a primary that an earlier daemon has promoted, until its standbys have been queried.
+    knows_standbys: bool,
     waiting: Option<Waiting>,
 }
 

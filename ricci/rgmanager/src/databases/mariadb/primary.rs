@@ -16,8 +16,10 @@ use super::session::{Peer, Row, STREAM, Session, Stream};
 use super::{ANSWER_WAIT, Mariadb, POLL, Patience};
 use crate::databases::server::{Context, Follower, Outcome};
 
-/// How long a look waits for the answers of standbys. A later answer counts in the next look.
+/// How long a look waits for a standby that has a session. A later answer counts in the next look.
 const REPORT_WAIT: Duration = Duration::from_millis(100);
+/// How long the first look of a new daemon waits. A standby that it misses stops being a witness.
+const FIRST_REPORT_WAIT: Duration = Duration::from_secs(1);
 /// A standby needs up to this time to connect with its other account.
 const RECONNECT_WAIT: Duration = Duration::from_secs(2);
 /// How long a connection may take to log in during a promotion. It may be that of a standby.
@@ -38,7 +40,7 @@ type Answer = Outcome<(Session, Vec<Row>)>;
 #[derive(Default)]
 pub(super) struct Probe {
     session: Option<Session>,
-    /// A query that has not been answered yet, with its start.
+    /// A query that has not been answered yet, and until when a look waits for it.
     asked: Option<(Instant, JoinHandle<Answer>)>,
     seen: Option<(Instant, Follower)>,
 }
@@ -60,15 +62,16 @@ fn acknowledgers(job: &Job) -> (BTreeSet<NodeName>, bool) {
 }
 
 impl Probe {
-    fn begin(&mut self, peer: Peer) {
+    fn begin(&mut self, peer: Peer, login_wait: Duration) {
         let kept = self.session.take();
-        self.asked = Some((Instant::now(), tokio::spawn(async move { peer.ask(kept, STREAM).await })));
+        let until = Instant::now() + if kept.is_some() { REPORT_WAIT } else { login_wait };
+        self.asked = Some((until, tokio::spawn(async move { peer.ask(kept, STREAM).await })));
     }
 
     /// `own`: the host of the primary, and the end of its log.
     async fn finish(&mut self, (host, offset): (&str, u64)) {
-        let Some((begun, asked)) = &mut self.asked else { return };
-        let Ok(answer) = timeout(REPORT_WAIT.saturating_sub(begun.elapsed()), asked).await else { return };
+        let Some((until, asked)) = &mut self.asked else { return };
+        let Ok(answer) = timeout(until.saturating_duration_since(Instant::now()), asked).await else { return };
         self.asked = None;
         let Ok(Ok((session, rows))) = answer else {
             self.seen = None;
@@ -96,12 +99,13 @@ impl Mariadb {
             if probe.asked.is_none()
                 && let Ok(peer) = Peer::of(ctx, node)
             {
-                probe.begin(peer);
+                probe.begin(peer, if self.knows_standbys { Duration::ZERO } else { FIRST_REPORT_WAIT });
             }
         }
         for probe in self.probes.values_mut() {
             probe.finish((own.as_str(), offset)).await;
         }
+        self.knows_standbys = true;
         self.probes.iter().filter_map(|(node, probe)| Some((node.clone(), probe.seen?.1))).collect()
     }
 
@@ -133,7 +137,7 @@ impl Mariadb {
         self.halt(files).await?;
         // What this copy has is now the whole database, also after an accepted loss.
         files.set_unapplied(false).await?;
-        (self.probes, self.waiting) = (BTreeMap::new(), None);
+        (self.probes, self.knows_standbys, self.waiting) = (BTreeMap::new(), true, None);
         self.ask(files, &format!("SET GLOBAL server_id = {}", primary_id(ctx.job.term))).await?;
         // A session keeps the server ID with which it began.
         self.end_sessions(files).await?;
