@@ -14,7 +14,7 @@ use crate::app::{App, AppError, conf};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::repo::nodes::Node;
-use crate::repo::tasks::{Step, StepKind, StepState, Task};
+use crate::repo::tasks::{Step, StepKind, Task};
 
 /// The time limits of a copy are also tested while the status does not change.
 const RECHECK: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ async fn follow(
             Progress::Done(text) => return Ok(text),
             Progress::Failed(text) => return Err(AppError::Conflict(text)),
             Progress::Changed(text) => {
-                app.repo.set_step(&task.id, step.stage, step.node, StepState::Running, &text).await?;
+                app.repo.set_step_text(&task.id, step, &text).await?;
                 app.watchers.touch(task.cluster_id);
             }
             Progress::Unchanged => {}
