@@ -18,7 +18,7 @@ use shared::status::{Command, Outcome};
 use crate::state::leftovers::Leftovers;
 use crate::state::losses::{Fenced, Lost};
 use crate::state::services::Services;
-use crate::state::watchdogs::Promise;
+use crate::state::watchdogs::{Promise, watchdog_method};
 use crate::types::{Branch, Claim, ConfText, Incarnation, Intent, Intents, Proofs};
 
 /// The shared state.
@@ -218,5 +218,11 @@ impl Replicated {
     pub(crate) fn is_being_taken_out(&self, node: NodeId) -> bool {
         let offered = self.offer.as_ref().and_then(|offer| shared::conf::load_view(&offer.conf.text));
         offered.is_some_and(|conf| conf.node_by_id(node).is_none())
+    }
+
+    /// How long the members must count before a lost node has reset. `None`: they cannot rely on its watchdog.
+    pub(crate) fn watchdog_wait_ms(&self, conf: &Conf, node: NodeId) -> Option<u64> {
+        let promise = self.watchdogs.get(&node)?;
+        watchdog_method(conf, node).map(|_| promise.wait_ms(conf, node))
     }
 }

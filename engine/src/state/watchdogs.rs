@@ -6,7 +6,6 @@ use shared::conf::model::Conf;
 use shared::conf::watchdog;
 use shared::ids::NodeId;
 
-use crate::state::replicated::Replicated;
 use crate::types::WatchdogDevice;
 
 /// A daemon that restarts gets this much more lease: the time that its successor has to join.
@@ -37,12 +36,4 @@ impl Promise {
 pub(crate) fn watchdog_method(conf: &Conf, node: NodeId) -> Option<&str> {
     let method = conf.node_by_id(node)?.watchdog_method()?;
     (!watchdog::allows_two_quorums(conf) && !watchdog::keeps_lost_vote(conf)).then_some(method.name.as_str())
-}
-
-impl Replicated {
-    /// How long the members must count before a lost node has reset. `None`: they cannot rely on its watchdog.
-    pub(crate) fn watchdog_wait_ms(&self, conf: &Conf, node: NodeId) -> Option<u64> {
-        let promise = self.watchdogs.get(&node)?;
-        watchdog_method(conf, node).map(|_| promise.wait_ms(conf, node))
-    }
 }
