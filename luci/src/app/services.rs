@@ -89,7 +89,7 @@ pub fn copy(document: &Document, service: &ServiceName, to: &str, values: &CopyV
         {
             *name = if name.as_str() == service.bare() { to.to_owned() } else { format!("{name}-{to}") };
         }
-        own.attributes.remove(shared::agents::mapping::INSTANCE);
+        own.attributes.remove(mapping::INSTANCE);
         *spec = own;
         Ok(())
     })?;

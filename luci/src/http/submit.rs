@@ -58,6 +58,6 @@ pub(super) async fn respond<P: Template>(
         Ok(Next::Page(to)) => Ok(Redirect::to(&to).into_response()),
         Ok(Next::Message { to, text }) => go(app, &who, &to, "ok", text).await,
         Ok(Next::Version { to, what, done }) => changed(app, &who, &to, &what, &done).await,
-        Err(error) => render_refused(&form(who, form_errors(error)?).await?),
+        Err(error) => render_refused(&Box::pin(form(who, form_errors(error)?)).await?),
     }
 }

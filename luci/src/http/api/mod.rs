@@ -21,7 +21,7 @@ pub(super) mod once;
 pub(super) mod openapi;
 mod pacemaker;
 pub(super) mod placement;
-mod problem;
+pub(super) mod problem;
 mod resources;
 mod services;
 mod storage;
