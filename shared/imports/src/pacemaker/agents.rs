@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use shared::agents::mapping::{self, INSTANCE};
+use shared::agents::mapping::{self, INSTANCE, RESKEY};
 use shared::conf::edit::{Attributes, ResourceSpec};
 use shared::conf::model::{Isolation, Resource};
 use shared::conf::{is_xml_name, overlap};
@@ -195,6 +195,11 @@ fn checked(
     Ok(spec)
 }
 
+/// Parameters become environment variables.
+fn is_variable(name: &str) -> bool {
+    name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+}
+
 fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
     let agent = primitive.agent.as_str();
     let is_ers = agent == "SAPInstance" && switch(get(&primitive.parameters, "IS_ERS")) == Some(true);
@@ -205,7 +210,9 @@ fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
         }
         _ if primitive.has_rules => "the value depends on a rule",
         _ if !mapping::is_instance(&primitive.id) => "the ID is missing or invalid",
-        _ if !primitive.parameters.keys().all(|name| is_xml_name(name)) => "a parameter has an invalid name",
+        _ if primitive.class == "ocf" && !primitive.parameters.keys().all(|name| is_variable(name)) => {
+            "a parameter has an invalid name"
+        }
         _ if primitive.parameters.values().any(|value| value == "lrm://") => {
             "a parameter is stored with cibsecret; put its value into the CIB and import again"
         }
@@ -280,7 +287,10 @@ fn generic(primitive: &Primitive) -> ResourceSpec {
         attributes([("name", primitive.id.as_str()), ("provider", provider), ("type", primitive.agent.as_str())]);
     for (name, value) in &primitive.parameters {
         let attribute = mapping::kind("ocf").and_then(|kind| mapping::attribute_for(kind, name));
-        own.extend(attribute.map(|attribute| (attribute, value.clone())));
+        // Old agents number their parameters, and no attribute can begin with a digit.
+        let attribute =
+            attribute.filter(|attribute| is_xml_name(attribute)).unwrap_or_else(|| format!("{RESKEY}{name}"));
+        own.insert(attribute, value.clone());
     }
     resource("ocf", own)
 }

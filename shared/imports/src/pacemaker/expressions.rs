@@ -48,7 +48,7 @@ pub(super) fn effect(xml: &Xml, rule: ElementId, cib: &Cib, pings: &[&str]) -> R
     }
     if let Some(name) = attributes.into_iter().find(|name| cib.nodes.iter().all(|node| value(node, name).is_none())) {
         return Err(sentence!(
-            "the rule needs the attribute {name}, which an agent sets at run time",
+            "the rule needs {name}, which is not a permanent attribute of any node",
             name = short(name)
         )
         .into());

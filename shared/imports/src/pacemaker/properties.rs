@@ -89,6 +89,7 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
     let is_on = switch(value);
     match (*section, name.as_str()) {
         ("rsc_defaults", name) if KNOWN_META.contains(&name) => INHERITED,
+        ("op_defaults", "record-pending") => (Outcome::Translated, "same effect"),
         ("op_defaults", "timeout" | "on-fail")
         | ("crm_config", "default-resource-stickiness" | "is-managed-default" | "default-action-timeout") => INHERITED,
         ("crm_config", name) => match name {

@@ -228,7 +228,7 @@ impl<'a> Builder<'a> {
             ledger.changed(item, "the agent gets no instance number");
         }
         if draft.units.len() > 1 {
-            ledger.changed(item, "clones that depend on each other are one service and restart together");
+            ledger.changed(item, "clones that depend on each other share their nodes and restart together");
         }
     }
 }

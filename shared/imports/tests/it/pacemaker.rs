@@ -243,3 +243,22 @@ fn other_files_are_refused_with_the_command_that_exports_the_cib() {
         );
     }
 }
+
+#[test]
+fn templates_tags_and_references_are_resolved() {
+    let cib = "<configuration><nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources>\
+        <template id='t' class='ocf' provider='heartbeat' type='Dummy'><instance_attributes id='set'>\
+        <nvpair name='1' value='first'/><nvpair name='name' value='second'/></instance_attributes></template>\
+        <primitive id='a' template='t'/>\
+        <primitive id='b' class='ocf' provider='heartbeat' type='Dummy'><instance_attributes id-ref='set'/></primitive>\
+        </resources><constraints><rsc_location id='x' rsc='both' node='n1' score='-INFINITY'/></constraints>\
+        <tags><tag id='both'><obj_ref id='a'/><obj_ref id='b'/></tag></tags></configuration>";
+    assert_values(
+        &import(cib),
+        &[
+            ("rm/service/ocf", "OCF_RESKEY_1", &["first"; 2]),
+            ("rm/service/ocf", "OCF_RESKEY_name", &["second"; 2]),
+            ("rm/failoverdomains/failoverdomain/failoverdomainnode", "name", &["n2"; 2]),
+        ],
+    );
+}
