@@ -121,7 +121,7 @@ fn read_required(path: &str, limit: usize) -> Result<String, Fault> {
     if bytes.len() > limit {
         return Err(Fault::new(format!("{path} is larger than {} KiB", limit / 1024)));
     }
-    Ok(decode(&bytes))
+    Some(decode(&bytes)).filter(|text| !text.trim().is_empty()).ok_or_else(|| Fault::new(format!("{path} is empty")))
 }
 
 /// `OLD=NEW` for each node that is to be renamed.

@@ -101,6 +101,9 @@ impl Group {
                     ledger.changed(statement.item, "not run; notify_backup runs at every stop")
                 }
                 "smtp_alert" => ledger.changed(statement.item, "not run; set up notifications in luci"),
+                names @ "lvs_sync_daemon_interface" => {
+                    ledger.changed(statement.item, sentence!("no effect: {names}", names))
+                }
                 "preempt_delay" => ledger.changed(statement.item, "the service returns without a delay"),
                 word if OF_VRRP.contains(&word) || word.starts_with("garp_") => {
                     statement.note_all(Outcome::Changed, "not needed; corosync replaces VRRP", ledger);
