@@ -8,9 +8,10 @@ use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::database::{Dialect, Replicated};
 use lab::{Place, wait_for};
 
-/// `redis-cli` prints a line for each command. This drops the counts that mean success, and unquotes numbers.
-const CLIENT: &str = r#"exec redis-cli --no-raw --no-auth-warning -h "$0" -a "$1" > >(
-    sed -u '/^(integer) [1-9]/d; s/^.*"\([0-9]*\)"$/\1/') 2>&1"#;
+/// `redis-cli` prints a line for each command. This drops the counts that mean success, and unquotes numbers. The
+/// client ends with its shell, which the writer kills.
+const CLIENT: &str = r#"setpriv --pdeathsig KILL redis-cli --no-raw --no-auth-warning -h "$0" -a "$1" 2>&1 |
+    sed -u '/^(integer) [1-9]/d; s/^.*"\([0-9]*\)"$/\1/'"#;
 
 /// A write counts as acknowledged when `WAIT` reports it on a standby.
 const REDIS: Dialect = Dialect {
@@ -38,26 +39,31 @@ fn diverged(db: &Replicated, host: usize) -> Result<usize> {
     Ok(db.sh(host, "ls /var/lib")?.matches("redis.diverged").count())
 }
 
-#[test]
-#[ignore = "`cargo xtask test --all` runs it"]
-fn redis_keeps_confirmed_writes_through_failures_and_an_empty_primary_empties_no_standby() -> Result<()> {
-    let mut options = REDIS.options(3);
+fn boot(hosts: usize) -> Result<Replicated> {
+    let mut options = REDIS.options(hosts);
     options.rm = options.rm.replace("clients=\"10.77.0.0/24\"", "");
-    let db = Replicated::new(Cluster::boot(options)?, REDIS);
-    db.story(|line| eprintln!("{line}"))?;
-    let kept = (1..=3).map(|host| diverged(&db, host)).sum::<Result<usize>>()?;
-    db.explained((kept == 2).then_some(()).with_context(|| format!("{kept} folders for two crashed primaries")))?;
+    Ok(Replicated::new(Cluster::boot(options)?, REDIS))
+}
 
-    // The distribution's unit would restart this primary, and both standbys would copy its empty data.
-    let primary = db.healthy()?;
-    let (count, term) = (db.local(primary, "SCARD numbers")?, db.status(primary).context("no status")?.term);
+#[test]
+fn redis_primary_that_restarts_empty_does_not_empty_its_standby() -> Result<()> {
+    let db = boot(2)?;
+    let (primary, writer) = (db.healthy()?, db.writer()?);
+    let term = db.status(primary).context("no status")?.term;
+    // The distribution's unit would restart this primary, and the standby would copy its empty data.
     db.sh(primary, &format!("rm -rf /var/lib/redis/appendonlydir /var/lib/redis/dump.rdb; {}", REDIS.kill))?;
     db.wait(primary, "the next term", |status| (status.term > term).then_some(()))?;
     ensure!(db.healthy()? != primary, "the empty copy is the primary");
-    for host in 1..=3 {
-        ensure!(db.local(host, "SCARD numbers")? == count, "lost data: node{host} lacks some of {count} numbers");
-    }
-    Ok(())
+    db.verify(writer).map(drop)
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn redis_keeps_writes_that_wait_confirmed_in_a_switchover_a_crash_and_a_power_cut() -> Result<()> {
+    let db = boot(3)?;
+    db.story(|line| eprintln!("{line}"))?;
+    let kept = (1..=3).map(|host| diverged(&db, host)).sum::<Result<usize>>()?;
+    db.explained((kept == 2).then_some(()).with_context(|| format!("{kept} folders for two crashed primaries")))
 }
 
 #[test]
