@@ -93,6 +93,29 @@ async fn other_data_is_set_aside_only_after_its_node_is_typed_and_passwords_stay
 }
 
 #[tokio::test]
+async fn valkey_is_added_only_after_the_warning_about_lost_writes_and_without_client_networks() {
+    let mut stage = cluster().await;
+    let page = format!("{FORM}?type=valkey");
+    let form = stage.browser.get(&page).await;
+    assert!(form.text().contains("Replicated Valkey") && !form.body.contains("a-clients"), "{}", form.text());
+    assert!(!form.text().contains("Always two copies"), "{}", form.text());
+    let entries = [&[("type", "valkey")][..], &ENTRIES[1..]].concat();
+    let review = stage.browser.submit(&page, FORM, &entries).await;
+    assert!(review.text().contains("A failover can lose the last commits, and nobody"), "{}", review.text());
+    let digest = review.hidden("accept").expect("a review");
+    let accepted = stage.browser.submit(&page, FORM, &[&entries[..], &[("accept", digest.as_str())]].concat()).await;
+    let task = accepted.location.clone().unwrap_or_else(|| panic!("{}", accepted.text()));
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
+
+    let settings = format!("{DB}/database");
+    stage.done(&settings, &settings, &[("a-mode", "async"), ("a-settings", "maxmemory 4gb")]).await;
+    let conf = stage.conf("node1");
+    for part in ["type=\"valkey\"", "mode=\"async\"", "user_password=\"secret:", "value=\"4gb\""] {
+        assert!(conf.contains(part) && !conf.contains("clients="), "{part}: {conf}");
+    }
+}
+
+#[tokio::test]
 async fn copies_and_settings_are_changed_and_other_forms_keep_the_database() {
     let mut stage = cluster().await;
     stage.add_database(&[("a-read_address", "10.0.0.84")]).await;

@@ -188,6 +188,8 @@ fn mode_field(offer: &Offer, value: String) -> Field {
     };
     let help = "Synchronous: a commit waits for a standby, if there is one. Always two copies: it always waits. \
         Asynchronous: a failover can lose the last commits.";
+    let only_async = "This server never waits for a standby. A failover can lose the last writes.";
+    let help = if offer.kind.is_like_redis() { only_async } else { help };
     Field {
         widget: Widget::Options,
         choices: offer.modes.iter().map(|mode| (mode.name().to_owned(), label(*mode).to_owned())).collect(),
