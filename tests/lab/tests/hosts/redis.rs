@@ -46,6 +46,7 @@ fn boot(hosts: usize) -> Result<Replicated> {
 }
 
 #[test]
+#[ignore = "`cargo xtask test --all` runs it"]
 fn redis_primary_that_restarts_empty_does_not_empty_its_standby() -> Result<()> {
     let db = boot(2)?;
     let (primary, writer) = (db.healthy()?, db.writer()?);
