@@ -6,9 +6,11 @@ use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::{self, Input, PacemakerFiles};
 use management::api::ProblemCode;
 use serde::Serialize;
+use shared::conf::sealed;
 use shared::sentence;
 
 use super::clusters::{NodeEntry, check_host_name};
+use super::secrets::in_edits;
 use super::tasks::PairSecret;
 use super::{App, AppError, Who};
 use crate::tls::spoken_fingerprint;
@@ -50,7 +52,21 @@ impl Files {
 /// A large CIB takes seconds, so it is translated on a thread of its own.
 pub async fn translate_pacemaker(input: Input) -> Import {
     let translated = tokio::task::spawn_blocking(move || pacemaker::import(&input)).await;
-    translated.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    let mut import = translated.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+    // That note is for ccs: luci never writes a password into cluster.conf.
+    import.report.mistakes.retain(|mistake| mistake.rule != "passwords");
+    import
+}
+
+/// Attribute, value and reference of each password in an import. No node is paired when the draft is made, and luci
+/// stores no passwords, so the draft gets only the references.
+pub fn passwords(import: &Import) -> Vec<(String, String, String)> {
+    let Some(document) = &import.document else { return Vec::new() };
+    let replace = |found: sealed::Found| {
+        let reference = sealed::reference(&format!("{}.imported", sealed::stem(document, &found)));
+        (found.attribute, found.value, reference)
+    };
+    sealed::plain(document, |_, _, _| false).into_iter().map(replace).collect()
 }
 
 /// The ricci of an old node.
@@ -127,10 +143,11 @@ impl App {
         if import.report.has_errors() && !ignore_errors {
             return Err(AppError::field("form", "correct the errors in the files, or import the rest"));
         }
+        let edits = in_edits(&import.edits, &passwords(import))?;
         let task = self.create_cluster(who, name, entries, &super::setup::Setup::default()).await?;
         let cluster = self.cluster(name).await?;
         let first = self.current_conf(&cluster).await?.stored.version;
-        self.change_in_draft(who, &cluster, first, format.title(), |_| Ok(import.edits.clone())).await?;
+        self.change_in_draft(who, &cluster, first, format.title(), |_| Ok(edits)).await?;
         Ok(task)
     }
 }

@@ -8,7 +8,7 @@ use shared::ids::NodeName;
 use super::Shell;
 use super::form_errors::FormErrors;
 use super::node_row::NodeRowForm;
-use crate::app::import::{Files, Format};
+use crate::app::import::{Files, Format, passwords};
 use crate::language::filters;
 
 #[derive(Debug, Template)]
@@ -100,6 +100,10 @@ impl Read {
 
     fn notes(&self) -> Vec<&Question> {
         self.import.report.questions.iter().filter(|question| question.controls.is_empty()).collect()
+    }
+
+    fn has_passwords(&self) -> bool {
+        !passwords(&self.import).is_empty()
     }
 
     fn missing(&self) -> Vec<&Fate> {

@@ -68,4 +68,9 @@ async fn api_reads_the_cib_from_a_node_previews_it_and_creates_the_cluster() {
         let (status, answer) = script.ask("POST", "/api/v1/import-pacemaker", body).await;
         assert_eq!(status, expected, "{answer}");
     }
+    let app = &luci.app;
+    let cluster = app.cluster("shop").await.expect("cluster").id;
+    let user = app.repo.user_by_name("script-administrator").await.expect("database").expect("account").id;
+    let draft = format!("{:?}", app.repo.draft(cluster, user).await.expect("database").expect("draft"));
+    assert!(draft.contains("secret:bmc1.password.imported") && !draft.contains("hunter"), "{draft}");
 }
