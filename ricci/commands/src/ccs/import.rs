@@ -51,7 +51,7 @@ pub(super) fn run(command: &str, format: Format, options: &Options) -> Result<St
     }
     let import = format(first, rest)?;
     // The questions of a Heartbeat import are answered only in luci.
-    let report = render(&import.report, command != "import-heartbeat");
+    let report = render(&import.report, (command != "import-heartbeat").then(|| split_answers(options.words.iter()).0));
     let errors = import.report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error).count();
     if errors > 0 && !options.ignore {
         print(&report);
@@ -203,8 +203,9 @@ fn names_in(directory: &Path) -> Vec<String> {
     entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
-/// `in_full` adds how to answer the questions, and the totals.
-fn render(report: &Report, in_full: bool) -> String {
+/// With `answers`, it also says how to answer the questions, and ends with the totals.
+fn render(report: &Report, answers: Option<Answers>) -> String {
+    let (in_full, answers) = (answers.is_some(), answers.unwrap_or_default());
     let mut text = String::new();
     for line in &report.lines {
         text.push_str(&format!("{}: {}: {}\n    {}\n", line.place, line.outcome.name(), line.text, line.reason));
@@ -227,10 +228,13 @@ fn render(report: &Report, in_full: bool) -> String {
         text.push_str("\nPlease decide:\n");
     }
     for question in &report.questions {
-        text.push_str(&format!("{}: {}\n    default: {}\n", question.place, question.text, question.default));
+        text.push_str(&format!("{}: {}\n", question.place, question.text));
+        if question.controls.iter().all(|control| answers.text(&control.key).is_none()) {
+            text.push_str(&format!("    default: {}\n", question.default));
+        }
         for control in question.controls.iter().filter(|_| in_full) {
-            let value = if control.is_switch { "yes" } else { "ADDRESS" };
-            text.push_str(&format!("    {}: add {}={value}\n", control.label, control.key));
+            let example = format!("add {}={}", control.key, if control.is_switch { "yes" } else { "ADDRESS" });
+            text.push_str(&format!("    {}: {}\n", control.label, answers.text(&control.key).unwrap_or(&example)));
         }
     }
     if in_full && !report.lines.is_empty() {
