@@ -83,6 +83,9 @@ pub(super) struct Postgresql {
     frozen: Option<(Position, u64)>,
     /// The checkpointer has noticed that commits must wait.
     commits_wait: bool,
+    /// The server last ran as the primary with the present files, so its next start needs no raised settings. On two
+    /// nodes, the commits of a switchover wait for that start.
+    has_own_limits: bool,
     configured: Option<(Database, BTreeMap<NodeId, NodeName>)>,
     /// The password and the user for which the accounts were last checked.
     accounts: Option<(String, Option<String>)>,
@@ -179,6 +182,7 @@ impl Postgresql {
     async fn write_files(&mut self, ctx: &Context, files: &Files) -> Outcome<bool> {
         let kept_mb = folder::room(&files.layout.data).map_or(1024, folder::kept_mb);
         let has_changed = files.configure(ctx, kept_mb).await?;
+        self.has_own_limits &= !has_changed;
         self.configured = Some((ctx.job.database.clone(), ctx.job.copies.clone()));
         Ok(has_changed)
     }
@@ -187,7 +191,9 @@ impl Postgresql {
     async fn start_standby(&mut self, ctx: &Context, files: &Files, part: Part, value: &str) -> Outcome<()> {
         self.write_files(ctx, files).await?;
         files.generate("role.conf", &part.text(ctx.job.node.0, value))?;
-        files.generate("raised.conf", &files.raised().await?)?;
+        if !self.has_own_limits {
+            files.generate("raised.conf", &files.raised().await?)?;
+        }
         files.account.write(&files.layout.data.join("standby.signal"), "")?;
         self.launch(files, &[]).await?;
         self.commits_wait = true;
@@ -218,6 +224,7 @@ impl Postgresql {
         let config = format!("config_file={}", word(&files.run.join("postgresql.conf")));
         let command: Vec<&str> =
             [program.as_str(), "-D", &data, "-c", &config].iter().chain(options).copied().collect();
+        self.has_own_limits = false;
         unit::start(&files.unit, &properties, &command).await?;
         let (begun, mut checked) = (Instant::now(), Instant::now());
         while files.postmaster().is_none_or(|postmaster| postmaster.status != "ready") {
@@ -520,6 +527,7 @@ impl Server for Postgresql {
 
     async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
         let files = self.files(&ctx.job.database).await?;
+        self.has_own_limits = false;
         files.write_password(ctx)?;
         let begun = Instant::now();
         let theirs = loop {
@@ -555,6 +563,7 @@ impl Server for Postgresql {
             self.stop(ctx).await?;
             self.start_writable(ctx, &files, &value, &[]).await?;
         }
+        self.has_own_limits = !self.look(ctx).await?.needs_restart;
         files.generate("role.conf", &Part::Primary.text(ctx.job.node.0, &value)).map(drop)
     }
 
