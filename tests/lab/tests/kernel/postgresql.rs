@@ -12,12 +12,20 @@ use crate::{SOON, pair};
 /// `POWER_CUTS` in the environment asks for another number.
 const CUTS: usize = 10;
 
+/// Two hosts with the data on ext4, each on a disk of its own.
 fn boot() -> Result<Replicated> {
     let ClusterOptions { rm, files, .. } = POSTGRESQL.options(2);
+    let rm = rm.replace("<database ", "<database directory=\"/srv/db/data\" ");
     let mut options = ClusterOptions { files, ..pair(&rm) };
     // The test switches the hosts on.
     options.fence_extra = vec![" action=\"off\"".to_owned(); 2];
-    let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).with_kernels().unwrap())?;
+    let cluster =
+        Cluster::prepare(options, |hosts| LabOptions::hosts(hosts).local_disks(1500).with_kernels().unwrap())?;
+    for host in [1, 2] {
+        let mount = "/srv/db ext4 x-systemd.makefs,x-systemd.device-timeout=300 0 0";
+        cluster.lab.put(host, "/etc/fstab", format!("/dev/disk/by-id/virtio-local{host} {mount}\n"), 0o644)?;
+    }
+    cluster.lab.power_on_all()?;
     Ok(Replicated { cluster, dialect: POSTGRESQL, limit: SOON * 2 })
 }
 
@@ -26,6 +34,7 @@ fn boot() -> Result<Replicated> {
 fn power_cuts_lose_no_commit_but_a_single_copy_without_fsync_does() -> Result<()> {
     let db = boot()?;
     let mut primary = db.healthy()?;
+    db.sh(primary, "mountpoint /srv/db")?;
     let writer = db.writer()?;
     let cuts = std::env::var("POWER_CUTS").ok().and_then(|cuts| cuts.parse().ok()).unwrap_or(CUTS);
     for cut in 1..=cuts {
