@@ -7,7 +7,7 @@ use shared::conf::model::{Conf, Service};
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::placement::level;
-use shared::status::{Command, Placement, Reason};
+use shared::status::{Command, DatabaseReason, Placement, Reason};
 use shared::text::ServiceState;
 
 use crate::message::Decision;
@@ -223,7 +223,10 @@ impl ServiceView<'_> {
             return self.migrate_away(service, load, &reason).or_else(stop);
         }
         if let Some(needed) = service.needs.iter().find(|needed| self.state.is_copy_going(self.conf, needed, owner)) {
-            let reason = Reason::DependencyMissing { service: needed.clone() };
+            let reason = match self.state.database(self.conf, needed).filter(|database| database.is_wanted()) {
+                Some(_) => Reason::Database { why: DatabaseReason::CopiesChanged },
+                None => Reason::DependencyMissing { service: needed.clone() },
+            };
             return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason));
         }
         let by_rule = self.keep_rules(service, owner, load);
