@@ -111,6 +111,7 @@ fn small_cluster(hosts: usize) -> impl Future<Output = Result<Stage>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`cargo xtask test --all` runs it"]
 async fn one_form_leads_to_a_first_row_that_the_standby_has() -> Result<()> {
     tell(small_cluster(2), async |stage| {
         let story = async {
