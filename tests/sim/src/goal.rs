@@ -48,7 +48,7 @@ impl Sim {
             unmet.push("a configuration is still on offer".to_owned());
         }
         let Some(conf) = self.conf(&state.conf) else { return vec!["the configuration cannot be used".to_owned()] };
-        for service in &conf.services {
+        for service in conf.services.iter().filter(|service| !self.has_lost_all_copies(&conf, service)) {
             unmet.extend(self.unmet_by_service(&state, &conf, service));
             if conf.has_rules(&service.name) {
                 unmet.extend(crate::rules::wrong_at_rest(&state, &conf, service));

@@ -146,7 +146,8 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     }
     prepare(&mut sim);
     trouble(&mut sim, &mut spec, options);
-    if sim.violation.is_none() {
+    // With a shortcut, only a lost commit is of interest.
+    if sim.violation.is_none() && options.shortcut.is_none() {
         // The beats for watchdogs and the writes to databases are most of the steps.
         settle(&mut sim, if options.watchdogs || options.databases { 5 * STEPS_MAX } else { STEPS_MAX });
     }

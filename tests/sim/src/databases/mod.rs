@@ -46,6 +46,8 @@ pub struct Habits {
     pub warm_up_ms: u64,
     /// How often a standby receives little or nothing.
     pub lag_permille: u64,
+    /// How often a trouble is a cascade of faults.
+    pub cascade_permille: u64,
     /// How often a start or a promotion fails.
     pub fails_permille: u64,
     /// A standby loses its last records in a restart, as MariaDB does.
@@ -62,6 +64,7 @@ impl Default for Habits {
             write_ms: (200, 200),
             warm_up_ms: 0,
             lag_permille: 0,
+            cascade_permille: 0,
             fails_permille: 0,
             forgets: false,
             is_ever_async: false,

@@ -8,6 +8,7 @@ use shared::ids::{NodeId, NodeName, ServiceName, Time};
 use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
 use shared::text::ServiceState;
 
+use super::server::Server;
 use super::{Habits, Shortcut};
 use crate::conf::{DomainSpec, Spec, domain_name};
 use crate::faults::{Ambush, Blow, Moment, Struck};
@@ -50,12 +51,17 @@ impl DatabaseSpec {
 
 impl Spec {
     /// Reduces the cluster to at most five nodes and one other service, and adds a database with two or more copies.
+    /// A shortcut gets only the clusters in which it can lose a commit.
     pub fn add_database(&mut self, rng: &mut Rng, shortcut: Option<Shortcut>) {
-        self.nodes = [2, 2, 3, 3, 3, 3, 4, 5][rng.index(8)];
+        let (is_outage, is_cascade) = (shortcut == Some(Shortcut::TrustDisks), needs_cascade(shortcut));
+        let sizes = [2, 2, 3, 3, 3, 3, 4, 5];
+        let sizes = if is_outage { &sizes[..2] } else { &sizes[2 * usize::from(is_cascade)..] };
+        self.nodes = sizes[rng.index(sizes.len())];
         self.methods.resize(self.nodes as usize, 1);
         self.services.truncate(1);
         self.services.iter_mut().for_each(|service| (service.domain, service.exclusive) = (None, 0));
-        let mut priority = |node: u32| if node < 2 || rng.chance(750) { 1 + u32::from(rng.chance(500)) } else { 0 };
+        let mut priority =
+            |node: u32| if node < 2 || is_cascade || rng.chance(750) { 1 + u32::from(rng.chance(500)) } else { 0 };
         let mut priorities: Vec<u32> = (0..self.nodes).map(&mut priority).collect();
         priorities.rotate_left(rng.index(self.nodes as usize));
         self.domains = vec![DomainSpec {
@@ -72,7 +78,7 @@ impl Spec {
             recovery: ["restart", "relocate"][rng.index(2)],
             setting: 1,
             has_reader: rng.chance(300),
-            has_device: self.nodes == 2 && rng.chance(600),
+            has_device: self.nodes == 2 && (is_outage || rng.chance(600)),
         });
     }
 
@@ -95,6 +101,10 @@ impl Spec {
     }
 }
 
+fn needs_cascade(shortcut: Option<Shortcut>) -> bool {
+    matches!(shortcut, Some(Shortcut::AcceptFirst | Shortcut::NoBarrier | Shortcut::NoTimeline))
+}
+
 impl Habits {
     /// Habits drawn from the seed.
     pub fn draw(rng: &mut Rng, shortcut: Option<Shortcut>) -> Self {
@@ -102,7 +112,8 @@ impl Habits {
             step_ms: (0, [5, 50, 400][rng.index(3)]),
             work_ms: (0, [100, 2_000, 8_000][rng.index(3)]),
             write_ms: (300, 900),
-            warm_up_ms: [0, 0, 4_000][rng.index(3)],
+            warm_up_ms: if shortcut == Some(Shortcut::AcceptFirst) || rng.chance(333) { 4_000 } else { 0 },
+            cascade_permille: if needs_cascade(shortcut) || rng.chance(250) { 950 } else { 200 },
             lag_permille: [0, 300, 700][rng.index(3)],
             fails_permille: if rng.chance(200) { 100 } else { 0 },
             forgets: shortcut.is_none() && rng.chance(100),
@@ -152,7 +163,7 @@ impl Sim {
     /// Causes the next trouble, and returns the pause after it. Most losses need a second fault during the recovery
     /// from the first.
     pub(crate) fn trouble_database(&mut self, spec: &mut Spec) -> u64 {
-        if self.databases.cascade.is_empty() && self.rng.chance(200) {
+        if self.databases.cascade.is_empty() && self.rng.chance(self.databases.habits.cascade_permille) {
             self.databases.cascade = self.draw_cascade().unwrap_or_default().into();
         }
         let Some((fault, pause_ms)) = self.databases.cascade.pop_front() else {
@@ -189,7 +200,7 @@ impl Sim {
             // The previous primary has a longer log than its successor.
             _ => vec![(Cut(primary), (0, 0)), (Crash(primary), (1_000, 4_000))],
         };
-        cascade.push((EndOfPrimary, (0, 20_000)));
+        cascade.push((EndOfPrimary, (3_000, 15_000)));
         Some(cascade)
     }
 
@@ -302,6 +313,14 @@ impl Sim {
         for copy in status.copies.into_iter().filter(|copy| copy.role == CopyRole::NeedsDiscard) {
             self.request(on, Command::DiscardData { service: service.clone(), node: copy.node });
         }
+    }
+
+    /// A disk was lost, and the operator has removed the other copies: the service cannot run again.
+    pub(crate) fn has_lost_all_copies(&self, conf: &Conf, service: &Service) -> bool {
+        let model = service.database.as_ref().and_then(|database| self.databases.models.get(&database.name));
+        model.filter(|_| self.databases.is_damaged).is_some_and(|model| {
+            !conf.copy_nodes(service).any(|node| model.servers.get(&node.id).is_some_and(Server::has_data))
+        })
     }
 
     /// In the end, a started database has all its copies, and every commit is on two nodes. A disabled one runs nowhere.
