@@ -251,3 +251,20 @@ async fn api_adds_changes_and_removes_a_database() {
     assert_eq!(script.ask("POST", &format!("{db}/remove"), json!({ "base": shown["version"] })).await.0, 201);
     assert!(!stage.conf("node1").contains("database"));
 }
+
+#[tokio::test]
+async fn form_adds_a_mariadb_with_its_client_check() {
+    let mut stage = cluster().await;
+    for node in ["node1", "node2"] {
+        stage.fake.change(|world| world.databases.servers.insert(node.into(), |it| it.port = 3306));
+    }
+    let (page, entries) = (format!("{FORM}?type=mariadb"), [&[("type", "mariadb")][..], &ENTRIES[1..]].concat());
+    let review = stage.browser.submit(&page, FORM, &entries).await;
+    let digest = review.hidden("accept").unwrap_or_else(|| panic!("{}", review.text()));
+    let accepted = stage.browser.submit(&page, FORM, &[&entries[..], &[("accept", digest.as_str())]].concat()).await;
+    let task = accepted.location.clone().unwrap_or_else(|| panic!("{}", accepted.text()));
+    let done = stage.browser.wait_for(&task, "data-test=\"task-done\"").await.text();
+    assert!(done.contains("A client got an answer from 10.0.0.83:3306"), "{done}");
+    let conf = stage.conf("node1");
+    assert!(conf.contains("type=\"mariadb\"") && conf.contains("type=\"mysql\""), "{conf}");
+}
