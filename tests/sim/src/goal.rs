@@ -50,7 +50,7 @@ impl Sim {
         let Some(conf) = self.conf(&state.conf) else { return vec!["the configuration cannot be used".to_owned()] };
         for service in conf.services.iter().filter(|service| !self.has_lost_all_copies(&conf, service)) {
             unmet.extend(self.unmet_by_service(&state, &conf, service));
-            if conf.has_rules(&service.name) {
+            if self.checks_rules || conf.has_rules(&service.name) {
                 unmet.extend(crate::rules::wrong_at_rest(&state, &conf, service));
             }
             unmet.extend(self.unmet_by_database(&state, &conf, service));

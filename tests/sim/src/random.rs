@@ -124,6 +124,7 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     sim.databases.has_device |= options.watchdogs && spec.nodes == 2;
     // The comparison doubles the run time of a seed.
     sim.compares = seed.is_multiple_of(4);
+    sim.checks_rules = options.rules;
     sim.hidden_need = options.hides_needs.then(|| ServiceName::parse(STORE));
     for node in sim.nodes.values_mut().filter(|_| options.watchdogs) {
         node.drift_permille = if sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };

@@ -274,6 +274,8 @@ pub struct Sim {
     pub(crate) failed_stops: BTreeSet<(NodeId, ServiceName)>,
     /// Every service needs the copies of this one, whatever cluster.conf says.
     pub(crate) hidden_need: Option<ServiceName>,
+    /// In the end, every service must pass the checks of `rules`.
+    pub(crate) checks_rules: bool,
     pub messages_second: (u64, u64),
     /// More messages than this within one second are a violation.
     pub messages_max: u64,
@@ -347,6 +349,7 @@ impl Sim {
             had_older_member: false,
             failed_stops: BTreeSet::new(),
             hidden_need: None,
+            checks_rules: false,
             messages_second: (0, 0),
             messages_max: 2000,
             compares: true,
