@@ -118,6 +118,13 @@ impl ServiceView<'_> {
         ranked.len() < before
     }
 
+    /// Whether a partner must first leave another node, or the decision that brings it to this one must be delivered.
+    pub(super) fn waits_for_partners(&self, service: &Service, node: NodeId) -> bool {
+        self.conf.partners(self.name).next().is_some()
+            && (self.state.straggler(self.conf, self.name, node).is_some()
+                || Load::of(self.state, self.conf).veto(node, service).is_some())
+    }
+
     /// Whether a service without a node may get one soon: others give way, or its partners are still on their way.
     pub(super) fn expects_room(&self, load: &Load<'_>) -> bool {
         let is_busy = |other: &Service| {

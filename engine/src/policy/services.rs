@@ -450,7 +450,7 @@ impl ServiceView<'_> {
             };
             return self.settle(ServiceState::Stopped, reason);
         };
-        if self.state.straggler(self.conf, self.name, node).is_some() {
+        if self.waits_for_partners(service, node) {
             return None;
         }
         // Released members and consoles do not know the values of `Placement` for placement rules.

@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn list_keeps_existing_names_with_blanks() {
-        let read = |text| write_names(&read_names(text, |name| name.bare() == "my web"));
+        let read = |text| write_names(&read_names(text, |name| name.as_str() == "service:my web"));
         assert_eq!(read("a b,vm:c , a"), "service:a, service:b, vm:c");
         assert_eq!(read("my web"), "service:my web");
         assert_eq!(read("a, service:my web"), "service:a, service:my web");

@@ -212,5 +212,7 @@ pub fn tests(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) ->
             sentence!("{name} runs {other}, which should run on another node", name, other),
         );
     }
+    // Two rules can name the same pair.
+    tests.dedup();
     tests
 }

@@ -201,3 +201,12 @@ fn random_placement_rules_are_never_broken() {
         panic!("{}; with --rules", describe(&verdict));
     }
 }
+
+/// 936: two services of a `<together>` are on their way to different nodes.
+#[test]
+fn seeds_that_once_broke_a_placement_rule_pass() {
+    for seed in [584, 936] {
+        let verdict = run_seed(seed, Options { rules: true, ..Options::default() });
+        assert!(verdict.violation.is_none(), "{}; with --rules", describe(&verdict));
+    }
+}
