@@ -133,6 +133,8 @@ async fn from_fresh_hosts_to_a_first_row_that_survives_a_power_cut() -> Result<(
             crate::story::set_the_administrator(stage).await?;
             crate::story::create_the_cluster(stage).await?;
             crate::story::add_fencing(stage).await?;
+            // The one-time link names luci by its host name, and the session is valid only for that name.
+            stage.log_in().await?;
             let client = create(stage).await?;
             stage.suite.lab.power_off(1)?;
             client.add_row(2)?;
