@@ -59,8 +59,7 @@ async fn rules_are_added_listed_and_deleted() {
         assert_eq!(answer.status, StatusCode::SEE_OTHER, "{form}: {}", answer.text());
     }
     let page = anna.get(PAGE).await;
-    for words in ["service:db, service:web run on different nodes if possible", "prefers gpus ≥ 3, which no node has"]
-    {
+    for words in ["db, web run on different nodes if possible", "prefers gpus ≥ 3, which no node has"] {
         assert!(page.text().contains(words), "{words}: {}", page.text());
     }
     assert!(page.body.contains("value=\"8G\"") && page.body.contains("value=\"gpus=2, site=east\""), "{}", page.body);
@@ -74,7 +73,7 @@ async fn rules_are_added_listed_and_deleted() {
     assert!(anna.get(service).await.body.contains("value=\"service:db\" selected"));
     assert_eq!(send(&mut anna, "delete", &[("rule", &apart.to_string())]).await.status, StatusCode::SEE_OTHER);
     let page = anna.get(PAGE).await.text();
-    assert!(!page.contains("service:web run on different") && page.contains("prefers nodes with gpus"), "{page}");
+    assert!(!page.contains("web run on different") && page.contains("prefers nodes with gpus"), "{page}");
     assert!(page.contains("memory: 2G, processors: 0"), "{page}");
 }
 
@@ -83,7 +82,7 @@ async fn invalid_rules_are_refused_and_rules_that_move_services_are_reviewed_fir
     let (luci, _fake, _nodes, mut anna) = stage().await;
     for (form, fields, words) in [
         ("relation", [("names", "web"), ("relation", "apart")], "enter at least two services"),
-        ("relation", [("names", "web, dbb"), ("relation", "apart")], "did you mean service:db?"),
+        ("relation", [("names", "web, dbb"), ("relation", "apart")], "did you mean db?"),
         ("nodes", [("memory-node1", "lots"), ("cpus-node1", "4")], "is not a valid amount"),
         ("nodes", [("attributes-node1", "east"), ("cpus-node1", "")], "as name=value"),
     ] {

@@ -99,7 +99,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("<resources>", "<resources a='0'>"),
     ("domain='east'", "domain='east' restart='0'"),
     ("domain='east'", "domain='east' __restarts='0'"),
-    ("name='guest'", "name='guest' memory='0'"),
+    ("name='guest'", "name='guest' ram='0'"),
     ("file='/etc/init.d/s'", "file='/etc/init.d/s' user='0'"),
     ("file='/etc/init.d/s'", "file='/etc/init.d/s' __restarts='0'"),
     // A reference allows no other attributes.

@@ -584,6 +584,9 @@ fn prediction(status: &ClusterStatus, assumption: &shared::why::Assumption) -> P
         to: (ServiceState::Started, Some(node2)),
         reason: lost.clone(),
     }];
+    if matches!(assumption, Assumption::Rebalance) {
+        changes[0].reason = Reason::Requested { verb: "relocate".into(), origin: "you".into() };
+    }
     if matches!(assumption, Assumption::NodeLost { .. }) {
         changes.push(PredictedChange {
             service: ServiceName::parse("vm:guest1"),
