@@ -110,10 +110,11 @@ fn only_witnesses_confirm_and_a_restarted_standby_is_not_promoted() -> Result<()
     // A standby that lags is no witness, and continues with the account that cannot confirm.
     let (slow, confirming) = (standbys[0], "show global status like 'Rpl_semi_sync_master_clients';");
     wait_answer(&db, slow, "select count(*) > 0 from numbers;", "1")?;
-    let reader = hold_back(&db, slow)?;
-    let is_demoted = || stream_user(&db, primary, slow).ok().filter(|user| *user == format!("rgmanager_{slow}"));
-    db.explained(wait_for("the other account", db.limit, is_demoted))?;
-    wait_answer(&db, primary, confirming, "Rpl_semi_sync_master_clients\t1")?;
+    wait_answer(&db, primary, confirming, "Rpl_semi_sync_master_clients\t2")?;
+    let line = format!("Start asynchronous replication to master 'rgmanager_{slow}@");
+    let changes = || lab.journal(Place::Host(slow), "cluster-database-db").map(|log| log.matches(&line).count());
+    let (before, reader) = (changes()?, hold_back(&db, slow)?);
+    db.explained(wait_for("the other account", db.limit, || changes().ok().filter(|now| *now > before)))?;
     drop(reader);
     db.healthy()?;
     wait_answer(&db, primary, confirming, "Rpl_semi_sync_master_clients\t2")?;
