@@ -7,6 +7,7 @@ use shared::agents::mapping;
 use shared::conf::check::is_invisible;
 use shared::conf::edit::{Attributes, Edit, ResourceSpec, ServiceSpec};
 use shared::conf::model::{Conf, Isolation, Resource};
+use shared::conf::placement::is_condition;
 use shared::conf::secret::is_secret;
 use shared::conf::{Document, client_check};
 use shared::ids::ServiceName;
@@ -96,10 +97,26 @@ pub fn copy(document: &Document, service: &ServiceName, to: &str, values: &CopyV
     if let Some(place) = unused.into_keys().next() {
         return Err(AppError::NoSuch { what: "position in the resource tree", name: place });
     }
+    copy.resources.extend(conditions(document, service));
     copy.name = format!("service:{to}").into();
     copy.attributes.remove("instance");
     copy.attributes.insert("autostart".to_owned(), "0".to_owned());
     Ok(Edit::AddService { service: copy })
+}
+
+/// The `<require>` and `<prefer>` of a service, which are not part of its resource tree.
+fn conditions(document: &Document, service: &ServiceName) -> Vec<ResourceSpec> {
+    let mut services = document.select("/cluster/rm/service").into_iter();
+    let element = services.find(|element| document.attribute(*element, "name") == Some(service.bare()));
+    let children = element.into_iter().flat_map(|element| document.children(element));
+    let specs = children.filter(|child| is_condition(document.name(*child))).map(|child| ResourceSpec {
+        kind: document.name(child).to_owned(),
+        reference: None,
+        attributes: document.attributes(child).iter().cloned().collect(),
+        actions: Vec::new(),
+        children: Vec::new(),
+    });
+    specs.collect()
 }
 
 fn original(document: &Document, service: &ServiceName) -> Result<ServiceSpec, AppError> {

@@ -75,6 +75,10 @@ async fn rules_are_added_listed_and_deleted() {
     let page = anna.get(PAGE).await.text();
     assert!(!page.contains("web run on different") && page.contains("prefers nodes with gpus"), "{page}");
     assert!(page.contains("memory: 2G, processors: 0"), "{page}");
+
+    let copy = format!("{service}/copy");
+    anna.submit(&copy, &copy, &[("name", "twin")]).await;
+    assert!(anna.get(PAGE).await.text().contains("twin prefers nodes with gpus"), "a copy has the conditions, too");
 }
 
 #[tokio::test]

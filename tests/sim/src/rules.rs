@@ -162,6 +162,9 @@ impl Judge<'_> {
     /// What is wrong with a service in a cluster at rest.
     fn wrong_at_rest(&self, service: &Service) -> Option<String> {
         let (name, record) = (&service.name, self.state.services.get(&service.name)?);
+        if record.frozen || self.state.locked {
+            return Some(format!("{name} is still frozen or locked"));
+        }
         if let Some(owner) = record.owner.filter(|_| record.state == ServiceState::Started) {
             let broken = self.unmet_attribute(service, owner).or_else(|| self.shared(service, owner));
             return broken
