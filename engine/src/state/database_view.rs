@@ -64,7 +64,13 @@ impl DatabaseView<'_> {
             return Some(DatabaseReason::Reports { nodes: unheard });
         }
         let Some(newest) = self.replication.newest().filter(|roster| roster.term > 0) else {
-            let nodes = self.names(self.copy_nodes().into_iter().filter(|node| !self.is_member(*node)));
+            // A node that no longer has a copy may have started the database without the present ones.
+            let may_have_continued = could_have_quorum(self.conf, |node| !self.is_member(node));
+            let source = self.replication.newest().map(|roster| roster.primary);
+            let is_needed = |node: &NodeId| {
+                !self.is_member(*node) && (may_have_continued || source == Some(*node) || self.is_copy_node(*node))
+            };
+            let nodes = self.names(self.conf.nodes.iter().map(|node| node.id).filter(is_needed));
             return (!nodes.is_empty()).then_some(DatabaseReason::FirstStart { nodes });
         };
         // A node without a roster may have lost the newest one.
