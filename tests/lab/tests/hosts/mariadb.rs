@@ -97,6 +97,17 @@ fn relay_log_is_applied_and_only_unconfirmed_commits_are_taken_back() -> Result<
     ensure!(db.healthy()? == second && logged(&db, first, COPYING) == copies + 1, "{}", db.cluster.log(first));
     let refused = db.cluster.lab.sh(Place::Host(first), "systemctl start mariadb")?;
     ensure!(refused.stderr.contains("masked"), "{refused:?}");
+
+    // A crash can leave a prepared transaction without an open binary log. That server never starts again.
+    let (account, copies) = (format!("rgmanager_{first}_sync"), logged(&db, second, COPYING));
+    db.explained(wait_for(&account, db.limit, || stream_user(&db, second, first).ok().filter(|it| *it == account)))?;
+    db.local(second, &format!("set sql_log_bin = 0; alter user {account} account lock; kill user {account};"))?;
+    let _undecided = begin(&db, second, "insert into numbers values (6)")?;
+    wait_answer(&db, second, WAITING, "1")?;
+    db.sh(second, "rm /var/lib/mysql/rgmanager-bin.*; pkill -KILL -x mariadbd")?;
+    wait_answer(&db, second, "select group_concat(n order by n), @@read_only from numbers;", "1,3,5\t1")?;
+    ensure!(db.healthy()? == first && logged(&db, second, COPYING) == copies + 1, "{}", db.cluster.log(second));
+    ensure!(logged(&db, second, "its crash recovery fails") > 0, "{}", db.cluster.log(second));
     Ok(())
 }
 

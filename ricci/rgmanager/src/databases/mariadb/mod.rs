@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use engine::database::{Position, Role};
+use engine::database::{Position, Repair, Role};
 use node::databases::mariadb::{self, Layout, PASSWORDLESS};
 use node::databases::{Contents, beside};
 use shared::conf::database::{Database, ReplicationMode};
@@ -45,6 +45,9 @@ const SUCCESSOR_WAIT: Duration = Duration::from_secs(3);
 
 /// Makes a crash recovery roll back the commits that had not completed. Older releases need the second option.
 const TAKE_BACK: [&str; 2] = ["--init-rpl-role=SLAVE", "--rpl-semi-sync-slave-enabled=1"];
+
+/// In the error of a server that has transactions whose outcome its binary log does not tell.
+const UNDECIDED: &str = "prepared transactions";
 
 /// Only for tests with damaged text.
 pub(super) fn read_output(text: &str) {
@@ -303,8 +306,12 @@ impl Server for Mariadb {
         } else if is_synchronous && files.has(Note::Promoted) {
             sleep(SUCCESSOR_WAIT).await;
         }
-        self.launch(ctx, &[]).await?;
-        self.configure(ctx).await
+        let Err(why) = self.launch(ctx, &[]).await else { return self.configure(ctx).await };
+        if why.contains(UNDECIDED) && matches!(job.role, Role::Standby { repair: Repair::Replace, .. }) {
+            tracing::warn!("database {} needs a new copy on this node: its crash recovery fails", job.database.name);
+            Folder::judge(&files.layout.data, &files.layout.contents(), job).set_unfinished(true).await?;
+        }
+        Err(why)
     }
 
     /// The end of the log is never reported, because privileged accounts can write until the server has ended.
@@ -321,6 +328,11 @@ impl Server for Mariadb {
         } else if files.has(Note::Ready) {
             // Otherwise the copy is incomplete at its next start.
             drop(timeout(HALT_WAIT, Box::pin(self.freeze(ctx))).await);
+        }
+        if self.session.is_some() {
+            // InnoDB leaves it to the binary log to make the last commits durable, but a shutdown closes that log first.
+            // After a crash at that moment, the server would not start.
+            drop(self.query(&files, "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS", HALT_WAIT).await);
         }
         (self.session, self.probes) = (None, BTreeMap::new());
         unit::stop(&files.unit).await?;
