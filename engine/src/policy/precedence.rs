@@ -40,11 +40,23 @@ fn wants_start(service: &Service, record: &Record) -> bool {
 impl Queue<'_, '_> {
     /// The first service in `after` that is starting, or about to.
     pub(crate) fn awaited<'s>(&self, service: &'s Service) -> Option<&'s ServiceName> {
-        service.rules.after.iter().find(|other| self.is_coming(other))
+        service.rules.after.iter().find(|other| self.waits_for(&service.name, other))
+    }
+
+    /// Whether a service waits for one of its `after`. An exclusive service that has evicted another one does not wait:
+    /// that one would take the node again.
+    pub(crate) fn waits_for(&self, service: &ServiceName, other: &ServiceName) -> bool {
+        let is_evicted = |name: &ServiceName| {
+            self.state
+                .services
+                .get(name)
+                .is_some_and(|it| matches!(&it.reason, Reason::Evicted { by } if by == service))
+        };
+        self.is_coming(other) && !self.conf.exclusive_services().iter().any(is_evicted)
     }
 
     /// Whether the service will start without outside help, and so will the services that it depends on.
-    pub(crate) fn is_coming(&self, name: &ServiceName) -> bool {
+    fn is_coming(&self, name: &ServiceName) -> bool {
         self.load.note_asked();
         let (mut seen, mut left) = (BTreeSet::from([name]), vec![name]);
         while let Some(name) = left.pop() {

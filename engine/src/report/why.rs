@@ -144,7 +144,7 @@ fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &R
         service
             .into_iter()
             .flat_map(|service| &service.rules.after)
-            .map(|other| after_test(state, conf, record, other)),
+            .map(|other| after_test(state, conf, (name, record), other)),
     );
     if let Some(service) = service.filter(|_| !record.restarts.times.is_empty()) {
         tests.push(Test::Restarts { used: restarts_used(service, record, now), allowed: service.max_restarts });
@@ -155,9 +155,9 @@ fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &R
     tests
 }
 
-fn after_test(state: &Replicated, conf: &Conf, record: &Record, service: &ServiceName) -> Test {
+fn after_test(state: &Replicated, conf: &Conf, (name, record): (&ServiceName, &Record), service: &ServiceName) -> Test {
     let queue = Queue { state, conf, eligible_nodes: &eligible_nodes(state), load: &Load::of(state, conf) };
-    let (outcome, why) = if record.owner.is_some() || !queue.is_coming(service) {
+    let (outcome, why) = if record.owner.is_some() || !queue.waits_for(name, service) {
         (Outcome::Passes, sentence!("the service starts after {service}, but does not wait for it now", service))
     } else {
         // Until the other one has a node, a third service may take its place.

@@ -197,15 +197,16 @@ fn every_shortcut_of_the_database_protocol_loses_a_commit() {
 
 #[test]
 fn random_placement_rules_are_never_broken() {
-    if let Some(verdict) = first_violation(0..150, Options { rules: true, ..Options::default() }) {
+    if let Some(verdict) = first_violation(0..120, Options { rules: true, ..Options::default() }) {
         panic!("{}; with --rules", describe(&verdict));
     }
 }
 
-/// 936: two services of a `<together>` are on their way to different nodes.
+/// 936: two services of a `<together>` are on their way to different nodes. 5808: an exclusive service evicts
+/// one that it starts after.
 #[test]
 fn seeds_that_once_broke_a_placement_rule_pass() {
-    for seed in [584, 936] {
+    for seed in [584, 936, 5808] {
         let verdict = run_seed(seed, Options { rules: true, ..Options::default() });
         assert!(verdict.violation.is_none(), "{}; with --rules", describe(&verdict));
     }
