@@ -186,11 +186,20 @@ fn databases_lose_no_acknowledged_commit() {
     }
 }
 
+/// The search begins at a seed that is known to show the loss, and continues if a change has altered that run.
 #[test]
 fn every_shortcut_of_the_database_protocol_loses_a_commit() {
     for &shortcut in Shortcut::value_variants() {
         let options = Options { databases: true, shortcut: Some(shortcut), ..Options::default() };
-        let mut violations = (0..300).filter_map(|seed| run_seed(seed, options).violation);
+        let known = match shortcut {
+            Shortcut::AcceptFirst => 89,
+            Shortcut::NoBarrier => 53,
+            Shortcut::SomeWitnesses => 61,
+            Shortcut::NoTimeline => 4,
+            Shortcut::WipedWitness => 26,
+            Shortcut::TrustDisks => 18,
+        };
+        let mut violations = (known..1_000).filter_map(|seed| run_seed(seed, options).violation);
         assert!(violations.any(|violation| violation.contains("is promoted without")), "{shortcut:?} is not detected");
     }
 }
