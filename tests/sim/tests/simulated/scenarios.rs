@@ -33,6 +33,20 @@ fn every_scenario_matches_its_transcript() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
+/// n2 has neither a roster nor data, and the operator removes the absent primary from the copies.
+#[test]
+fn database_is_not_created_anew_while_its_primary_is_absent() {
+    let commands = "# Removal of an absent primary.; cluster database-device.conf; disk n2 full; database cut on n2 40; \
+        boot n1 n2; settle; fences leave off; power n1 off; power n2 off; disk n2 free; boot n2; settle; \
+        remove n2 failoverdomainnode n1; settle; ask n2; boot n1; settle";
+    let story = Story::parse(&commands.replace("; ", "\n")).expect("a story");
+    let confs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/conf");
+    let transcript = story.run(&confs, false).expect("no commit is lost");
+    for text in ["the first start of the database needs n1", "primary with every acknowledged commit"] {
+        assert!(transcript.contains(text), "{text}: {transcript}");
+    }
+}
+
 /// Describes why a scenario fails. With `update`, writes the actual transcript instead.
 fn complaint(file: &Path, update: bool) -> Option<String> {
     let text = std::fs::read_to_string(file).expect("a story can be read");
