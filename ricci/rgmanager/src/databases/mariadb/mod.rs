@@ -330,8 +330,8 @@ impl Server for Mariadb {
             drop(timeout(HALT_WAIT, Box::pin(self.freeze(ctx))).await);
         }
         if self.session.is_some() {
-            // InnoDB leaves it to the binary log to make the last commits durable, but a shutdown closes that log first.
-            // After a crash at that moment, the server would not start.
+            // InnoDB leaves it to the binary log to make the last commits durable, but a shutdown closes that log
+            // first. After a crash at that moment, the server would not start.
             drop(self.query(&files, "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS", HALT_WAIT).await);
         }
         (self.session, self.probes) = (None, BTreeMap::new());
