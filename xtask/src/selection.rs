@@ -15,7 +15,7 @@ pub(crate) enum Area {
     Hosts,
     /// luci in Chromium, with clusters on hosts.
     Browser,
-    /// Hosts with their own kernels.
+    /// Hosts with their own kernels. Emulation is slow, so `--slow` alone leaves them out.
     Kernel,
 }
 
@@ -52,7 +52,7 @@ impl Selection {
     }
 
     pub(crate) fn has(self, area: Area) -> bool {
-        self.all || self.slow.is_some_and(|wanted| wanted.is_none_or(|wanted| wanted == area))
+        self.all || self.slow.is_some_and(|wanted| wanted.map_or(area != Area::Kernel, |wanted| wanted == area))
     }
 
     pub(crate) fn needs_hosts(self) -> bool {
@@ -94,6 +94,8 @@ mod tests {
             ("browser", "hosts", slow(Some(Area::Hosts)), None),
             ("browser", "hosts", Selection { slow: None, all: true }, Some("")),
             ("lab", "hosts", quick, None),
+            ("lab", "kernel", slow(None), None),
+            ("lab", "kernel", slow(Some(Area::Kernel)), Some("")),
             ("lab", "hosts", slow(Some(Area::Hosts)), Some("")),
         ] {
             let program = Program {
