@@ -45,6 +45,7 @@ pub const SERVICES: Kinds = Kinds {
         "service-waits",
         "service-partial",
         "part-restarted",
+        "database-changed",
         "decision-ignored",
         "stopped-foreign",
         "intent-unheard",

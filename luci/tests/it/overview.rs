@@ -174,10 +174,16 @@ async fn sixteen_nodes_and_500_services_stay_usable() {
     assert_eq!(page.body.matches("<tr id=\"row-").count(), 500);
     assert!(page.body.contains("data-test=\"node-node16\"") && !page.body.contains("data-test=\"cell-"));
     assert!(page.body.len() < 1_300_000, "{} bytes", page.body.len());
+    // The forecast makes its tile taller.
+    stage.browser.wait_for(HERE, "data-test=\"recovery-times\"").await;
     let window = open(&stage, 1440).await;
     window.picture(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/large.png"))).await;
     let rows = visible(&window, ROWS, 900).await;
-    assert!(rows >= 14, "{rows} services on the first screen");
+    assert!(
+        rows >= 14,
+        "{rows} services on the first screen: {:.1500}",
+        window.ask("document.querySelector('main').innerText").await.to_string()
+    );
     window.ask("document.querySelector('.matrix tbody a').focus()").await;
     press(&window, "\u{e010}\u{e013}").await;
     assert_eq!(window.ask("document.activeElement.textContent").await, "web499", "End, then Up");

@@ -71,6 +71,13 @@ const NO_PAGE: &[&str] = &[
     "/audit/file",
     // Only for a task that has generated a password.
     "/tasks/{task}/login",
+    // Only for a replicated database; `replication` opens them.
+    "/clusters/{cluster}/services/{service}/database",
+    "/clusters/{cluster}/services/{service}/add-copy",
+    "/clusters/{cluster}/services/{service}/remove-copy",
+    "/clusters/{cluster}/services/{service}/rebuild-copy",
+    "/clusters/{cluster}/services/{service}/discard-data",
+    "/clusters/{cluster}/services/{service}/accept-loss",
     "/clusters/{cluster}/events/file",
     "/clusters/{cluster}/availability/file",
 ];

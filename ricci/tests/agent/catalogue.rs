@@ -239,6 +239,11 @@ async fn the_openapi_document_has_every_path() {
         path::STORAGE_TARGETS,
         path::STORAGE_INSPECTION,
         path::STORAGE_STEP,
+        path::COPY_INSPECTION,
+        path::COPY_SET_ASIDE,
+        path::WITNESS,
+        path::WITNESS_PROBE,
+        path::WITNESS_VOTE,
         path::OPENAPI,
     ];
     for path in all {
