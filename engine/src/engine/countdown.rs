@@ -3,36 +3,18 @@
 //! Only time in which the lost node cannot have renewed its lease counts: this member was quorate throughout, and the
 //! node sent no beat. Every member counts, so that a new coordinator need not begin again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, Time};
 use shared::status::Reason;
 
 use crate::engine::Engine;
+use crate::engine::timers::Steady;
 use crate::event::{GroupMember, LeftReason};
 use crate::message::Decision;
 use crate::policy::plan::PendingDecision;
 use crate::runner::assignment::QuorumHere;
-
-/// The countdowns of this member.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Countdown {
-    /// By lost node with an armed watchdog: the last time at which it may have renewed its lease in this partition.
-    counts: BTreeMap<NodeId, Time>,
-    steady: Option<Steady>,
-    /// This member was in a quorate ring after this time (`lease`). Its clock alone proves nothing: it may have paused.
-    pub(super) confirmed: Time,
-}
-
-/// A time in which no other partition can have had quorum.
-#[derive(Debug, Clone)]
-struct Steady {
-    since: Time,
-    ring_seq: u64,
-    /// The nodes that have stayed with this one.
-    together: BTreeSet<NodeId>,
-}
 
 impl Engine {
     /// Called before the hellos of the previous membership are dropped.

@@ -11,6 +11,7 @@ use shared::conf::watchdog::lease_ms;
 use shared::ids::{NodeId, Time};
 
 use crate::engine::progress::Departure;
+use crate::engine::timers::Round;
 use crate::engine::{Engine, Out};
 use crate::event::Action;
 use crate::message::Message;
@@ -19,34 +20,6 @@ use crate::types::{Incarnation, WatchdogDevice};
 
 /// Time between the beginnings of two rounds.
 const ROUND_MS: u64 = 1_000;
-
-/// The lease of this node.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Lease {
-    device: Option<WatchdogDevice>,
-    /// When feeding ends. `None`: no member relies on the watchdog.
-    until: Option<Time>,
-    /// The time from which `until` is computed; `None` for the lease of an earlier daemon.
-    from: Option<Time>,
-    /// The newest round, and whether it is still under way.
-    round: Option<(Round, bool)>,
-    /// The number of the newest beat.
-    number: u64,
-    pub(super) next_round: Option<Time>,
-    /// A daemon that has this node's promise may be running in another partition.
-    pub(super) is_parted: bool,
-    /// Members that have confirmed the longer lease for a restart.
-    restart_seen_by: BTreeSet<NodeId>,
-    is_extended: bool,
-}
-
-#[derive(Debug, Clone)]
-struct Round {
-    began: Time,
-    ring_seq: u64,
-    promise: Option<Promise>,
-    is_first_beat: bool,
-}
 
 impl Engine {
     pub(super) fn handle_watchdog_changed(&mut self, device: Option<WatchdogDevice>, inherited: Option<Time>) {

@@ -21,6 +21,7 @@ mod releases;
 mod renames;
 mod requests;
 pub(crate) mod ring;
+mod timers;
 mod votes;
 
 use std::collections::BTreeMap;
@@ -34,10 +35,9 @@ use shared::sentence::Sentence;
 use shared::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 
 use crate::engine::conditions::Conditions;
-use crate::engine::countdown::Countdown;
-use crate::engine::lease::Lease;
 use crate::engine::progress::{Departure, Joining, Stage};
 use crate::engine::ring::{QuorumRecord, QuorumReport, Ring};
+use crate::engine::timers::{Countdown, Lease};
 use crate::event::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, RebootReason};
 use crate::fold::step::Folded;
 use crate::hash::Fnv;
