@@ -10,7 +10,7 @@ use shared::ids::{NodeId, Time};
 use shared::status::Reason;
 
 use crate::engine::Engine;
-use crate::engine::timers::Steady;
+use crate::engine::timers::{Countdown, Steady};
 use crate::event::{GroupMember, LeftReason};
 use crate::message::Decision;
 use crate::policy::plan::PendingDecision;
