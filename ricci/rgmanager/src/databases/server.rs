@@ -45,7 +45,7 @@ pub(super) trait Server: Send + 'static {
         self.stop(ctx)
     }
 
-    /// Changes nothing. Fails if the server has processes but does not respond for long.
+    /// Never changes the role of the server. Fails if the server has processes but does not respond for long.
     fn look(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Seen>> + Send;
 
     /// Returns after `limit`, or at once when the server ends.

@@ -91,7 +91,7 @@ impl Driver {
         Some(View { me, conf, ring_seq, ring, members: state.members_with_state().collect(), is_fencing })
     }
 
-    /// Called when corosync has finished a membership change or a reload.
+    /// Called with every count of the votes: after a membership change or a reload, and regularly with a quorum device.
     pub(super) fn follow_links(&mut self) {
         let conf = self.conf.model.as_deref().filter(|conf| fast_detection::is_on(conf));
         let heartbeats = self.hurry.heartbeats.clone();

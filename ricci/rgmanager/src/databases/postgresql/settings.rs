@@ -188,7 +188,7 @@ pub(super) fn synchronous(names: &[String], waits: bool) -> String {
     }
 }
 
-/// What role.conf makes of the server. Its first line tells a new daemon.
+/// The role that role.conf gives the server. A new daemon reads it from the first line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Part {
     Frozen,
