@@ -37,7 +37,7 @@ pub struct Job {
 pub enum Role {
     /// Change nothing, but report.
     Watch,
-    /// Take over the existing data of this node, or create it. Then run it as a standby of nobody.
+    /// Take over the existing data of this node, or create it. Then run it as a standby without a source.
     Create,
     /// Run read-only. Without a `source`, receive nothing, and report the position only when it is final.
     Standby {

@@ -17,8 +17,8 @@ use crate::types::{ConfText, Incarnation, Intents, MethodTried, WatchdogDevice};
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// The daemon has started. Sent once, before all events but `RosterLoaded`. `conf` is the cluster.conf on disk, `intents` the file
-    /// beside it, `started` what `Action::KeepStarted` has saved since this node booted.
+    /// The daemon has started. Sent once, before all events but `RosterLoaded`. `conf` is the cluster.conf on disk,
+    /// `intents` the file beside it, `started` what `Action::KeepStarted` has saved since this node booted.
     Booted {
         node: NodeId,
         incarnation: Incarnation,

@@ -100,7 +100,7 @@ impl DatabaseView<'_> {
             Some(false) => *node == roster.primary && vacancy.is_none(),
             answer => answer.is_none(),
         };
-        // A lost member may go on with the roster that it has.
+        // A lost member may continue with its previous roster.
         let members = self.state.members.keys().copied().filter(is_missing);
         let nodes = self.names(members.chain(self.state.lost.keys().copied()));
         if !nodes.is_empty() {
@@ -144,7 +144,7 @@ impl DatabaseView<'_> {
     /// Whether the copy has every acknowledged commit, and may be promoted for that reason.
     pub(crate) fn is_complete(&self, node: NodeId) -> bool {
         let Some(roster) = &self.replication.roster else { return false };
-        // The disk of a sole witness says that nobody continues without it.
+        // A sole witness has saved that no other copy is promoted, and relies on that after a restart.
         let is_allowed = node == roster.primary || (!roster.is_sole() && self.is_copy_node(node));
         let reaches = self.replication.position(node).zip(self.floor()).is_some_and(|(own, floor)| own >= floor);
         is_allowed && reaches && !self.replication.is_doubtful(node)

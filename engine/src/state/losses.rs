@@ -27,7 +27,8 @@ pub struct Lost {
     /// An agent has reported success, and cluster.conf requires a reboot as proof.
     #[serde(default)]
     pub unwitnessed: bool,
-    /// An operator had it fenced while it was a member with an armed watchdog, which tests the watchdog.
+    /// An operator or `recovery="fence"` had it fenced while it was a member with an armed watchdog. That counts as a
+    /// test of the watchdog.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tested: bool,
     /// The active configuration version at the last attempt.
