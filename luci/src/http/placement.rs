@@ -1,7 +1,6 @@
 //! Placement rules, the capacity and attributes of nodes, and rebalancing.
 
 use axum::extract::State;
-use futures_util::future::join_all;
 use shared::conf::edit::{AttributeChanges, Edit};
 use shared::conf::model::{Conf, Node};
 use shared::conf::placement::{Condition, Dimension, PlacementRule, read_names};
@@ -10,17 +9,16 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{ClusterStatus, Command};
 
-use super::bulk::Tally;
 use super::conf::{WorkingConf, frame, known};
 use super::error::PageError;
 use super::forms::Fields;
-use super::pages::{Page, at, go, render, snapshot};
+use super::pages::{Page, at, render, snapshot};
 use super::predictions::assuming;
+use super::services::requests::request_each;
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
-use crate::repo::requests::RequestState;
 use crate::views::form_errors::{FormErrors, explain};
 use crate::views::placement::{CapacityLine, PlacementPage, RebalancePage, RuleLine};
 
@@ -228,16 +226,5 @@ pub(super) async fn rebalance(State(app): State<App>, cluster: Cluster, Posted {
     };
     let commands: Option<Vec<Command>> = names.iter().map(command).collect();
     let commands = commands.ok_or_else(|| AppError::field("node", "choose a target node"))?;
-    let results = join_all(commands.into_iter().map(|command| app.request(&who, &cluster, command))).await;
-    let mut tally = Tally::default();
-    for (name, result) in names.into_iter().zip(results) {
-        let result = match result {
-            Ok(request) if request.state == RequestState::Refused => Err(request.text.unwrap_or_default()),
-            Ok(_) => Ok(()),
-            Err(error) => Err(error.text()),
-        };
-        tally.add(name.into(), result);
-    }
-    let (kind, text) = tally.told("relocate");
-    go(&app, &who, &at(&cluster, "/services"), kind, text).await
+    request_each(&app, &who, &cluster, "relocate", commands).await
 }

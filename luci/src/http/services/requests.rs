@@ -121,7 +121,13 @@ pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, P
         return confirm(&app, who, &cluster, Asked { effect, commands: &commands, fields: &fields, action, back })
             .await;
     }
-    let results = join_all(commands.into_iter().map(|command| app.request(&who, &cluster, command))).await;
+    request_each(&app, &who, &cluster, &verb, commands).await
+}
+
+/// Sends one request per service, and shows the list of services with the results.
+pub(crate) async fn request_each(app: &App, who: &Who, cluster: &Cluster, verb: &str, commands: Vec<Command>) -> Page {
+    let names: Vec<ServiceName> = commands.iter().filter_map(Command::service).cloned().collect();
+    let results = join_all(commands.into_iter().map(|command| app.request(who, cluster, command))).await;
     let mut tally = Tally::default();
     for (name, result) in names.into_iter().zip(results) {
         let result = match result {
@@ -131,6 +137,6 @@ pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, P
         };
         tally.add(name.into(), result);
     }
-    let (kind, text) = tally.told(&verb);
-    go(&app, &who, &at(&cluster, "/services"), kind, text).await
+    let (kind, text) = tally.told(verb);
+    go(app, who, &at(cluster, "/services"), kind, text).await
 }
