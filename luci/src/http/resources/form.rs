@@ -224,7 +224,7 @@ pub(super) fn chosen_agent(agent: &str) -> Result<Attributes, AppError> {
 }
 
 /// Adds the prefix `a-` of the form's fields to errors about attributes.
-pub(super) fn at_fields(mut errors: FormErrors) -> FormErrors {
+pub(in crate::http) fn at_fields(mut errors: FormErrors) -> FormErrors {
     for (field, _) in &mut errors.0 {
         if field != "form" && !["a-", "action-", "lb-"].iter().any(|prefix| field.starts_with(prefix)) {
             *field = format!("a-{field}");

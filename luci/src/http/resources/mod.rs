@@ -31,7 +31,8 @@ use crate::views::form_errors::FormErrors;
 use crate::views::resources::kinds::{KindsPage, agent_matches, kind_choices, kind_matches, kind_title};
 use crate::views::resources::{ResourcePage, ResourcesPage};
 use crate::views::thing_line::ThingLine;
-use form::{Subject, at_fields, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes};
+pub(super) use form::at_fields;
+use form::{Subject, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes};
 
 /// Services that refer to a shared resource.
 fn users(known: &WorkingConf, kind: &str, name: &str) -> Vec<String> {

@@ -18,6 +18,7 @@ use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, form_errors, render, render_refused};
+use crate::http::resources::at_fields;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;
@@ -61,12 +62,6 @@ pub(super) struct Chosen {
 fn offer(kind: &str) -> Result<&'static Offer, AppError> {
     let found = if kind.is_empty() { OFFERS.first() } else { DatabaseKind::parse(kind).and_then(Offer::of) };
     found.ok_or_else(|| AppError::NoSuch { what: "template", name: kind.to_owned() })
-}
-
-/// Moves errors from the names of the options to the fields of the form.
-fn in_form(mut errors: FormErrors) -> FormErrors {
-    errors.0.iter_mut().for_each(|(field, _)| field.insert_str(0, "a-"));
-    errors
 }
 
 async fn new_page(
@@ -126,7 +121,7 @@ async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }
     let (review, errors) = match added {
         Ok((_, Some(task))) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
         Ok((review, None)) => (Some(review), FormErrors::default()),
-        Err(error) => (None, in_form(form_errors(error)?)),
+        Err(error) => (None, at_fields(form_errors(error)?)),
     };
     let known = known(&app, &who, &cluster.name).await?;
     let page = new_page(&app, who, known, offer, Some(&fields)).await?;
@@ -158,7 +153,7 @@ async fn settings_page(
         root: service_address(&known.cluster, name.as_str()),
         fields: settings_fields(offer, values),
         base: known.base(),
-        errors: in_form(errors),
+        errors: at_fields(errors),
     })
 }
 
