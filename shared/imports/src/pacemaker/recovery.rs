@@ -53,6 +53,16 @@ fn policy(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Policy {
     policy
 }
 
+/// A failed copy always restarts on its node, so the recovery settings of a clone have no effect.
+pub(super) fn report_for_copies(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) {
+    let has_policy = primitive.operations.iter().any(|operation| !matches!(on_fail(cib, operation), "" | "restart"));
+    let settings = [("migration-threshold", threshold(primitive).is_some()), ("on-fail", has_policy)];
+    let unused: Vec<&str> = settings.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name).collect();
+    if !unused.is_empty() {
+        ledger.changed(primitive.item, sentence!("no effect: {names}", names = unused.join(", ")));
+    }
+}
+
 /// A service has one policy, so the strictest of its primitives applies to all.
 pub(super) fn of(cib: &Cib, primitives: &[&Primitive], ledger: &mut Ledger) -> Recovery {
     let own: Vec<(Policy, Option<i64>)> =

@@ -221,6 +221,7 @@ impl<'a> Builder<'a> {
         if draft.kind != Kind::Copies {
             return;
         }
+        recovery::report_for_copies(self.cib, primitive, ledger);
         if get(&primitive.meta, "clone-max").parse().is_ok_and(|count: usize| count < nodes) {
             ledger.changed(item, sentence!("clone-max is ignored; it runs on {nodes} nodes", nodes));
         }

@@ -262,3 +262,10 @@ fn templates_tags_and_references_are_resolved() {
         ],
     );
 }
+
+#[test]
+fn recovery_settings_of_a_clone_are_reported_as_unused() {
+    assert_line(&import(SHOP), "primitive cache", Translated, "");
+    let cib = SHOP.replace("id=\"cache-monitor", "on-fail=\"fence\" id=\"cache-monitor");
+    assert_line(&import(&cib), "primitive cache", Changed, "no effect: on-fail");
+}
