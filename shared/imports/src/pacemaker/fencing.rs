@@ -34,6 +34,9 @@ const KNOWN_OPTIONS: [&str; 9] = [
     "provides",
 ];
 
+/// The parameters of `external/ipmi` and `external/sbd` that the import translates.
+const PLUGIN_PARAMETERS: [&str; 7] = ["hostlist", "hostname", "interface", "ipaddr", "passwd", "sbd_device", "userid"];
+
 struct Device<'c> {
     primitive: &'c Primitive,
     agent: &'c str,
@@ -95,6 +98,14 @@ fn needs_unfencing(device: &Device<'_>) -> bool {
 
 fn is_option(name: &str) -> bool {
     name.starts_with("pcmk_") || name.starts_with("stonith-") || KNOWN_OPTIONS.contains(&name)
+}
+
+/// Whether the import leaves a parameter out.
+fn is_unused(primitive: &Primitive, name: &str) -> bool {
+    if is_option(name) {
+        return !KNOWN_OPTIONS.contains(&name);
+    }
+    primitive.agent.starts_with("external/") && !PLUGIN_PARAMETERS.contains(&name)
 }
 
 /// The agent and its arguments. Two plugins of cluster-glue have an agent with the same parameters.
@@ -184,7 +195,7 @@ fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mu
         node = nodes
     );
     ledger.translated(item, text);
-    let unused = primitive.parameters.keys().filter(|name| is_option(name) && !KNOWN_OPTIONS.contains(&name.as_str()));
+    let unused = primitive.parameters.keys().filter(|name| is_unused(primitive, name));
     let unused: Vec<String> = unused.take(10).map(|name| short(name)).collect();
     if !unused.is_empty() {
         ledger.changed(item, sentence!("no effect: {names}", names = unused.join(", ")));

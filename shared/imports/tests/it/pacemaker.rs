@@ -269,3 +269,12 @@ fn recovery_settings_of_a_clone_are_reported_as_unused() {
     let cib = SHOP.replace("id=\"cache-monitor", "on-fail=\"fence\" id=\"cache-monitor");
     assert_line(&import(&cib), "primitive cache", Changed, "no effect: on-fail");
 }
+
+#[test]
+fn unused_parameters_of_a_stonith_plugin_are_reported() {
+    let cib = "<configuration><nodes><node id='1' uname='n1'/></nodes><resources>\
+        <primitive id='bmc' class='stonith' type='external/ipmi'><instance_attributes>\
+        <nvpair name='hostname' value='n1'/><nvpair name='ipaddr' value='192.0.2.11'/>\
+        <nvpair name='priv' value='OPERATOR'/></instance_attributes></primitive></resources></configuration>";
+    assert_line(&import(cib), "primitive bmc", Changed, "no effect: priv");
+}
