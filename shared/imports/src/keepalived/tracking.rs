@@ -74,13 +74,13 @@ fn script(definition: &Statement) -> Option<Check> {
     })
 }
 
-fn report_definition(definition: &Statement, ledger: &mut Ledger) {
+/// `is_run`: the command itself runs. Units and connectivity targets have their own checks.
+fn report_definition(definition: &Statement, is_run: bool, ledger: &mut Ledger) {
     ledger.translated(definition.item, "same effect");
     for inner in &definition.block {
         match inner.word(0) {
-            "script" | "process" | "interval" | "timeout" | "fall" | "user" => {
-                ledger.translated(inner.item, "same effect")
-            }
+            "script" | "process" => ledger.translated(inner.item, "same effect"),
+            "interval" | "timeout" | "fall" | "user" if is_run => ledger.translated(inner.item, "same effect"),
             word => ledger.changed(inner.item, sentence!("no effect: {names}", names = word)),
         }
     }
@@ -108,9 +108,10 @@ pub(super) fn read(list: &Statement, file: &[Statement], group: &mut Group, ledg
             group.refuse(line, "the check is reversed, incomplete or not defined in the file", ledger);
             continue;
         };
-        definition.into_iter().for_each(|definition| report_definition(definition, ledger));
         let has_weight = words.windows(2).any(|pair| pair[0] == "weight" && pair[1] != "0");
         let tracked = recognize(check);
+        let is_run = matches!(tracked, Tracked::Command(_));
+        definition.into_iter().for_each(|definition| report_definition(definition, is_run, ledger));
         let (outcome, reason) = match &tracked {
             Tracked::Unit(unit) => (
                 Outcome::Changed,

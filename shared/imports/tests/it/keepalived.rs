@@ -80,3 +80,9 @@ fn incomplete_files_are_errors() {
         assert!(pair.report.has_errors() && rules(&pair).contains(&rule), "{text}: {:?}", pair.report.mistakes);
     }
 }
+
+#[test]
+fn interval_of_a_script_that_becomes_a_unit_is_reported_as_unused() {
+    let pair = import(&FIRST.replacen("weight 2", "interval 7", 1), SECOND);
+    assert_line(&pair, "lb1: interval 7", Changed, "no effect: interval");
+}
