@@ -32,11 +32,13 @@ pub struct Follower {
     shown: Text,
     changed: Time,
     failing_since: Option<Time>,
+    /// When the cluster last reported the copy.
+    reported: Time,
 }
 
 impl Follower {
     pub fn new(node: NodeName, now: Time) -> Self {
-        Self { node, begun: now, shown: Text::default(), changed: now, failing_since: None }
+        Self { node, begun: now, shown: Text::default(), changed: now, failing_since: None, reported: now }
     }
 
     /// `database` is `None` while the cluster does not report it.
@@ -57,7 +59,13 @@ impl Follower {
             None => state,
         };
         let is_failing = blocker.is_some() || is_stuck(role);
-        let has_failed = is_failing && now.since_ms(*self.failing_since.get_or_insert(now)) >= FAILURE_MS;
+        // A missing status is not a failure of the copy, so it has its own time.
+        let has_failed = if copy.is_some() {
+            self.reported = now;
+            is_failing && now.since_ms(*self.failing_since.get_or_insert(now)) >= FAILURE_MS
+        } else {
+            now.since_ms(self.reported) >= FAILURE_MS
+        };
         if has_failed {
             return Progress::Failed(text);
         }

@@ -195,3 +195,17 @@ fn copy_that_keeps_failing_ends_the_wait_with_its_cause() {
         matches!(follower.observe(Some(&failed), Time(30_000)), Progress::Failed(text) if text.contains("disk full"))
     );
 }
+
+#[test]
+fn short_gap_in_the_status_does_not_end_the_wait() {
+    let copying = DatabaseStatus {
+        primary: Some("n1".into()),
+        copies: vec![CopyStatus { node: "n2".into(), role: CopyRole::Copying, ..CopyStatus::default() }],
+        ..DatabaseStatus::default()
+    };
+    let mut follower = Follower::new("n2".into(), Time(0));
+    for (database, at) in [(None, 0), (Some(&copying), 40_000), (None, 41_000)] {
+        assert!(matches!(follower.observe(database, Time(at)), Progress::Changed(_)), "{at}");
+    }
+    assert!(matches!(follower.observe(None, Time(70_000)), Progress::Failed(_)));
+}
