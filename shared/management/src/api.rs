@@ -106,7 +106,7 @@ pub mod path {
     pub const WITNESS: &str = "/v1/witness";
     /// POST `ProbeWitness` → `WitnessProbe`.
     pub const WITNESS_PROBE: &str = "/v1/witness/probe";
-    /// GET → `WitnessVote`, as soon as this node has the vote of the quorum device, or after 25 s.
+    /// GET → `WitnessVote`, as soon as this node has the vote of the quorum device, or after 40 s.
     pub const WITNESS_VOTE: &str = "/v1/witness/vote";
     /// GET → `CorosyncKey`. PUT `CorosyncKey`. POST: create one if there is none → `CorosyncKey`.
     pub const COROSYNC_KEY: &str = "/v1/cluster/key";
