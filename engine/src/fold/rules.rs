@@ -37,14 +37,21 @@ impl Replicated {
         let Some(configured) = conf.service(service).filter(|it| it.recovery == Recovery::Fence) else { return };
         let load = Load::of(self, conf);
         let takes_over = |other: NodeId| other != id && fits_alone(conf, configured, other, &load);
-        let obstacle = if conf.node_by_id(id).is_none_or(|node| node.methods.is_empty()) {
+        let methods = conf.node_by_id(id).map_or(&[][..], |node| &node.methods);
+        let obstacle = if methods.is_empty() {
             Some(sentence!("it has no fence method"))
+        } else if methods.iter().all(|method| method.is_watchdog()) && self.watchdog_wait_ms(conf, id).is_none() {
+            Some(sentence!("its watchdog is not armed"))
         } else if self.locked {
             Some(Reason::Locked.sentence())
         } else if !eligible_nodes(self).into_iter().any(takes_over) {
             Some(sentence!("no other node can run the service"))
+        } else if self.keeps_quorum_without(conf, id) {
+            None
+        } else if conf.qdevice.is_some() {
+            Some(sentence!("the other nodes alone would not have quorum"))
         } else {
-            (!self.keeps_quorum_without(conf, id)).then(|| sentence!("the cluster would lose quorum"))
+            Some(sentence!("the cluster would lose quorum"))
         };
         let node = node_name(conf, id);
         let text = match &obstacle {
@@ -64,11 +71,13 @@ impl Replicated {
         }
     }
 
-    /// By the votes in cluster.conf, because corosync's count is not part of the shared state.
+    /// By the votes in cluster.conf, because corosync's count is not part of the shared state. The vote of a quorum
+    /// device does not count: the device may be down.
     fn keeps_quorum_without(&self, conf: &Conf, node: NodeId) -> bool {
-        let gone = conf.nodes.iter().filter(|it| it.id == node || !self.members.contains_key(&it.id));
-        let left = gone.fold(conf.votes(), |votes, it| votes.saturating_sub(it.votes));
-        conf.cman.two_node || left >= Conf::quorum_of(conf.cman.votes_expected.unwrap_or_else(|| conf.votes()))
+        let others = conf.nodes.iter().filter(|it| it.id != node && self.members.contains_key(&it.id));
+        let left = others.map(|it| it.votes).fold(0, u32::saturating_add);
+        (conf.cman.two_node && conf.qdevice.is_none())
+            || left >= Conf::quorum_of(conf.cman.votes_expected.unwrap_or_else(|| conf.votes()))
     }
 
     /// For a joining member of an older release, which could not read these reasons. The rules have been removed.
