@@ -119,12 +119,14 @@ impl Engine {
     fn watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {
         let (state, conf) = (self.replicated()?, self.conf()?);
         let device = &state.watchdogs.get(&id)?.device;
+        // With `require_witness`, the end of the wait recovers nothing.
+        let count = self.count_of(id).filter(|_| !conf.fence_daemon.require_witness);
         Some(WatchdogStatus {
             device: device.path.clone(),
             driver: device.driver.clone(),
             timeout_ms: device.timeout_ms,
             wait_ms: state.watchdog_wait_ms(conf, id)?,
-            reset_at: self.count_of(id).map(|(since, wait_ms)| since.plus_ms(wait_ms)),
+            reset_at: count.map(|(since, wait_ms)| since.plus_ms(wait_ms)),
         })
     }
 
