@@ -61,6 +61,11 @@ pub(super) async fn admit(
     {
         return Err(refused(difference.alarm(&node, (conf, &running), &options.paths.corosync_conf, now)));
     }
+    if let Some(own) = conf.node_by_id(local)
+        && let Some(alarm) = alarms::check_sbd(own.name.as_str(), Some(conf), now).await
+    {
+        return Err(refused(alarm));
+    }
     let key = options.paths.corosync_key();
     let is_alone =
         conf.nodes.len() > 1 && conf.nodes.iter().all(|node| node.id == local || !running.has_member(node.id));

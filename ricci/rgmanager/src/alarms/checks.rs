@@ -62,7 +62,7 @@ pub(super) async fn run(context: Context, paths: Paths, conf: watch::Receiver<Op
 }
 
 /// `fence_sbd` reports success even if no daemon reads the message.
-async fn check_sbd(node: &str, conf: Option<&Conf>, at: Time) -> Option<Alarm> {
+pub(crate) async fn check_sbd(node: &str, conf: Option<&Conf>, at: Time) -> Option<Alarm> {
     SbdUse::of_node(conf?.nodes.iter().find(|one| one.name.as_str() == node)?)?;
     let daemon = off_loop(node::sbd::daemon).await;
     let cause = match (daemon.is_running, daemon.is_armed) {
