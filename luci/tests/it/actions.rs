@@ -521,7 +521,7 @@ fn things() -> Vec<Story> {
             of_cluster!("/fence-devices/{name}/delete"),
             alpha!("/watchdog"),
             alpha!("/fence-devices/watchdog/delete"),
-            &[],
+            &[("detach", "on")],
             Check::NoConf("fence_watchdog"),
         ),
         story(
