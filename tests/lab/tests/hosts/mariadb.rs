@@ -134,10 +134,12 @@ fn only_witnesses_confirm_and_a_restarted_standby_is_not_promoted() -> Result<()
     let _readers = [hold_back(&db, standbys[0])?, hold_back(&db, standbys[1])?];
     writer.wait_commit(SystemTime::now(), db.limit)?;
     std::thread::scope(|scope| {
-        [1, 2, 3].map(|host| scope.spawn(move || lab.power_off(host))).map(|it| it.join().is_ok())
+        [1, 2, 3].map(|host| scope.spawn(move || lab.power_off(host))).map(|it| it.join().unwrap().unwrap())
     });
     std::thread::scope(|scope| {
-        [standbys[0], standbys[1]].map(|host| scope.spawn(move || lab.power_on(host))).map(|it| it.join().is_ok())
+        [standbys[0], standbys[1]]
+            .map(|host| scope.spawn(move || lab.power_on(host)))
+            .map(|it| it.join().unwrap().unwrap())
     });
     for host in [standbys[0], standbys[1]] {
         wait_answer(&db, host, "select @@read_only;", "1")?;

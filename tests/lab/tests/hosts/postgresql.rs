@@ -181,7 +181,7 @@ fn standby_counts_only_when_commits_wait_for_it_and_a_lost_slot_or_a_total_outag
     writer.wait_commit(SystemTime::now(), db.limit)?;
     let lab = &db.cluster.lab;
     std::thread::scope(|scope| {
-        [primary, standby].map(|host| scope.spawn(move || lab.power_off(host))).map(|it| it.join().is_ok())
+        [primary, standby].map(|host| scope.spawn(move || lab.power_off(host))).map(|it| it.join().unwrap().unwrap())
     });
     lab.power_on_all()?;
     db.healthy()?;

@@ -124,7 +124,9 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
 
     // Both copies start from their append-only files.
     ensure!(db.local(standby, "SET latest logged\nWAIT 1 0")? == "OK\n1");
-    std::thread::scope(|scope| [1, 2].map(|host| scope.spawn(move || lab.power_off(host))).map(|it| it.join().is_ok()));
+    std::thread::scope(|scope| {
+        [1, 2].map(|host| scope.spawn(move || lab.power_off(host))).map(|it| it.join().unwrap().unwrap())
+    });
     lab.power_on_all()?;
     let primary = db.healthy()?;
     client("mget old latest", "kept\nlogged")?;

@@ -103,7 +103,9 @@ fn gfs2_of_release_0_2_0_works_with_members_of_both_releases() {
         mountpoint="/srv/files" fstype="gfs2" options="noatime"/></resources>
         <service name="app"><clusterfs ref="files-data"/></service>{services}"#
     );
-    cluster.put_conf(2, 10).unwrap();
+    // The control socket of an emulated host cannot be reached from outside.
+    sh(&cluster, 2, &format!("cat >/root/old.conf <<'END'\n{}\nEND", cluster.options.conf(10)));
+    ccs(&cluster, 2, "-f /root/old.conf --setconf");
     let appends =
         |host: usize| wait_sh(&cluster, host, "findmnt /srv/files && hostname >>/srv/files/list && sync -f /srv/files");
     appends(1);

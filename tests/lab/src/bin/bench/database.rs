@@ -82,7 +82,10 @@ impl Suite for Replicated {
 type Times = BTreeMap<&'static str, Vec<f64>>;
 
 pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
-    println!("PostgreSQL with {} MB on 3 hosts; default timeouts; one commit per 10 ms.", wanted.megabytes);
+    println!(
+        "PostgreSQL with {} MB on 3 hosts; default timeouts, except power_wait=0; one commit per 10 ms.",
+        wanted.megabytes
+    );
     let mut columns = Vec::new();
     if !wanted.only_patroni {
         let mut options = POSTGRESQL.options(3);
