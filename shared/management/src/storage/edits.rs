@@ -13,7 +13,7 @@ use shared::tree::start_level;
 
 const CLUSTER_FILE_SYSTEM: &str = "clusterfs";
 /// In a split of two nodes, the first one has this much time to reset the second. sbd reads its slot once a second.
-const SBD_DELAY_S: &str = "5";
+const SBD_DELAY_S: &str = "15";
 
 /// The resources, services and fence methods that a plan adds; empty if they exist already.
 pub fn edits(plan: &Plan, document: &Document, facts: &[NodeFacts]) -> Result<Vec<Edit>, EditError> {

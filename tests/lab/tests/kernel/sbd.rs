@@ -18,6 +18,7 @@ fn refusal(cluster: &Cluster, words: &str, expected: &str) {
 
 fn set_up(cluster: &Cluster) {
     // node2 gets softdog. No signature marks the data on the last disk.
+    sh(cluster, 1, "echo i6300esb >/etc/modules-load.d/watchdog.conf");
     sh(cluster, 1, "modprobe i6300esb; echo rows | dd of=/dev/disk/by-id/virtio-c conv=sync oflag=direct");
     refusal(cluster, "--addsbd a,b,c", "node2 is a virtual machine without a watchdog device");
     refusal(cluster, SET_UP, "the disk c contains data");
