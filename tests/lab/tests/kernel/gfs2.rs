@@ -104,8 +104,9 @@ fn gfs2_of_release_0_2_0_works_with_members_of_both_releases() {
         <service name="app"><clusterfs ref="files-data"/></service>{services}"#
     );
     // The control socket of an emulated host cannot be reached from outside.
-    sh(&cluster, 2, &format!("cat >/root/old.conf <<'END'\n{}\nEND", cluster.options.conf(10)));
-    ccs(&cluster, 2, "-f /root/old.conf --setconf");
+    let file = cluster.lab.folder().join("old.conf");
+    std::fs::write(&file, cluster.options.conf(10)).unwrap();
+    ccs(&cluster, 2, &format!("-f {} --setconf", file.display()));
     let appends =
         |host: usize| wait_sh(&cluster, host, "findmnt /srv/files && hostname >>/srv/files/list && sync -f /srv/files");
     appends(1);
