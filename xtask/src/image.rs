@@ -1,6 +1,7 @@
 //! The Debian system that the lab's hosts boot, in two layers below `target/lab`: Debian with everything that tests
 //! need, and our packages as apt installs them there. The first is made again when a list of packages changes
 //! (minutes), the second whenever our packages do (seconds). The lab finds them by the list `target/lab/image`.
+//! A second list names an image that also has other cluster managers.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -30,6 +31,11 @@ impl Suite {
     }
 }
 
+/// The image of most tests has none of these, because resource agents use Pacemaker's tools if they are installed.
+const RIVALS: &[&str] = &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"];
+const LIST: &str = "image";
+const LIST_WITH_RIVALS: &str = "image-with-rivals";
+
 /// What the hosts have beside our packages and what those need.
 const TOOLS: &[&str] = &[
     "systemd-sysv",
@@ -50,9 +56,11 @@ const TOOLS: &[&str] = &[
     "nfs-kernel-server",
     "nftables",
     "open-iscsi",
+    "openssh-server",
     "procps",
     "psmisc",
     "python3",
+    "python3-apt",
     "fence-virt",
     "apache2",
     "mariadb-backup",
@@ -70,7 +78,7 @@ const TOOLS: &[&str] = &[
 const DISABLED: &str = "apache2 apache-htcacheclean keepalived mariadb nginx postgresql redis-server fence_virtd \
     ldirectord iscsid.socket open-iscsi lvm2-monitor lvm2-lvmpolld.socket dm-event.socket blk-availability \
     nfs-server nfs-blkmap nfs-client.target rpcbind rpcbind.socket smbd nmbd samba-ad-dc \
-    corosync-qdevice corosync-qnetd sbd \
+    corosync-qdevice corosync-qnetd sbd ssh \
     apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap fstrim.timer man-db.timer";
 
 /// Ends the installation of Debian; the argument is its folder. What our packages need is installed as they word it,
@@ -110,22 +118,27 @@ chroot "$new/root" systemctl disable --quiet sbd_remote
 pub(crate) fn build(suite: Suite, profile: deb::Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    install(suite, &deb::build(profile)?, &[])
+    install(suite, &deb::build(profile)?)
 }
 
-/// For benchmarks. Tests run without Pacemaker, because resource agents use its tools if they are installed.
-pub(crate) fn build_with_rivals(suite: Suite, profile: deb::Profile) -> Result<()> {
+/// For benchmarks and take-overs. Returns the path of the list.
+pub(crate) fn build_with_rivals(suite: Suite, profile: deb::Profile) -> Result<PathBuf> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    install(
-        suite,
-        &deb::build(profile)?,
-        &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"],
-    )
+    install_with_rivals(suite, &deb::build(profile)?)
 }
 
-/// Builds the image from existing archives, with `extra` packages of Debian.
-pub(crate) fn install(suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<()> {
+/// Builds the image from existing archives.
+pub(crate) fn install(suite: Suite, archives: &[PathBuf]) -> Result<()> {
+    install_as(LIST, suite, archives, &[]).map(drop)
+}
+
+pub(crate) fn install_with_rivals(suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
+    install_as(LIST_WITH_RIVALS, suite, archives, RIVALS)
+}
+
+/// `extra`: more packages of Debian.
+fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<PathBuf> {
     let folder = std::path::absolute(run::target())?.join("lab");
     fs::create_dir_all(&folder)?;
     // One at a time.
@@ -135,8 +148,11 @@ pub(crate) fn install(suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Res
     let ours = packages_on(&folder, &base, &[archives, &download(&base, extra)?].concat())?;
     let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
     fs::write(folder.join("image.new"), list)?;
-    fs::rename(folder.join("image.new"), folder.join("image"))?;
-    remove_old(&folder, &[base, ours])
+    fs::rename(folder.join("image.new"), folder.join(name))?;
+    let lists = [LIST, LIST_WITH_RIVALS].map(|list| fs::read_to_string(folder.join(list)).unwrap_or_default());
+    let listed = lists.iter().flat_map(|list| list.lines()).filter_map(|tree| Path::new(tree).parent());
+    remove_old(&folder, &[base].into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
+    Ok(folder.join(name))
 }
 
 /// The layer of Debian.
@@ -239,7 +255,7 @@ pub(crate) fn finish(new: &Path, layer: &Path) -> Result<PathBuf> {
     Ok(layer.to_owned())
 }
 
-/// Removes layers that neither this image nor a running lab uses. Those of other releases stay, since they take long to
+/// Removes layers that neither an image nor a running lab uses. Those of other releases stay, since they take long to
 /// make.
 fn remove_old(folder: &Path, used: &[PathBuf]) -> Result<()> {
     let base = used.first().and_then(|base| base.file_name()?.to_str()?.split_once('-')).map_or("", |(suite, _)| suite);

@@ -29,7 +29,10 @@ mod templates;
 mod test;
 mod tidy;
 
-use anyhow::Result;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 use deb::Profile;
 use image::Suite;
@@ -40,6 +43,9 @@ struct Arguments {
     /// Debian release of the lab's hosts.
     #[arg(long, global = true, value_enum, default_value_t)]
     debian: Suite,
+    /// Install the optimised build on the hosts of `image`, `lab`, `chaos` and `browser`.
+    #[arg(long, global = true)]
+    optimised: bool,
     #[command(subcommand)]
     task: Task,
 }
@@ -113,7 +119,8 @@ enum Task {
 
 fn main() -> Result<()> {
     std::env::set_current_dir(run::root())?;
-    let Arguments { debian, task } = Arguments::parse();
+    let Arguments { debian, optimised, task } = Arguments::parse();
+    let profile = if optimised { Profile::Dist } else { Profile::Dev };
     match task {
         Task::Setup => setup(),
         Task::Demo(options) => demo::start(debian, &options),
@@ -125,12 +132,12 @@ fn main() -> Result<()> {
         Task::Coverage => coverage::everything(),
         Task::Mutants(selection) => mutants::everything(&selection),
         Task::Fuzz(selection) => fuzz::everything(&selection),
-        Task::Image => image::build(debian, Profile::Dev),
-        Task::Lab { kernel: true, arguments } => kernel_tests(debian, &arguments),
-        Task::Lab { arguments, .. } => lab(debian, &arguments),
+        Task::Image => image::build(debian, profile),
+        Task::Lab { kernel: true, arguments } => kernel_tests(debian, profile, &arguments),
+        Task::Lab { arguments, .. } => lab(debian, profile, &arguments),
         Task::Releases => releases::build(),
-        Task::Chaos { arguments } => chaos(debian, &arguments),
-        Task::Browser { arguments } => browser(debian, &arguments),
+        Task::Chaos { arguments } => chaos(debian, profile, &arguments),
+        Task::Browser { arguments } => browser(debian, profile, &arguments),
         Task::Package { rpm: true, .. } => rpm::everything(),
         Task::Package { debug, .. } => deb::everything(if debug { Profile::Dev } else { Profile::Dist }),
         Task::Bench { debug, what, arguments } => bench(debian, debug, &what, &arguments),
@@ -142,25 +149,25 @@ fn setup() -> Result<()> {
     axe::fetch()
 }
 
-fn chaos(debian: Suite, arguments: &[String]) -> Result<()> {
-    image::build(debian, Profile::Dev)?;
+fn chaos(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
+    image::build(debian, profile)?;
     run::cargo(&["build", "--package", "lab", "--bins"])?;
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     run::become_built("chaos", &words)
 }
 
-fn lab(debian: Suite, arguments: &[String]) -> Result<()> {
+fn lab(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
     packages::install(packages::BUILD)?;
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("release")) {
         releases::build()?;
     }
-    cargo_test(debian, "lab", arguments)
+    cargo_test(debian, profile, "lab", arguments)
 }
 
-fn browser(debian: Suite, arguments: &[String]) -> Result<()> {
+fn browser(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
     axe::fetch()?;
     run::cargo(&["test", "--package", "luci", "--test", "it", "--", "pages::", "actions::", "building::"])?;
-    cargo_test(debian, "browser", arguments)
+    cargo_test(debian, profile, "browser", arguments)
 }
 
 fn sim(arguments: &[String]) -> Result<()> {
@@ -170,18 +177,21 @@ fn sim(arguments: &[String]) -> Result<()> {
     run::released("sim", &words)
 }
 
-fn cargo_test(debian: Suite, package: &str, arguments: &[String]) -> Result<()> {
+fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[String]) -> Result<()> {
     packages::install(packages::EVERYTHING)?;
-    image::build(debian, Profile::Dev)?;
+    image::build(debian, profile)?;
+    if arguments.iter().any(|word| word == "--include-ignored" || word == "--ignored") {
+        image::build_with_rivals(debian, profile)?;
+    }
     kernel::build()?;
     let mut words = vec!["test", "--package", package, "--"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)
 }
 
-fn kernel_tests(debian: Suite, arguments: &[String]) -> Result<()> {
+fn kernel_tests(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
     packages::install(packages::EVERYTHING)?;
-    image::build(debian, Profile::Dev)?;
+    image::build(debian, profile)?;
     kernel::build()?;
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("release") || name.contains("gfs2")) {
         releases::build()?;
@@ -198,19 +208,18 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
         "engine" => return bench_engine(arguments),
         _ => {}
     }
-    image::build_with_rivals(debian, if debug { Profile::Dev } else { Profile::Dist })?;
-    let mut words = vec![what];
-    words.extend(arguments.iter().map(String::as_str));
+    let image = image::build_with_rivals(debian, if debug { Profile::Dev } else { Profile::Dist })?;
     if debug {
         run::cargo(&["build", "--package", "lab", "--bins"])?;
-        return run::become_built("bench", &words);
+    } else {
+        run::cargo(&["build", "--release", "--package", "lab", "--bins"])?;
     }
-    run::cargo(&["build", "--release", "--package", "lab", "--bins"])?;
-    if what == "commands" {
+    if what == "commands" && !debug {
         // This benchmark also runs clustat outside of the hosts.
         run::cargo(&["build", "--release", "--package", "ricci", "--bins"])?;
     }
-    run::released("bench", &words)
+    let mut bench = Command::new(run::target().join(if debug { "debug" } else { "release" }).join("bench"));
+    Err(bench.arg(what).args(arguments).env("LAB_IMAGE", image).exec()).context("bench could not be started")
 }
 
 /// luci alone under the load of a large site; its nodes are simulated, so no root is needed.

@@ -63,6 +63,8 @@ const HOSTS: &[&str] = &[
     // A bus for tests that mock systemd.
     "dbus-daemon",
     "passwd",
+    "ansible-core",
+    "openssh-client",
 ];
 
 /// Servers that the tests run as services.

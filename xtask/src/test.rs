@@ -152,7 +152,10 @@ fn build_tests_beside(debian: Suite, archives: &[PathBuf], selection: Selection)
     std::thread::scope(|scope| {
         let image = scope.spawn(|| {
             if selection.needs_hosts() {
-                image::install(debian, archives, &[])?;
+                image::install(debian, archives)?;
+            }
+            if selection.all {
+                image::install_with_rivals(debian, archives)?;
             }
             if selection.has(Area::Kernel) { kernel::build() } else { Ok(()) }
         });

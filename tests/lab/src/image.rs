@@ -12,6 +12,9 @@ use anyhow::{Context, Result, bail};
 /// The file that lists the image's layers, one path per line. Relative to cargo's target directory.
 const LIST: &str = "lab/image";
 
+/// The same with Pacemaker and Patroni installed.
+const LIST_WITH_RIVALS: &str = "lab/image-with-rivals";
+
 /// The file with the path of the kernel directory, for hosts that run their own kernel.
 const KERNEL: &str = "lab/kernel";
 
@@ -29,7 +32,17 @@ pub(crate) fn find() -> Result<Vec<PathBuf>> {
         None => beside(&std::env::current_exe()?, LIST)
             .context("there is no image for the hosts yet; run: cargo xtask image")?,
     };
-    let text = fs::read_to_string(&list).with_context(|| format!("cannot read {}", list.display()))?;
+    read(&list)
+}
+
+/// Finds the layers of the image that has other cluster managers.
+pub(crate) fn find_with_rivals() -> Result<Vec<PathBuf>> {
+    let missing = "there is no image with Pacemaker yet; run: cargo xtask lab NAME --include-ignored";
+    read(&beside(&std::env::current_exe()?, LIST_WITH_RIVALS).context(missing)?)
+}
+
+fn read(list: &Path) -> Result<Vec<PathBuf>> {
+    let text = fs::read_to_string(list).with_context(|| format!("cannot read {}", list.display()))?;
     let layers: Vec<PathBuf> = text.lines().map(PathBuf::from).collect();
     if let Some(missing) = layers.iter().find(|layer| !layer.is_dir()) {
         bail!("{} names {}, which does not exist; run: cargo xtask image", list.display(), missing.display());

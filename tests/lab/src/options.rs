@@ -95,6 +95,12 @@ impl LabOptions {
         self
     }
 
+    /// Boots a system on which Pacemaker and pcs are installed, but not enabled.
+    pub fn with_pacemaker(mut self) -> Result<LabOptions> {
+        self.image = image::find_with_rivals()?;
+        Ok(self)
+    }
+
     /// Runs each host in QEMU with its own kernel. `cargo xtask lab --kernel` builds the prerequisites.
     pub fn with_kernels(mut self) -> Result<LabOptions> {
         let kernel = image::find_kernel()?;
