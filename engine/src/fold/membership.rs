@@ -10,6 +10,7 @@ use shared::sentence;
 use shared::status::{FactKind, FactSeverity, FencedHow, Reason, Subject};
 use shared::text::ServiceState;
 
+use crate::fold::requests::is_about_database;
 use crate::fold::step::{Folded, Step};
 use crate::hash::Fnv;
 use crate::message::Hello;
@@ -274,7 +275,11 @@ impl Replicated {
             self.forget_retries();
         }
         if !self.supports(Feature::PlacementRules) {
-            self.forget_rule_reasons();
+            self.forget_reasons(Feature::PlacementRules);
+        }
+        if !self.supports(Feature::Databases) {
+            self.forget_reasons(Feature::Databases);
+            self.requests.retain(|record| !is_about_database(&record.command));
         }
         if !self.supports(Feature::Renaming) {
             self.renamed.clear();
@@ -296,6 +301,17 @@ impl Replicated {
             self.forgive(at, conf, node, hello, folded);
             // The older release has not taken over the watchdog.
             self.fold_promise(node, None);
+        }
+    }
+
+    /// For a joining member of an older release, which could not read these reasons. cluster.conf no longer uses the
+    /// feature.
+    fn forget_reasons(&mut self, feature: Feature) {
+        let version = self.conf.version;
+        for name in self.services.select(|_, record| record.reason.feature() == Some(feature)) {
+            if let Some(mut record) = self.services.get_mut(&name) {
+                record.reason = Reason::ConfChanged { version };
+            }
         }
     }
 

@@ -79,14 +79,4 @@ impl Replicated {
         (conf.cman.two_node && conf.qdevice.is_none())
             || left >= Conf::quorum_of(conf.cman.votes_expected.unwrap_or_else(|| conf.votes()))
     }
-
-    /// For a joining member of an older release, which could not read these reasons. The rules have been removed.
-    pub(crate) fn forget_rule_reasons(&mut self) {
-        let version = self.conf.version;
-        for name in self.services.select(|_, record| record.reason.is_about_rules()) {
-            if let Some(mut record) = self.services.get_mut(&name) {
-                record.reason = Reason::ConfChanged { version };
-            }
-        }
-    }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{DatabaseReason, FencedHow, MoreTargets};
 use crate::agents::footprint::Rival;
+use crate::feature::Feature;
 use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
@@ -283,12 +284,15 @@ impl Reason {
         }
     }
 
-    /// Whether only releases with placement rules can read it.
-    pub fn is_about_rules(&self) -> bool {
+    /// The feature that a release needs to read it.
+    pub fn feature(&self) -> Option<Feature> {
         match self {
-            Self::Placed { placement: Placement::Together | Placement::Prefer | Placement::Apart, .. } => true,
-            Self::Placed { because, .. } => because.is_about_rules(),
-            other => other.is_move_by_rule() || matches!(other, Self::Excluded { .. } | Self::After { .. }),
+            Self::Placed { placement: Placement::Together | Placement::Prefer | Placement::Apart, .. }
+            | Self::Excluded { .. }
+            | Self::After { .. } => Some(Feature::PlacementRules),
+            Self::Placed { because, .. } => because.feature(),
+            Self::Database { .. } => Some(Feature::Databases),
+            other => other.is_move_by_rule().then_some(Feature::PlacementRules),
         }
     }
 
