@@ -99,7 +99,8 @@ impl Replicated {
     /// Draws the consequences of a change for the databases. Called after every change.
     pub(crate) fn note_databases(&mut self, conf: &Conf, folded: &mut Folded) {
         for name in conf.services_with_database() {
-            while let Some((at, consequence)) = self.database(conf, name).and_then(Consequence::next) {
+            for _ in 0..CONSEQUENCES_MAX {
+                let Some((at, consequence)) = self.database(conf, name).and_then(Consequence::next) else { break };
                 let members: BTreeSet<NodeId> = self.members.keys().copied().collect();
                 self.step(at, conf, name, folded, |record, step| {
                     if let (Consequence::Crash(failure), Some(owner)) = (&consequence, record.owner) {
@@ -238,6 +239,9 @@ impl Replicated {
         });
     }
 }
+
+/// Each consequence removes its own cause, so one change has only a few. The rest would follow with the next change.
+const CONSEQUENCES_MAX: usize = 32;
 
 /// What follows from the state without a decision.
 enum Consequence {
