@@ -64,7 +64,7 @@ fn check_needs(ctx: &mut Context<'_>) {
         for needed in service.needs.iter().filter(|needed| !has_copies(needed)) {
             let place = ctx.document.attribute_place(element, "needs");
             let text = sentence!(
-                "{name} needs {needed}, which is not a service with copies=\"all\"",
+                "{name} needs {needed}, which is neither a database nor a service with copies=\"all\"",
                 name = service.name,
                 needed
             );
