@@ -1,6 +1,7 @@
 //! The commands of `ccs` for replicated databases. They run the same checks and edits as luci
 //! (`management::databases`).
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use management::api::{Secret, path};
@@ -237,6 +238,7 @@ impl Cluster<'_> {
         }
         announce(review)?;
         let creation = creation.ok_or_else(|| Fault::new("no node can hold the database"))?;
+        let mut without_secret = BTreeSet::new();
         for name in &creation.secrets {
             let secret = Secret { value: uuid::Uuid::new_v4().simple().to_string() };
             let path = path::SECRET.replace("{name}", name);
@@ -244,8 +246,10 @@ impl Cluster<'_> {
                 let put = |remote: &Remote| remote.fetch::<Option<()>>(Method::PUT, &path, Some(&secret), QUICK);
                 let stored = remote(&self.nodes, node).and_then(put);
                 // The other nodes need it only for the client check, and get it with --sync.
-                if creation.nodes.contains(node) {
-                    stored?;
+                match stored {
+                    Err(fault) if creation.nodes.contains(node) => return Err(fault),
+                    Err(_) => drop(without_secret.insert(node.to_string())),
+                    Ok(_) => {}
                 }
             }
         }
@@ -257,7 +261,10 @@ impl Cluster<'_> {
         } else {
             String::new()
         };
-        print(&format!("{user}The password is in /etc/cluster/secrets/{} on each node.\n", creation.account.secret));
+        print(&format!("{user}The password is in /etc/cluster/secrets/{} on the nodes.\n", creation.account.secret));
+        for node in without_secret {
+            print(&format!("{node} did not receive the password. When it is online, run: ccs -h HOST --sync\n"));
+        }
         self.await_copies(name, &creation.nodes)?;
         self.await_answer(name)
     }
