@@ -214,3 +214,65 @@ fn clusvcadm_commands_send_the_same_requests() {
         assert_eq!(rgmanager.asked().into_iter().filter_map(sent).collect::<Vec<_>>(), [command]);
     }
 }
+
+/// Runs a script in a folder of its own, with these files. Returns its output.
+fn run_with(rgmanager: &FakeRgmanager, files: &[(&str, &str)], script: &str) -> String {
+    let folder = rgmanager.socket().with_file_name("work");
+    std::fs::create_dir_all(&folder).unwrap();
+    files.iter().for_each(|(name, text)| std::fs::write(folder.join(name), text).unwrap());
+    run(
+        rgmanager,
+        &format!("cd '{}'; ({script}) >output 2>errors || {{ /bin/cat errors >&2; exit 1; }}", folder.display()),
+    );
+    std::fs::read_to_string(folder.join("output")).unwrap()
+}
+
+#[test]
+fn exported_commands_create_the_same_configuration() {
+    let conf = BEFORE.replace("<totem", r#"<cman two_node="1" expected_votes="1"/><totem"#);
+    let (rgmanager, _) = cluster(&conf);
+    let made = run_with(&rgmanager, &[], "ccs --export >script; . ./script >/dev/null; ccs -f cluster.conf --getconf");
+    assert!(meaning(&made) == meaning(&conf), "{made}");
+}
+
+#[test]
+fn applying_a_file_twice_makes_one_version() {
+    let before = BEFORE.replace("<totem", r#"<cman two_node="1" expected_votes="1"/><totem"#);
+    let (rgmanager, versions) = cluster(&before);
+    // As Windows saves it, without a version.
+    let whole = format!(
+        "\u{feff}{}",
+        before.replace(r#" config_version="1""#, "").replace("/shop", "/new").replace('\n', "\r\n")
+    );
+    let files = [("whole.xml", &*whole), ("part.xml", "<service name='mail'><script name='m' file='/m'/></service>")];
+    let said =
+        run_with(&rgmanager, &files, "for file in whole.xml whole.xml part.xml part.xml; do ccs --apply $file; done");
+    let ends: Vec<&str> = said.lines().filter(|line| !line.starts_with("- ")).collect();
+    assert_eq!(ends, ["Saved version 2.", "No change.", "Saved version 3.", "No change."], "{said}");
+    let last = load_view(versions.lock().unwrap().last().unwrap()).unwrap();
+    assert_eq!((last.version, last.services.len()), (ConfVersion(3), 4));
+}
+
+#[test]
+fn applying_a_password_that_was_moved_to_a_file_changes_nothing() {
+    let (rgmanager, versions) = cluster(BEFORE);
+    node::secrets::Secrets::beside(&rgmanager.socket().with_file_name("cluster.conf")).write("apc", "hunter2").unwrap();
+    let files = [
+        ("same.xml", &*BEFORE.replace("secret:apc", "hunter2")),
+        ("new.xml", &*BEFORE.replace("secret:apc", "hunter3")),
+    ];
+    assert_eq!(run_with(&rgmanager, &files, "ccs --apply same.xml"), "No change.\n");
+    assert!(!run_with(&rgmanager, &[], "ccs --apply new.xml").contains("hunter"));
+    assert!(versions.lock().unwrap()[1].contains("hunter3"));
+}
+
+#[test]
+fn dry_run_shows_the_difference_and_writes_nothing() {
+    let (rgmanager, _) = cluster(BEFORE);
+    let files = [("c.conf", BEFORE), ("bad.xml", "<service name='web' domain='nowhere' needs='nothing'/>")];
+    let said = run_with(&rgmanager, &files, "ccs -f c.conf --rmvm guest --dry-run");
+    assert!(said.contains("\n-<vm name=\"guest\"") && said.starts_with("- "), "{said}");
+    let said = run_with(&rgmanager, &[], "! ccs -f c.conf --apply bad.xml --dry-run 2>&1");
+    assert!(said.starts_with("ccs: nothing was changed: "), "{said}");
+    assert_eq!(run_with(&rgmanager, &[], "ccs -f c.conf --getconf").trim_end(), BEFORE);
+}

@@ -258,7 +258,10 @@ const SERVICE: &[Attribute] = &[
     text("targets", "The connectivity targets that the service follows. Default: all. none: it stays where it is."),
     attribute("copies", Values::Words(&["one", "all"]), "all: the service runs on every node of its failover domain.")
         .default("one"),
-    text("needs", "The service runs only on nodes that have a copy of these databases or services with copies=\"all\". Separated by commas."),
+    text(
+        "needs",
+        "The service runs only on nodes that have a copy of these databases or services with copies=\"all\". Separated by commas.",
+    ),
     text("tags", "Words for filters and for operators who manage only some services. Separated by commas."),
     text("instance", "The name that agents see. A rename sets it to the first name; changing it restarts the service."),
     text("after", "The start waits for these services while they are starting. Separated by commas."),

@@ -10,6 +10,7 @@ pub mod client_check;
 pub mod connectivity;
 pub mod corosync;
 pub mod database;
+pub mod declared;
 pub mod delta;
 pub mod diff;
 mod diff_stack;

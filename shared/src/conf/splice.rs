@@ -162,7 +162,7 @@ impl Document {
     }
 
     /// Sets exactly these attributes. Existing ones keep their position; empty ones have no effect and are kept.
-    fn set_attributes(&mut self, id: ElementId, wanted: &[(String, String)]) {
+    pub(super) fn set_attributes(&mut self, id: ElementId, wanted: &[(String, String)]) {
         let said = self.attributes(id).iter().filter(|(_, value)| !value.is_empty());
         let present: Vec<String> = said.map(|(name, _)| name.clone()).collect();
         for name in present.iter().filter(|name| !wanted.iter().any(|(wanted, _)| wanted == *name)) {

@@ -23,7 +23,7 @@ use super::hosts::Hosts;
 use super::options::{Options, attributes};
 use super::remote::{QUICK, Remote, SLOW};
 use super::storage::{Node, open_nodes, refuse, remote};
-use super::target::{Source, Target, host_conf};
+use super::target::{Source, Target};
 use super::{credentials, hosts, open_host, terms};
 use crate::console::print;
 use crate::{clock, rgmanager_status};
@@ -152,10 +152,8 @@ struct Cluster<'a> {
 pub(super) fn add(command: &str, options: &Options) -> Result<String, Fault> {
     let name = options.host.as_deref().ok_or_else(|| Fault::usage(format!("--{command} requires -h HOST")))?;
     let (host, mut target) = (open_host(options, name)?, Target::Host(open_host(options, name)?));
+    target.read_without_draft()?;
     let read = Read::of(&mut target)?;
-    if host_conf(&host)?.is_none_or(|present| present.text != read.source.text) {
-        return Err(Fault::new("there is a draft; apply it with --activate, or delete it with --discard"));
-    }
     let (home, credentials) = (Home::open()?, credentials(options));
     let nodes = open_nodes(&hosts(options, &home, &credentials), name, &read.source.text, &read.conf);
     let mut cluster = Cluster { options, host, target, read, nodes };

@@ -5,6 +5,7 @@
 //! back. Every change increments the version. Comments and unknown content are preserved.
 
 mod databases;
+mod declared;
 mod edit;
 mod fault;
 mod home;
@@ -62,6 +63,9 @@ fn run() -> Result<String, Fault> {
     if options.defer && options.command.is_some_and(is_immediate) {
         return Err(Fault::usage("--defer requires a command that only edits the configuration"));
     }
+    if options.dry_run && options.command.is_none_or(|command| is_immediate(command) || command == "discard") {
+        return Err(Fault::usage("--dry-run requires a command that only edits the configuration"));
+    }
     let said = match options.command {
         None if options.backup => target(&options)?.back_up().map(|()| String::new())?,
         None => String::new(),
@@ -70,6 +74,8 @@ fn run() -> Result<String, Fault> {
         }
         Some("lsfenceopts") => fence_options(&options)?,
         Some("setconf") => set_conf(&options)?,
+        Some("apply") => declared::run(&options)?,
+        Some("export") => declared::export(&options)?,
         Some("discard") => discard(&options)?,
         Some("checkconf") => check_conf(&options)?,
         Some("movesecrets") => move_secrets(&options)?,
@@ -149,6 +155,7 @@ fn hosts<'a>(options: &Options, home: &'a Home, credentials: &'a Credentials) ->
 
 fn terms(options: &Options) -> Terms {
     let timing = match (options.defer, options.activate) {
+        _ if options.dry_run => Timing::Predict,
         (true, _) => Timing::Defer,
         (false, true) => Timing::Activate,
         (false, false) => Timing::Default,
@@ -219,7 +226,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     if let Some(note) = edited.note {
         complain(&format!("ccs: {note}"));
     }
-    Ok(edited.said)
+    Ok(if options.dry_run { String::new() } else { edited.said })
 }
 
 /// Sends the `-f` file to the `-h` host, or to this node's cluster, without changing its version.

@@ -24,6 +24,8 @@ pub(super) struct Options {
     pub(super) activate: bool,
     /// Collect changes until `--activate`.
     pub(super) defer: bool,
+    /// Only show what a change would do.
+    pub(super) dry_run: bool,
     pub(super) nodeid: Option<u32>,
     pub(super) votes: Option<u32>,
     pub(super) nounfence: bool,
@@ -65,6 +67,8 @@ Without -h and -f, ccs edits the configuration of this node's cluster.
 
 Whole configuration:
   --getconf  --setconf (replace the configuration of -h with the file of -f)
+  --apply FILE (a whole configuration, or one service)  --export (as commands)
+  --dry-run (show a change and its effect, without making it)
   --checkconf  --sync
   --defer (collect changes in a draft)  --activate  --discard
   --movesecrets (move passwords to a file on each node)
@@ -159,6 +163,9 @@ const OPTIONS: &[OptionDefinition] = &[
     long("getconf", "print the configuration"),
     long("movesecrets", "move passwords from the configuration to a file on each node"),
     long("setconf", "replace the configuration of -h with the file of -f"),
+    long_value("apply", "FILE", Completes::File, "make the configuration, or one service, match a file"),
+    long("export", "print the commands that create the configuration"),
+    long("dry-run", "show a change and its effect, without making it"),
     long("checkconf", "check the configuration and whether all nodes have the same version"),
     long("sync", "copy the configuration to all nodes"),
     long("defer", "collect this change and the following ones in a draft"),
@@ -294,6 +301,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Result<Parsed, Fault> {
             Item::Long("sync", _) => options.sync = true,
             Item::Long("activate", _) => options.activate = true,
             Item::Long("defer", _) => options.defer = true,
+            Item::Long("dry-run", _) => options.dry_run = true,
             Item::Long("nounfence", _) => options.nounfence = true,
             Item::Long("noenable" | "nodisable", _) => options.keep_boot = true,
             Item::Long("help", _) => return Ok(Parsed::Help),
@@ -324,6 +332,9 @@ pub(super) fn parse(arguments: Vec<String>) -> Result<Parsed, Fault> {
     options.words.extend(getopt.into_operands());
     if options.defer && (options.activate || options.sync) {
         return Err(Fault::usage("--defer cannot be used with --activate or --sync"));
+    }
+    if options.dry_run && (options.defer || options.activate || options.sync) {
+        return Err(Fault::usage("--dry-run cannot be used with --defer, --activate or --sync"));
     }
     if options.command.is_none() {
         if !options.sync && !options.activate && !options.backup {

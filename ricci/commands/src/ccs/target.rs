@@ -6,19 +6,24 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use management::api::{ConfAccepted, ConfDocument, ProblemCode, path};
+use management::api::{ConfAccepted, ConfDocument, ProblemCode, Secret, path};
+use node::secrets::Secrets;
 use reqwest::Method;
 use shared::conf::check::is_unfinished;
+use shared::conf::diff::line_diff;
 use shared::conf::{Document, Finding, Severity, digest, drop_known_errors, load};
 use shared::ids::ConfVersion;
 use shared::socket::{Ask, PutConf, Reply};
+use shared::why::{Assumption, Prediction};
 
+use super::declared::in_words;
 use super::fault::Fault;
 use super::home::{Draft, Home, write};
-use super::remote::{CallError, QUICK, Remote, STORE};
+use super::remote::{CallError, QUICK, Remote, SLOW, STORE};
 use crate::client::{AskError, Client, socket_path};
 use crate::conf_file::{ConfFileError, default_path, news_of, read, render_findings};
-use crate::console::complain;
+use crate::console::{complain, print};
+use crate::prediction::render_course;
 
 /// Rules that catch typing errors. Reported for files too; ccs_config_validate reports all other problems of a file.
 const SLIPS: [&str; 18] = [
@@ -84,6 +89,8 @@ pub(super) enum Timing {
     Defer,
     /// At once, together with the deferred changes.
     Activate,
+    /// Never: the change and its effect are printed.
+    Predict,
 }
 
 /// When to write a version, and which errors to tolerate.
@@ -147,6 +154,33 @@ impl Target {
         Ok(Source { text, present, is_deferred: false })
     }
 
+    /// Reads the configuration; the text is empty if there is none yet. Fails if there is a draft, which a new version
+    /// would make useless.
+    pub(super) fn read_without_draft(&mut self) -> Result<Source, Fault> {
+        if let Some(name) = self.draft_name()
+            && Home::open()?.draft(name)?.is_some()
+        {
+            return Err(Fault::new("there is a draft; apply it with --activate, or delete it with --discard"));
+        }
+        let present = match self {
+            Self::File(path) if !path.exists() => None,
+            _ => self.present()?,
+        };
+        Ok(Source { text: present.clone().unwrap_or_default(), present, is_deferred: false })
+    }
+
+    /// The value of a secret, if it can be read.
+    pub(super) fn secret(&self, name: &str) -> Option<String> {
+        match self {
+            Self::File(file) => Secrets::beside(file).read(name).ok(),
+            Self::Local(_) => Secrets::beside(&default_path()).read(name).ok(),
+            Self::Host(remote) => {
+                let secret = remote.call(Method::GET, &path::SECRET.replace("{name}", name), None::<&()>, QUICK);
+                secret.ok().map(|Secret { value }| value)
+            }
+        }
+    }
+
     /// An empty source that ignores the existing configuration.
     pub(super) fn nothing(&mut self) -> Result<Source, Fault> {
         let present = match self {
@@ -182,6 +216,9 @@ impl Target {
 
     /// Writes the edited version of `source`.
     pub(super) fn write(&mut self, source: &Source, text: &str, terms: Terms) -> Result<(), Fault> {
+        if terms.timing == Timing::Predict {
+            return self.predict(source.present.as_deref().unwrap_or_default(), text, terms);
+        }
         if terms.timing == Timing::Defer || (terms.timing == Timing::Default && source.is_deferred) {
             return self.defer(source, text);
         }
@@ -211,6 +248,33 @@ impl Target {
             Some(name) => Home::open()?.drop_draft(&name),
             None => Ok(()),
         }
+    }
+
+    /// `--dry-run`: prints the changes, and what a running cluster would do. The agents are not asked.
+    fn predict(&mut self, present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
+        if !terms.ignore {
+            refuse_new_errors(text, present)?;
+        }
+        complain_of("cluster.conf", &news_of(text, present, &[]));
+        print(&in_words(present, text));
+        line_diff(present, text).iter().for_each(|hunk| print(&hunk.to_string()));
+        let assumption = Assumption::Conf { text: text.to_owned() };
+        let prediction: Prediction = match self {
+            Self::File(_) => return Ok(()),
+            Self::Local(client) => match ask_rgmanager(client, &Ask::Predict { assumption })? {
+                Reply::Prediction { prediction } => *prediction,
+                _ => return Err(unexpected()),
+            },
+            Self::Host(remote) => match remote.call(Method::POST, path::PREDICT, Some(&assumption), SLOW) {
+                Err(error) if error.code() == Some(ProblemCode::ClusterNotRunning) => return Ok(()),
+                result => result.map_err(|error| error.into_fault(&remote.host))?,
+            },
+        };
+        if let Some(refusal) = &prediction.refused {
+            return Err(Fault::new(format!("the cluster would refuse this: {}", refusal.text)));
+        }
+        print(&render_course(&prediction));
+        Ok(())
     }
 
     /// Keeps a version until `--activate`. Errors are only printed, because a later change may correct them.
@@ -305,6 +369,11 @@ fn new_errors(text: &str, before: &str) -> Vec<Finding> {
     drop_known_errors(&load(before).findings, &mut findings);
     findings.retain(|finding| finding.severity == Severity::Error);
     findings
+}
+
+pub(super) fn refuse_new_errors(text: &str, before: &str) -> Result<(), Fault> {
+    let errors = new_errors(text, before);
+    if errors.is_empty() { Ok(()) } else { Err(refused(&errors.iter().collect::<Vec<_>>(), "")) }
 }
 
 fn refused(findings: &[&Finding], what_to_do: &str) -> Fault {

@@ -6,7 +6,7 @@
 use shared::agents::mapping;
 use shared::conf::duration::atoi;
 use shared::conf::placement::is_condition;
-use shared::conf::{Document, Edit, ElementId, apply, renames, secret, view};
+use shared::conf::{Document, Edit, EditError, ElementId, apply, new_document, renames, secret, view};
 use shared::ids::ServiceName;
 
 use super::{line, named};
@@ -27,6 +27,29 @@ const IMPLIED: [&str; 5] = ["fencedevices", "fence", "unfence", "failoverdomains
 
 /// The commands, to be run on a node. Several of them take effect together, as one version. Secrets are masked.
 pub fn of_change(old: &Document, new: &Document) -> Vec<String> {
+    match &steps(old, new)[..] {
+        [] => Vec::new(),
+        [only] => vec![command(&["ccs"], only)],
+        all => all.iter().map(|step| command(&["ccs", "--defer"], step)).chain([line(["ccs", "--activate"])]).collect(),
+    }
+}
+
+/// The commands that create a configuration as a new file. Secrets are masked.
+pub fn of_cluster(conf: &Document, file: &str) -> Result<Vec<String>, EditError> {
+    let name = conf.root().and_then(|root| conf.attribute(root, "name")).ok_or(EditError::NotEditable)?;
+    let first = line(["ccs", "-f", file, "--createcluster", name]);
+    // With -i, because a service may name one that follows.
+    let rest =
+        steps(&new_document(name, &[])?, conf).into_iter().map(|step| command(&["ccs", "-f", file, "-i"], &step));
+    Ok([first].into_iter().chain(rest).collect())
+}
+
+fn command(before: &[&str], step: &[String]) -> String {
+    line(before.iter().copied().chain(step.iter().map(String::as_str)))
+}
+
+/// The arguments of each command.
+fn steps(old: &Document, new: &Document) -> Vec<Vec<String>> {
     let mut steps = Steps { work: old.clone(), new, steps: Vec::new(), unused: Vec::new() };
     steps.edit_nodes_and_names();
     if let (Some(from), Some(to)) = (steps.work.root(), new.root()) {
@@ -35,13 +58,7 @@ pub fn of_change(old: &Document, new: &Document) -> Vec<String> {
     for element in std::mem::take(&mut steps.unused) {
         steps.remove(element);
     }
-    let command =
-        |before: &[&str], step: &[String]| line(before.iter().copied().chain(step.iter().map(String::as_str)));
-    match &steps.steps[..] {
-        [] => Vec::new(),
-        [only] => vec![command(&["ccs"], only)],
-        all => all.iter().map(|step| command(&["ccs", "--defer"], step)).chain([line(["ccs", "--activate"])]).collect(),
-    }
+    steps.steps
 }
 
 struct Steps<'a> {

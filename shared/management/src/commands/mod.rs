@@ -5,7 +5,7 @@ mod ccs;
 use shared::ids::ServiceName;
 use shared::status::Command;
 
-pub use ccs::of_change;
+pub use ccs::{of_change, of_cluster};
 
 /// A command line for a POSIX shell.
 pub fn line<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> String {

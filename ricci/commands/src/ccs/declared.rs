@@ -1,0 +1,104 @@
+//! `ccs --apply` and `--export`: a configuration as a file that says how things should be, and as commands.
+
+use std::path::PathBuf;
+
+use shared::conf::secret::MASK;
+use shared::conf::{Document, Edit, apply, declared, diff, load_view, sealed};
+use shared::ids::ConfVersion;
+
+use super::fault::Fault;
+use super::options::Options;
+use super::target::{Target, refuse_new_errors};
+use super::{edit, terms};
+use crate::console::complain;
+
+/// Scripts compare the output with this.
+const NO_CHANGE: &str = "No change.\n";
+
+pub(super) fn run(options: &Options) -> Result<String, Fault> {
+    let [file] = &options.words[..] else {
+        return Err(Fault::usage("--apply requires one file"));
+    };
+    let wanted = read(file)?;
+    let mut target = super::target(options)?;
+    let root = wanted.root().ok_or_else(|| Fault::new(format!("{file} is empty")))?;
+    let next = |present: &Document| match wanted.name(root) {
+        "cluster" => Ok(wanted.clone()),
+        part if declared::PARTS.contains(&part) => {
+            let mut next = present.clone();
+            declared::merge(&mut next, &wanted, root)?;
+            Ok(next)
+        }
+        other => Err(Fault::new(format!("{file} contains <{other}>; use <cluster>, <rm>, <service> or <vm>"))),
+    };
+    change(&mut target, options, next)
+}
+
+/// A well-formed file.
+pub(super) fn read(file: impl Into<PathBuf>) -> Result<Document, Fault> {
+    let path = file.into();
+    let (document, findings) = Document::parse(&Target::File(path.clone()).read()?.text);
+    match findings.first() {
+        Some(finding) => Err(Fault::new(format!("{}:{}: {}", path.display(), finding.place.line, finding.text))),
+        None => Ok(document),
+    }
+}
+
+/// Makes the result of `next` the next version, unless it is the present one. Returns the changes in words.
+pub(super) fn change(
+    target: &mut Target,
+    options: &Options,
+    next: impl FnOnce(&Document) -> Result<Document, Fault>,
+) -> Result<String, Fault> {
+    let source = target.read_without_draft()?;
+    let present = Document::parse(&source.text).0;
+    let mut next = next(&present)?;
+    keep_references(target, &present, &mut next);
+    if declared::is_same(&present, &next) {
+        return Ok(NO_CHANGE.to_owned());
+    }
+    let version = if source.text.is_empty() { 0 } else { edit::version(&present)?.0 };
+    let version = ConfVersion(version.saturating_add(1));
+    apply(&mut next, &Edit::SetVersion { version })?;
+    let text = next.print();
+    if !options.ignore {
+        refuse_new_errors(&text, &source.text)?;
+    }
+    if options.backup {
+        target.back_up()?;
+    }
+    target.write(&source, &text, terms(options))?;
+    Ok(if options.dry_run {
+        String::new()
+    } else {
+        format!("{}Saved version {version}.\n", in_words(&source.text, &text))
+    })
+}
+
+/// One line for each change.
+pub(super) fn in_words(before: &str, after: &str) -> String {
+    let changes = load_view(before).zip(load_view(after)).map(|(before, after)| diff::diff(&before, &after));
+    changes.into_iter().flatten().map(|change| format!("- {change}\n")).collect()
+}
+
+/// A password that was moved out of cluster.conf stays there, if the file has the same one.
+fn keep_references(target: &Target, present: &Document, next: &mut Document) {
+    let references = sealed::references(present);
+    for plain in sealed::plain(next, |_, _, _| false) {
+        let stem = sealed::stem(next, &plain);
+        let candidates = references.iter().filter(|found| sealed::stem(present, found) == stem);
+        let mut names = candidates.filter_map(|found| sealed::referred(&found.value));
+        if let Some(name) = names.find(|name| target.secret(name).is_some_and(|value| value == plain.value)) {
+            sealed::replace(next, &plain, name);
+        }
+    }
+}
+
+pub(super) fn export(options: &Options) -> Result<String, Fault> {
+    let document = Document::parse(&super::target(options)?.read()?.text).0;
+    let script = management::commands::of_cluster(&document, "cluster.conf")?.join("\n");
+    if script.contains(MASK) {
+        complain(&format!("ccs: passwords are shown as {MASK}; replace them before you run the commands"));
+    }
+    Ok(script + "\n")
+}
