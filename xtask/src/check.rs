@@ -1,11 +1,11 @@
-//! Checks that need neither root nor a network: formatting, lints, documentation, project conventions, licences.
+//! Checks that need no root once their tools are installed: formatting, lints, documentation, project conventions, licences.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, bail};
 
-use crate::{licences, packages, run, tidy};
+use crate::{licences, packages, python, run, tidy};
 
 pub(crate) fn everything() -> Result<()> {
     packages::install(packages::BUILD)?;
@@ -19,11 +19,12 @@ pub(crate) fn everything() -> Result<()> {
 type Step = (&'static str, fn() -> Result<()>);
 
 /// The steps by name, so that `test` can count them.
-pub(crate) fn steps() -> [Step; 5] {
+pub(crate) fn steps() -> [Step; 6] {
     [
         ("format", || run::cargo(&["fmt", "--all", "--check"])),
         ("house rules", tidy::everything),
         ("licences", licences::check),
+        ("Python", python::check),
         ("lints", || run::cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])),
         ("documentation", document),
     ]

@@ -18,6 +18,7 @@ mod layers;
 mod licences;
 mod mutants;
 mod packages;
+mod python;
 mod releases;
 mod rpm;
 mod run;
@@ -146,6 +147,7 @@ fn main() -> Result<()> {
 
 fn setup() -> Result<()> {
     packages::install(packages::EVERYTHING)?;
+    packages::install(packages::PYTHON)?;
     axe::fetch()
 }
 

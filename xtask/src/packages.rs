@@ -80,6 +80,9 @@ const BROWSER: &[&str] = &[
     "prometheus",
 ];
 
+/// Needed to install the checks of Python code.
+pub(crate) const PYTHON: &[&[&str]] = &[&["python3-venv"]];
+
 /// Needed to fetch axe-core if npm is not installed.
 pub(crate) const NPM: &[&[&str]] = &[&["npm"]];
 

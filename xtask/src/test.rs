@@ -44,6 +44,7 @@ pub(crate) fn everything(debian: Suite, selection: Selection) -> Result<()> {
     let began = Instant::now();
     packages::need_root("the lab makes network namespaces and mounts; `cargo xtask check` and `cargo core` need none")?;
     packages::install(packages::EVERYTHING)?;
+    packages::install(packages::PYTHON)?;
     axe::fetch()?;
     let mut counts = Counts::default();
     let second = std::thread::scope(|scope| -> Result<_> {

@@ -2,6 +2,7 @@
 
 mod admission;
 mod alarms;
+mod ansible;
 mod chaos;
 mod client_checks;
 mod commands;

@@ -1,0 +1,32 @@
+//! The linter and the type checker for the Ansible collection. pip installs them in `target/python` when they are first
+//! needed.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use crate::{packages, run};
+
+const TOOLS: [&str; 2] = ["ruff==0.14.0", "mypy==1.18.2"];
+const COLLECTION: &str = "packaging/ansible";
+
+pub(crate) fn check() -> Result<()> {
+    let tools = install()?;
+    let tool = |name: &str| tools.join("bin").join(name).to_string_lossy().into_owned();
+    run::program(&tool("ruff"), &["check", "--quiet", "--no-cache", COLLECTION])?;
+    run::program(&tool("ruff"), &["format", "--check", "--quiet", "--no-cache", COLLECTION])?;
+    let (path, cache) = (format!("MYPYPATH={COLLECTION}"), format!("--cache-dir={}", tools.join("cache").display()));
+    // Ansible has no type annotations.
+    let options = ["--strict", "--ignore-missing-imports", "--no-error-summary", &cache, "--package", "plugins"];
+    run::program("env", &[&[path.as_str(), &tool("mypy")], &options[..]].concat())
+}
+
+fn install() -> Result<PathBuf> {
+    let folder = run::target().join("python").join(TOOLS.join("-").replace("==", "-"));
+    if !folder.join("bin/mypy").exists() {
+        packages::install(packages::PYTHON)?;
+        run::program("/usr/bin/python3", &["-m", "venv", &folder.to_string_lossy()])?;
+        run::program(&folder.join("bin/pip").to_string_lossy(), &[&["install", "--quiet"], &TOOLS[..]].concat())?;
+    }
+    Ok(folder)
+}
