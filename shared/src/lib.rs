@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod admission;
+pub mod adoption;
 pub mod agents;
 pub mod conf;
 pub mod delays;

@@ -361,7 +361,7 @@ impl Engine {
         // A node whose daemon is still starting may have newer intents or a newer configuration.
         let expected = self.ring.members.iter().copied().chain(self.view.iter().map(|member| member.node));
         let all_there = expected.into_iter().all(|node| self.joining.hellos.contains_key(&node));
-        let waited = now >= self.view_at.plus_ms(SILENT_FOUNDER_MS);
+        let waited = !self.joining.awaits_all && now >= self.view_at.plus_ms(SILENT_FOUNDER_MS);
         if stateless && lowest && (all_there || waited) && self.is_quorate() && !self.departure.is_leaving() {
             self.joining.found_sent = true;
             let hellos = &self.joining.hellos;

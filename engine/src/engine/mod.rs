@@ -198,6 +198,14 @@ impl Engine {
         self
     }
 
+    /// For a take-over: services run on nodes whose daemon may start late. A cluster that formed without such a node
+    /// would fence it.
+    #[must_use]
+    pub fn awaiting_all_nodes(mut self, awaits_all: bool) -> Self {
+        self.joining.awaits_all = awaits_all;
+        self
+    }
+
     /// Processes an event and returns the actions to carry out, in this order.
     pub fn handle(&mut self, now: Time, event: Event) -> Vec<Action> {
         let mut out = Out::default();

@@ -38,6 +38,8 @@ pub(crate) struct Joining {
     /// Pieces of the snapshots for this node's newest hello, by sender: members of two histories may both respond.
     pub(crate) pieces: BTreeMap<NodeId, Vec<String>>,
     pub(crate) found_sent: bool,
+    /// No cluster is formed until every node that corosync has is ready.
+    pub(crate) awaits_all: bool,
     /// The log says that this node and the members differ too much in their releases.
     pub(crate) is_turned_away: bool,
     /// `clean` in the last `Message::Ready` of this node.

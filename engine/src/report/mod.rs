@@ -1,5 +1,6 @@
 //! Reports for users and programs: status, explanations, predictions. Read only.
 
+pub(crate) mod adoption;
 mod databases;
 mod drill;
 mod predict;

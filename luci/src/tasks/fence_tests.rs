@@ -127,7 +127,7 @@ fn failure(result: &RungResult) -> Text {
 async fn climb(app: &App, target: &Target, ricci: &Ricci, device: &FenceInstance) -> Result<Vec<RungResult>, AppError> {
     let schema = app.agent_schema(&target.cluster, AgentClass::Fence, &device.agent).await?;
     let offers = |action: &str| schema.as_ref().is_none_or(|schema| schema.has_action(action));
-    let arguments = arguments(device);
+    let arguments = device.query_arguments();
     let plug = arguments.iter().find(|(name, _)| PLUGS.contains(&name.as_str())).map(|(_, plug)| plug.clone());
     let mut results = Vec::new();
     for rung in [Rung::Validate, Rung::Status, Rung::List, Rung::WrongPlug] {
@@ -195,11 +195,6 @@ fn watchdog_state(app: &App, target: &Target) -> FenceTested {
         output: armed.map_or_else(|| "not armed".into(), |armed| format!("armed: {} ({})", armed.device, armed.driver)),
         duration_ms: 0,
     }
-}
-
-/// The agent arguments that identify the device, without an action.
-pub(super) fn arguments(device: &FenceInstance) -> Vec<(String, String)> {
-    device.arguments.iter().filter(|(name, _)| !matches!(name.as_str(), "action" | "option")).cloned().collect()
 }
 
 /// Fence agent exit codes: 0 means success or on, 2 means off, and anything else is a failure.

@@ -1,5 +1,6 @@
 //! Runs the agents of a service, or of a part of its tree, in order and without the cluster: `rg_test test FILE start
-//! TYPE NAME` (rhel6.md#rg_test). Used only by that command, on a node where rgmanager does not run the service.
+//! TYPE NAME` (rhel6.md#rg_test). Used by that command and before a take-over, where rgmanager does not run the
+//! service.
 //!
 //! Uses the same planning and the same runner as the daemon, without cgroups. Nothing is stored, and only the caller
 //! gets the results.
@@ -8,7 +9,7 @@ use std::path::PathBuf;
 
 use engine::{Operation, Run, RunId};
 use shared::conf::model::{Conf, Resource};
-use shared::ids::{NodeName, ServiceName, Time};
+use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::status::Failure;
 use tokio::sync::mpsc;
 
@@ -22,6 +23,8 @@ pub enum Verb {
     Start,
     Stop,
     Status,
+    /// As the daemon asks at its start whether a resource runs.
+    Probe,
 }
 
 /// The result for one resource.
@@ -34,7 +37,7 @@ pub struct Step {
 }
 
 /// Runs the agents one after another. `told` is called before each agent and, with the result, after it. A start or
-/// check ends at the first failure, a stop continues (rhel6.md#start-order). Returns whether all agents succeeded.
+/// check ends at the first failure; a stop (rhel6.md#start-order) or a probe continues. Returns whether all succeeded.
 pub async fn run(
     conf: &Conf,
     service: &ServiceName,
@@ -42,6 +45,24 @@ pub async fn run(
     verb: Verb,
     mut told: impl FnMut(&Resource, Option<Step>),
 ) -> bool {
+    let (runs, times, mut results) = prepare(conf).await;
+    run_with((&runs, &times, &mut results), conf, (service, order), verb, &mut told).await
+}
+
+/// Asks the agents of all resources whether they run here.
+pub async fn probe(conf: &Conf) -> Vec<(ResourceName, Step)> {
+    let (runs, times, mut results) = prepare(conf).await;
+    let mut found = Vec::new();
+    let mut told =
+        |resource: &Resource, step: Option<Step>| found.extend(step.map(|step| (resource.name.clone(), step)));
+    for service in &conf.services {
+        let order = shared::tree::start_order(service);
+        run_with((&runs, &times, &mut results), conf, (&service.name, &order), Verb::Probe, &mut told).await;
+    }
+    found
+}
+
+async fn prepare(conf: &Conf) -> (Runs, Times, mpsc::Receiver<RunFinished>) {
     let places = Places { records: PathBuf::from("/run/cluster/by-hand"), ..Places::default() };
     // Agents still run without the directory, and report it if they need it.
     let _ = super::agents::prepare(&places);
@@ -50,15 +71,24 @@ pub async fn run(
     while let Some(answer) = answers.join_next().await {
         times.learn(answer.ok());
     }
-    let (ended, mut results) = mpsc::channel(1);
-    let runs = Runs::new(places, None, ended);
+    let (ended, results) = mpsc::channel(1);
+    (Runs::new(places, None, ended), times, results)
+}
+
+async fn run_with(
+    (runs, times, results): (&Runs, &Times, &mut mpsc::Receiver<RunFinished>),
+    conf: &Conf,
+    (service, order): (&ServiceName, &[&Resource]),
+    verb: Verb,
+    told: &mut impl FnMut(&Resource, Option<Step>),
+) -> bool {
     let mut all_worked = true;
     for (number, resource) in (0..).zip(order) {
         told(resource, None);
         let operation = match verb {
             Verb::Start => Operation::Start,
             Verb::Stop => Operation::Stop,
-            Verb::Status => Operation::Monitor,
+            Verb::Status | Verb::Probe => Operation::Monitor,
         };
         let run = Run {
             service: service.clone(),
@@ -71,7 +101,7 @@ pub async fn run(
             is_first: false,
             hands_over: false,
         };
-        let finished = match plan::plan(RunId(number), &run, false, &times) {
+        let finished = match plan::plan(RunId(number), &run, verb == Verb::Probe, times) {
             Ok(spec) => {
                 runs.start(spec);
                 results.recv().await
@@ -82,7 +112,7 @@ pub async fn run(
         let worked = step.failure.is_none();
         all_worked &= worked;
         told(resource, Some(step));
-        if !worked && verb != Verb::Stop {
+        if !worked && matches!(verb, Verb::Start | Verb::Status) {
             return false;
         }
     }

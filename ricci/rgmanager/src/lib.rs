@@ -5,6 +5,7 @@
 //! and `address`), `fence` (fence agents), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon.
+//! `take_over` is for ricci, when services come from Pacemaker or return to it.
 //! `databases` runs the copies of replicated databases.
 //! `hurry` detects certain failures before corosync does. `agents` and `fence` use
 //! `systemd`, `output`, `cause`, `ports`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where
@@ -49,6 +50,7 @@ mod reload;
 pub mod start;
 pub mod started;
 pub mod systemd;
+pub mod take_over;
 mod targets;
 mod times;
 pub mod vacancy;

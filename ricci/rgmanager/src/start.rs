@@ -19,6 +19,7 @@ use super::fence::{self, FenceAction, FenceAgents};
 use super::files::Files;
 pub use super::options::{Options, StartError};
 use super::started::Started;
+use super::take_over::{self, Mark};
 use super::watchdog::Watchdog;
 use node::corosync_conf::hostname;
 use node::fence_addresses::FenceAddresses;
@@ -55,6 +56,11 @@ async fn serve(options: Options) -> Result<End, StartError> {
     let intents = intents_on_disk(&files)?;
     let listener =
         control::bind(&options.socket).map_err(|source| StartError::Socket { path: options.socket.clone(), source })?;
+    if Mark::Release.is_set(&options) {
+        take_over::release(&options);
+        drop(node::files::remove(&options.socket));
+        return Ok(End::Done(ExitReason::Left));
+    }
     // Only now: the socket shows that no other daemon runs.
     let mut watchdog = Watchdog::resume(&options.root, options.socket.with_file_name("watchdog-lease"));
     // `admission` finds the reason again if it still holds. Other errors stay visible while the unit retries.
@@ -80,6 +86,7 @@ async fn serve(options: Options) -> Result<End, StartError> {
         FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
     }
     watchdog.feed_during(Box::pin(unfence(node, model.as_ref(), &options.fence_agents))).await?;
+    Mark::AwaitAllNodes.clear(&options);
     let incarnation = Incarnation(uuid::Uuid::new_v4().as_u64_pair().0);
     Box::pin(driver.drive(reports, watchdog, Booted { node, incarnation, boot, conf, intents, started })).await
 }

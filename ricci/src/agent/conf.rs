@@ -17,7 +17,7 @@ use super::app::App;
 use super::host::{Daemon, Host};
 use super::problem::ApiError;
 use super::socket::{SocketError, unexpected};
-use super::{corosync_key, legacy, operations, takeover};
+use super::{corosync_key, legacy, operations, other_cluster};
 use node::corosync_conf::{self, Purpose, is_fatal};
 use node::fence_addresses::FenceAddresses;
 use node::files::{self, FileError};
@@ -120,7 +120,7 @@ pub(super) async fn put_offline(app: &App, who: &str, put: &PutConf) -> Result<C
     if let Some(present) = &present_head {
         check_successor(present, &head)?;
     }
-    takeover::make_room(app, who).await?;
+    other_cluster::make_room(app, who).await?;
     // A stopped cluster is updated node by node. A rejection by one node's agents would leave the nodes with different
     // versions.
     let mut said = ask_agents(app, &put.text, present.as_deref()).await;
@@ -219,7 +219,7 @@ pub(super) struct Prepared {
 /// and that corosync.conf matches cluster.conf.
 pub(super) async fn prepare_start(app: &App) -> Result<Prepared, String> {
     let _one_at_a_time = app.changing_files.lock().await;
-    takeover::make_room(app, "start of the cluster").await.map_err(|error| error.told())?;
+    other_cluster::make_room(app, "start of the cluster").await.map_err(|error| error.told())?;
     let told = |error: &FileError| shared::chain(error);
     let path = app.options.conf.clone();
     let bytes = files::off_loop(move || files::read(&path)).await.map_err(|error| told(&error))?;
@@ -304,6 +304,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
         of_rgmanager.join("conf"),
         of_rgmanager.join("intents.json"),
         corosync_key::path(app),
+        app.options.state_dir.join("take-over"),
         new_key,
         draft,
         app.secrets.folder().to_owned(),

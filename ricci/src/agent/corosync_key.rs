@@ -11,7 +11,7 @@ use management::api::{CorosyncKey, ProblemCode};
 use super::app::App;
 use super::host::Daemon;
 use super::problem::ApiError;
-use super::{takeover, tls};
+use super::{other_cluster, tls};
 use node::files;
 use shared::sentence;
 
@@ -35,7 +35,7 @@ pub(super) async fn read(app: &App) -> Result<Option<CorosyncKey>, ApiError> {
 pub(super) async fn make(app: &App, who: &str) -> Result<CorosyncKey, ApiError> {
     let _one_at_a_time = app.changing_files.lock().await;
     // The key of another cluster must not be handed to the nodes of this one.
-    takeover::make_room(app, who).await?;
+    other_cluster::make_room(app, who).await?;
     if let Some(key) = read(app).await? {
         return Ok(key);
     }
@@ -56,7 +56,7 @@ pub(super) async fn put(app: &App, who: &str, key: &CorosyncKey) -> Result<(), A
             ApiError::bad_request("a corosync key has 128 to 4096 bytes, encoded as base64; nothing was saved")
         })?;
     let _one_at_a_time = app.changing_files.lock().await;
-    takeover::make_room(app, who).await?;
+    other_cluster::make_room(app, who).await?;
     let path = path(app);
     let present = files::off_loop(move || files::read(&path)).await?;
     if present.as_ref() == Some(&bytes) {

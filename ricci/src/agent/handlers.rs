@@ -37,8 +37,8 @@ use super::request_body::JsonBody;
 use super::routes::{Caller, Manager};
 use super::socket::{SocketError, Watch, unexpected};
 use super::{
-    balancer, conf, corosync_key, fence_key, fence_test, health, heartbeat, metrics, openapi, pairing, secrets,
-    storage, takeover,
+    balancer, conf, corosync_key, fence_key, fence_test, health, heartbeat, metrics, openapi, other_cluster, pairing,
+    secrets, storage,
 };
 use rgmanager::files::PAUSES;
 use rgmanager::pauses;
@@ -92,7 +92,7 @@ pub(super) async fn node(State(app): Shared) -> Answered<NodeReport> {
     let other_cluster = if rgmanager.running {
         None
     } else {
-        takeover::other_cluster(&app, takeover::REPORT_WAIT).await.ok().flatten()
+        other_cluster::find(&app, other_cluster::REPORT_WAIT).await.ok().flatten()
     };
     // An upgrade does not restart rgmanager, so the installed version may not be the running one.
     let installed = app.options.rgmanager();

@@ -27,7 +27,7 @@ use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
 use super::socket::SocketError;
-use super::{conf, corosync_key, takeover};
+use super::{conf, corosync_key, other_cluster};
 
 /// Time limit for corosync and rgmanager. Without their response nothing is changed.
 const ASK_WAIT: Duration = Duration::from_secs(10);
@@ -122,7 +122,7 @@ async fn make_room(app: &App, who: &str) -> Result<(), ApiError> {
     if is_ours && files::off_loop(node::managers::running).await.is_none() {
         return Ok(());
     }
-    takeover::make_room(app, who).await
+    other_cluster::make_room(app, who).await
 }
 
 /// Whether a quorate cluster relies on this node. Refuses if that cluster uses other files than the new ones.

@@ -15,6 +15,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
+use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverRecord, TakeOverStep};
 use management::api::schemas::BodyType;
 use management::api::{self, ProblemCode, path};
 use management::balancer::{KernelTable, NodeNetwork, TestedServer};
@@ -31,6 +32,7 @@ use management::storage::{Inspect, Inspection, NodeStorage, StepDone, StepReques
 use management::usage::NodeUsage;
 use management::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
 use schemars::JsonSchema;
+use shared::adoption::{Adoption, AdoptionForecast};
 use shared::agents::metadata::AgentSchema;
 use shared::status::{self, Answer, ClusterStatus, Outcome, StreamItem};
 use shared::survival::{Survival, SurvivalQuery};
@@ -43,7 +45,7 @@ use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{fail_service, survival};
-use super::{diagnosis, handlers, packages, repair, servers, support, usage, witness};
+use super::{diagnosis, handlers, packages, repair, servers, support, take_over, usage, witness};
 use node::fingerprint::Fingerprint;
 
 /// The client; the server adds it to every request.
@@ -273,6 +275,36 @@ pub(super) fn table() -> Vec<Route> {
             .gives::<HeartbeatFiles>(200),
         route(Get, path::PACEMAKER, "The CIB of Pacemaker, and corosync.conf.", handlers::pacemaker_files)
             .gives::<PacemakerFiles>(200),
+        route(
+            Get,
+            path::PACEMAKER_FORECAST,
+            "What Pacemaker runs, and would run after each loss.",
+            take_over::ask_pacemaker,
+        )
+        .within(280)
+        .gives::<PacemakerForecast>(200),
+        route(Get, path::TAKE_OVER, "The cluster.conf of a take-over from Pacemaker.", take_over::record)
+            .gives::<TakeOverRecord>(200),
+        route(Post, path::TAKE_OVER_INSPECTION, "Which resources of a cluster.conf run here.", take_over::inspect)
+            .up_to(CONF)
+            .within(280)
+            .takes::<api::CheckConf>()
+            .gives::<TakeOverFacts>(200),
+        route(
+            Post,
+            path::TAKE_OVER_FORECAST,
+            "What a new cluster would do with running resources.",
+            take_over::forecast,
+        )
+        .up_to(CONF)
+        .within(280)
+        .takes::<Adoption>()
+        .gives::<AdoptionForecast>(200),
+        route(Post, path::TAKE_OVER_STEP, "Run one step of a take-over or a hand-back.", take_over::step)
+            .up_to(CONF)
+            .within(280)
+            .takes::<TakeOverStep>()
+            .gives::<StepDone>(200),
         route(Get, path::STATUS, "Status of the cluster, as reported by this member.", handlers::status)
             .gives::<ClusterStatus>(200),
         route(

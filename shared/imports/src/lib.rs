@@ -14,6 +14,7 @@ mod result;
 mod safety;
 mod source;
 mod specs;
+pub mod take_over;
 
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -69,6 +69,11 @@ pub mod path {
     /// GET → `PacemakerFiles`: the saved CIB and the corosync.conf of this node.
     pub const PACEMAKER: &str = "/v1/pacemaker";
     /// GET → `ClusterStatus`; 503 `cluster-not-running` if rgmanager is not running.
+    pub const PACEMAKER_FORECAST: &str = "/v1/pacemaker/forecast";
+    pub const TAKE_OVER: &str = "/v1/take-over";
+    pub const TAKE_OVER_INSPECTION: &str = "/v1/take-over/inspection";
+    pub const TAKE_OVER_FORECAST: &str = "/v1/take-over/forecast";
+    pub const TAKE_OVER_STEP: &str = "/v1/take-over/step";
     pub const STATUS: &str = "/v1/status";
     /// GET → an endless stream of `StreamItem` JSON lines. Query: `stream`, `sequence` to resume.
     pub const STATUS_STREAM: &str = "/v1/status/stream";

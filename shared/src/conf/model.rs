@@ -192,6 +192,13 @@ pub struct FenceInstance {
     pub arguments: Vec<(String, String)>,
 }
 
+impl FenceInstance {
+    /// The arguments without the configured action.
+    pub fn query_arguments(&self) -> Vec<(String, String)> {
+        self.arguments.iter().filter(|(name, _)| !matches!(name.as_str(), "action" | "option")).cloned().collect()
+    }
+}
+
 /// `<fencedevice>`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceDevice {

@@ -146,11 +146,8 @@ async fn query(app: &App, cluster: &Cluster, tester: &Node, device: &FenceInstan
     if schema.is_some_and(|schema| !schema.has_action("status")) {
         return Ok(DeviceAnswer::NotAsked(sentence!("its agent cannot report a status").into()));
     }
-    let test = FenceTest {
-        agent: device.agent.clone(),
-        arguments: fence_tests::arguments(device),
-        action: FenceTestAction::Status,
-    };
+    let test =
+        FenceTest { agent: device.agent.clone(), arguments: device.query_arguments(), action: FenceTestAction::Status };
     // Many devices accept only one session, and fencing must get it.
     let _one_at_a_time = app.fence_tests.lock().await;
     let snapshot = app.watchers.snapshot_or_unknown(cluster);

@@ -51,8 +51,8 @@ pub(super) fn run(command: &str, format: Format, options: &Options) -> Result<St
     }
     let import = format(first, rest)?;
     // The questions of a Heartbeat import are answered only in luci.
-    let report = render(&import.report, (command != "import-heartbeat").then(|| split_answers(options.words.iter()).0));
-    let errors = import.report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error).count();
+    let answers = (command != "import-heartbeat").then(|| split_answers(options.words.iter()).0);
+    let (report, errors) = checked_report(&import.report, answers);
     if errors > 0 && !options.ignore {
         print(&report);
         let them = if errors == 1 { "1 error".to_owned() } else { format!("{errors} errors") };
@@ -68,6 +68,11 @@ pub(super) fn run(command: &str, format: Format, options: &Options) -> Result<St
         None => Ok(report),
         Some(file) => write(&import, file, options).map(|()| report),
     }
+}
+
+/// The text of a report, and the number of its errors.
+pub(super) fn checked_report(report: &Report, answers: Option<Answers>) -> (String, usize) {
+    (render(report, answers), report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error).count())
 }
 
 fn from_heartbeat(directory: &str, renamed: &[String]) -> Result<Import, Fault> {
@@ -105,7 +110,7 @@ fn from_keepalived(first: &str, rest: &[String]) -> Result<Import, Fault> {
 }
 
 /// Separates `KEY=ANSWER` from the other words.
-fn split_answers<'w>(words: impl Iterator<Item = &'w String>) -> (Answers, Vec<String>) {
+pub(super) fn split_answers<'w>(words: impl Iterator<Item = &'w String>) -> (Answers, Vec<String>) {
     let (mut answers, mut others) = (Answers::default(), Vec::new());
     for word in words {
         match word.split_once('=').filter(|(key, _)| Answers::is_key(key)) {

@@ -18,6 +18,7 @@ mod remote;
 mod section;
 mod storage;
 mod storage_plan;
+mod take_over;
 mod target;
 mod watchdog;
 mod witness;
@@ -63,7 +64,8 @@ fn run() -> Result<String, Fault> {
     if options.defer && options.command.is_some_and(is_immediate) {
         return Err(Fault::usage("--defer requires a command that only edits the configuration"));
     }
-    if options.dry_run && options.command.is_none_or(|command| is_immediate(command) || command == "discard") {
+    let can_predict = |command| command == "take-over" || !(is_immediate(command) || command == "discard");
+    if options.dry_run && !options.command.is_some_and(can_predict) {
         return Err(Fault::usage("--dry-run requires a command that only edits the configuration"));
     }
     let said = match options.command {
@@ -79,6 +81,7 @@ fn run() -> Result<String, Fault> {
         Some("discard") => discard(&options)?,
         Some("checkconf") => check_conf(&options)?,
         Some("movesecrets") => move_secrets(&options)?,
+        Some(command) if take_over::COMMANDS.contains(&command) => take_over::run(command, &options)?,
         Some(command) if witness::COMMANDS.contains(&command) => witness::run(command, &options)?,
         Some(command) if databases::IMMEDIATE.contains(&command) => databases::add(command, &options)?,
         Some(command) if databases::EDITS.contains(&command) => databases::edit(command, &options)?,
@@ -101,6 +104,7 @@ fn run() -> Result<String, Fault> {
 fn is_immediate(command: &str) -> bool {
     let others = ["movesecrets", "start", "stop", "startall", "stopall", "destroycluster"];
     storage::COMMANDS.contains(&command)
+        || take_over::COMMANDS.contains(&command)
         || witness::COMMANDS.contains(&command)
         || databases::IMMEDIATE.contains(&command)
         || others.contains(&command)

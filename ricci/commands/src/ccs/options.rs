@@ -47,6 +47,7 @@ const SERVICE: Completes = Completes::Live(Live::Services);
 const DEVICE: Completes = Completes::Live(Live::Devices);
 const DOMAIN: Completes = Completes::Live(Live::Domains);
 const RULE: Completes = Completes::Words(&["apart", "together", "require", "prefer"]);
+const MANAGER: Completes = Completes::Words(&["pacemaker", "keepalived"]);
 const NOTHING: Completes = Completes::Nothing;
 
 /// The output of `--help`.
@@ -76,6 +77,8 @@ Whole configuration:
   --import-heartbeat DIR [OLDNODE=NEWNODE...] (with -f FILE: create FILE)
   --import-pacemaker CIB [COROSYNC_CONF] [OLDNODE=NEWNODE...] [KEY=ANSWER...]
   --import-keepalived NODE=FILE... [KEY=ANSWER...]
+  --take-over pacemaker [KEY=ANSWER...] [--dry-run]  --hand-back
+  --take-over keepalived (with -h HOST and -f FILE)
   --start  --stop  --startall  --stopall  [--noenable | --nodisable]
   --destroycluster NAME
 Nodes:
@@ -178,6 +181,9 @@ const OPTIONS: &[OptionDefinition] = &[
         .then("[OPTIONS]"),
     long_value("import-keepalived", "NODE=FILE", NOTHING, "create a configuration from the files of keepalived")
         .then("[OPTIONS]"),
+    long_value("take-over", "MANAGER", MANAGER, "take the running services over from another cluster manager")
+        .then("[OPTIONS]"),
+    long("hand-back", "hand the running services back to Pacemaker"),
     long("getversion", "print the configuration version"),
     long_value("setversion", "NUMBER", NOTHING, "set the configuration version"),
     long("incversion", "increase the configuration version by one"),

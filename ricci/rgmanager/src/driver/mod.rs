@@ -195,7 +195,9 @@ impl Driver {
     /// Starts the adapters and the control socket.
     pub(super) fn start(options: Options, files: Files, listener: UnixListener) -> Result<(Self, Reports), StartError> {
         let clock = Clock::start();
-        let engine = Engine::new(engine::law::check).speaking(options.protocol);
+        let engine = Engine::new(engine::law::check)
+            .speaking(options.protocol)
+            .awaiting_all_nodes(crate::take_over::Mark::AwaitAllNodes.is_set(&options));
         let feed = Feed::new(uuid::Uuid::new_v4().to_string(), engine.status(clock.now()));
         let (run_ended, runs) = mpsc::channel(REPORTS_MAX);
         let (fence_ended, fences) = mpsc::channel(REPORTS_MAX);

@@ -9,7 +9,7 @@ mod mariadb;
 mod postgresql;
 mod redis;
 mod samba;
-mod system;
+pub(super) mod system;
 mod web;
 
 use std::net::IpAddr;

@@ -16,12 +16,12 @@ const QUERY_WAIT: Duration = Duration::from_secs(10);
 const STEP_WAIT: Duration = Duration::from_secs(3000);
 
 /// Runs a program that changes nothing, and accepts any exit code.
-pub(super) async fn query(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
+pub(in crate::agent) async fn query(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
     Ok(Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait: QUERY_WAIT }.end().await?)
 }
 
 /// The output of a query that must succeed.
-pub(super) async fn output(program: &str, arguments: &[&str]) -> Result<String, ApiError> {
+pub(in crate::agent) async fn output(program: &str, arguments: &[&str]) -> Result<String, ApiError> {
     let ended = query(program, arguments).await?;
     if ended.code == Some(0) { Ok(ended.stdout.trim().to_owned()) } else { Err(failure(program, &ended)) }
 }
@@ -36,7 +36,7 @@ pub(super) async fn feed(program: &str, arguments: &[&str], input: &str, passwor
 }
 
 /// Runs a program that must succeed.
-pub(super) async fn run(program: &str, arguments: &[&str]) -> Result<(), ApiError> {
+pub(in crate::agent) async fn run(program: &str, arguments: &[&str]) -> Result<(), ApiError> {
     let ended = feed(program, arguments, "", "").await?;
     if ended.code == Some(0) { Ok(()) } else { Err(failure(program, &ended)) }
 }

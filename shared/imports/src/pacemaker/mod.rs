@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::conf::Edit;
-use shared::ids::NodeName;
+use shared::ids::{NodeName, ResourceName};
 use shared::sentence;
 
 pub use cib::RESOURCES_MAX;
@@ -32,7 +32,9 @@ pub use xml::without_status;
 
 use crate::ledger::Ledger;
 use crate::report::short;
+use crate::specs::label;
 use crate::{Answers, File, Import, ImportedGroup, result, source};
+use agents::Part;
 use cib::{Cib, Node};
 use connectivity::Connectivity;
 use corosync::Corosync;
@@ -72,6 +74,21 @@ pub struct Input {
 pub fn old_nodes(files: &PacemakerFiles) -> Vec<String> {
     let nodes = read(files, &mut Ledger::default()).map(|(_, cib, _)| cib.nodes).unwrap_or_default();
     nodes.into_iter().map(|node| node.name).collect()
+}
+
+/// For each primitive, the resource that continues its work while it keeps running. `None`: it needs none, like a fence
+/// device. Primitives that cannot be taken over are missing.
+pub fn successors(files: &PacemakerFiles) -> BTreeMap<String, Option<ResourceName>> {
+    let mut ledger = Ledger::default();
+    let Some((_, cib, _)) = read(files, &mut ledger) else { return BTreeMap::new() };
+    let parts = cib.primitives.iter().zip(agents::translate(&cib, &mut ledger));
+    let successor = |(primitive, part): (&cib::Primitive, Part)| match part {
+        Part::Elsewhere => Some((primitive.id.clone(), None)),
+        // DRBD needs another fence handler first.
+        Part::Resource(spec) if spec.kind != "drbd" => Some((primitive.id.clone(), Some(ResourceName(label(&spec))))),
+        Part::Resource(_) | Part::Needless | Part::Missing => None,
+    };
+    parts.filter_map(successor).collect()
 }
 
 /// Translates the files.

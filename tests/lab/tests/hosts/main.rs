@@ -33,6 +33,7 @@ mod servers;
 mod services;
 mod split;
 mod support;
+mod take_over;
 mod token;
 mod upkeep;
 mod watchdog;

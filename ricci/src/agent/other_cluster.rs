@@ -22,7 +22,7 @@ pub(super) const REPORT_WAIT: Duration = Duration::from_secs(2);
 const CHANGE_WAIT: Duration = Duration::from_secs(20);
 
 /// The cluster of the corosync that runs here, if ricci did not set it up; `None` also if corosync does not run.
-pub(super) async fn other_cluster(app: &App, wait: Duration) -> Result<Option<CorosyncCluster>, ApiError> {
+pub(super) async fn find(app: &App, wait: Duration) -> Result<Option<CorosyncCluster>, ApiError> {
     // Without systemd, ricci itself starts corosync, with its own configuration.
     if !matches!(app.host, Host::Systemd(_)) {
         return Ok(None);
@@ -60,7 +60,7 @@ pub(super) async fn make_room(app: &App, who: &str) -> Result<(), ApiError> {
             ),
         ));
     }
-    let Some(other) = other_cluster(app, CHANGE_WAIT).await? else { return Ok(()) };
+    let Some(other) = find(app, CHANGE_WAIT).await? else { return Ok(()) };
     if !other.packaged {
         return Err(ApiError::new(ProblemCode::ClusterRunning, refusal(&app.hostname, &other)));
     }

@@ -1,0 +1,61 @@
+//! The daemon's part in a take-over from another cluster manager, and in the hand-back. ricci leaves a file beside the
+//! control socket for the next daemon that starts; a reboot deletes it.
+
+use std::path::{Path, PathBuf};
+
+use node::files;
+use shared::conf::model::Conf;
+use shared::ids::Time;
+use shared::sentence::Text;
+
+use super::options::Options;
+use super::{admission, identity};
+
+/// What the next daemon is to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mark {
+    /// Form the cluster only together with all nodes.
+    AwaitAllNodes,
+    /// Forget the services, which keep running, and exit.
+    Release,
+}
+
+impl Mark {
+    pub fn path(self, socket: &Path) -> PathBuf {
+        socket.with_file_name(match self {
+            Self::AwaitAllNodes => "await-all-nodes",
+            Self::Release => "release-services",
+        })
+    }
+
+    pub(crate) fn is_set(self, options: &Options) -> bool {
+        self.path(&options.socket).exists()
+    }
+
+    pub(crate) fn clear(self, options: &Options) {
+        remove(&self.path(&options.socket));
+    }
+}
+
+/// Deletes what would make a later daemon treat the services as its own.
+pub(crate) fn release(options: &Options) {
+    tracing::info!("the services are handed back to another cluster manager; they keep running");
+    remove(&options.places.started);
+    Mark::Release.clear(options);
+}
+
+fn remove(path: &Path) {
+    if let Err(error) = files::remove_all(path) {
+        tracing::warn!("{}", shared::chain(&error));
+    }
+}
+
+/// Why the running corosync cannot be used with this configuration; `None` if it can.
+pub async fn corosync_obstacle(node: &str, conf: &Conf, corosync_conf: &Path) -> Option<Text> {
+    let (local, running) = match admission::ask().await {
+        Ok(answer) => answer,
+        Err(error) => return Some(shared::chain(&error).into()),
+    };
+    let difference = identity::difference(conf, &running, local)?;
+    Some(difference.alarm(node, (conf, &running), corosync_conf, Time(0)).cause.into())
+}

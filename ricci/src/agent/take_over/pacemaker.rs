@@ -1,0 +1,97 @@
+//! Pacemaker's own tools, as a take-over and a hand-back use them.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use imports::take_over::{PacemakerForecast, PacemakerStatus};
+use node::files;
+use tokio::time::{Instant, sleep};
+
+use crate::agent::problem::ApiError;
+use crate::agent::servers::system::{output, query, run};
+
+/// Pacemaker elects its coordinator within about 20 s.
+const START_LIMIT: Duration = Duration::from_secs(120);
+const POLL: Duration = Duration::from_millis(500);
+
+/// `file`: a saved CIB instead of the running cluster.
+async fn status(file: Option<&str>) -> Result<PacemakerStatus, ApiError> {
+    let cib = file.map(|file| format!("CIB_file={file}"));
+    let arguments: Vec<&str> = cib.as_deref().into_iter().chain(["crm_mon", "--output-as=xml"]).collect();
+    let unreadable = || ApiError::refused("cannot read the output of crm_mon; Pacemaker 2.0.3 or later is required");
+    PacemakerStatus::parse(&output("env", &arguments).await?).ok_or_else(unreadable)
+}
+
+/// Asks `crm_simulate`, with copies of the CIB in a folder below `run_dir`.
+pub(super) async fn forecast(run_dir: &Path) -> Result<PacemakerForecast, ApiError> {
+    // The CIB contains passwords.
+    let folder = run_dir.join(format!("simulation-{}", uuid::Uuid::new_v4()));
+    files::create_folder(&folder, 0o700)?;
+    let forecast = simulate(&folder).await;
+    files::remove_all(&folder)?;
+    forecast
+}
+
+async fn simulate(folder: &Path) -> Result<PacemakerForecast, ApiError> {
+    let [before, after] = ["before.xml", "after.xml"].map(|name| folder.join(name).display().to_string());
+    run("crm_simulate", &["--live-check", "--save-input", &before]).await?;
+    let now = status(Some(&before)).await?;
+    let copy = format!("CIB_file={before}");
+    run("env", &[&copy, "crm_attribute", "--type", "crm_config", "--name", "maintenance-mode", "--update", "false"])
+        .await?;
+    let simulation = ["--xml-file", &before, "--simulate", "--save-output", &after];
+    run("crm_simulate", &simulation).await?;
+    let planned = status(Some(&after)).await?;
+    let mut after_loss = BTreeMap::new();
+    for node in now.nodes.keys() {
+        run("crm_simulate", &[&simulation[..], &["--node-fail", node]].concat()).await?;
+        after_loss.insert(node.clone(), status(Some(&after)).await?);
+    }
+    Ok(PacemakerForecast { now, planned, after_loss })
+}
+
+pub(super) async fn is_enabled() -> Result<bool, ApiError> {
+    Ok(query("systemctl", &["is-enabled", "--quiet", "pacemaker"]).await?.code == Some(0))
+}
+
+pub(super) async fn set_maintenance(is_on: bool) -> Result<(), ApiError> {
+    let value = if is_on { "true" } else { "false" };
+    run("crm_attribute", &["--type", "crm_config", "--name", "maintenance-mode", "--update", value]).await?;
+    come_to_rest().await
+}
+
+async fn come_to_rest() -> Result<(), ApiError> {
+    run("crm_resource", &["--wait", "--timeout=120"]).await
+}
+
+pub(super) async fn stop(is_running: bool) -> Result<(), ApiError> {
+    if is_running && !status(None).await?.is_in_maintenance {
+        return Err(ApiError::refused("Pacemaker is not in maintenance mode, so it would stop its resources"));
+    }
+    run("systemctl", &["disable", "--now", "pacemaker"]).await
+}
+
+pub(super) async fn start(at_boot: bool) -> Result<(), ApiError> {
+    if at_boot {
+        run("systemctl", &["enable", "pacemaker"]).await?;
+    }
+    run("systemctl", &["start", "pacemaker"]).await
+}
+
+pub(super) async fn reprobe() -> Result<(), ApiError> {
+    let deadline = Instant::now() + START_LIMIT;
+    while !status(None).await.is_ok_and(|status| status.nodes.values().all(|is_ready| *is_ready)) {
+        if Instant::now() > deadline {
+            return Err(ApiError::refused("not all nodes have come online in Pacemaker; see: crm_mon -1"));
+        }
+        sleep(POLL).await;
+    }
+    if node::corosync::query::values(shared::conf::corosync::DIGEST_KEY, POLL * 10).await.is_ok_and(|it| !it.is_empty())
+    {
+        // corosync has loaded a file of rgmanager since the take-over.
+        run("corosync-cfgtool", &["-R"]).await?;
+    }
+    run("crm_resource", &["--refresh"]).await?;
+    come_to_rest().await
+}

@@ -1,0 +1,207 @@
+//! Running clusters of Pacemaker and keepalived are taken over under a client, with the commands of the manual.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+#![expect(clippy::print_stdout, reason = "shows what the administrator reads")]
+
+use std::net::SocketAddrV4;
+use std::time::{Duration, SystemTime};
+
+use lab::cluster::SERVICE_ADDRESS;
+use lab::{BMC_PASSWORD, BMC_USER, HttpPoller, Lab, LabOptions, Place, bmc_address, host_name, longest_gap, wait_for};
+
+const SOON: Duration = Duration::from_secs(240);
+const PASSWORD: &str = "take-over";
+
+struct Site {
+    lab: Lab,
+}
+
+impl Site {
+    fn boot(options: LabOptions) -> Self {
+        let site = Self { lab: Lab::create(options).unwrap() };
+        for host in 1..=site.lab.hosts() {
+            site.lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
+            site.run(host, &format!("echo ricci:{PASSWORD} | chpasswd"));
+        }
+        site
+    }
+
+    fn try_run(&self, host: usize, script: &str) -> (bool, String) {
+        let done =
+            self.lab.exec_within(SOON, Place::Host(host), &["sh", "-ec", &format!("cd /root; {script}")]).unwrap();
+        (done.ok(), done.stdout.clone() + &done.stderr)
+    }
+
+    fn run(&self, host: usize, script: &str) -> String {
+        let (is_ok, said) = self.try_run(host, script);
+        assert!(is_ok, "{script}\n{said}\n{}", self.lab.journal(Place::Host(host), "rgmanager").unwrap_or_default());
+        said
+    }
+
+    fn on_all(&self, script: &str) -> Vec<String> {
+        (1..=self.lab.hosts()).map(|host| self.run(host, script)).collect()
+    }
+
+    fn refusal(&self, command: &str, expected: &str) {
+        let (is_ok, said) = self.try_run(1, command);
+        assert!(!is_ok && said.contains(expected), "{command}\n{said}");
+    }
+
+    fn wait(&self, host: usize, script: &str) {
+        wait_for(script, SOON, || self.try_run(host, script).0.then_some(())).unwrap();
+    }
+
+    /// A client that has got its first page.
+    fn client(&self, page: &str) -> HttpPoller {
+        let target = SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80);
+        self.lab.poll_http(target, "/").unwrap().wait_page(SystemTime::now(), SOON, |found| found == page).unwrap();
+        self.lab.poll_http_patiently(target, "/", Duration::from_secs(5)).unwrap()
+    }
+
+    /// Runs `work`, during which no request may fail and no server may restart.
+    fn unnoticed(&self, page: &str, work: impl FnOnce()) {
+        let servers = || self.on_all("cat /run/apache2/apache2.pid 2>/dev/null || true; pidof redis-server corosync");
+        let (client, before) = (self.client(page), servers());
+        work();
+        client.wait_page(SystemTime::now(), SOON, |found| found == page).unwrap();
+        let answers = client.finish();
+        assert_eq!(answers.iter().filter(|answer| answer.page() != Some(page)).count(), 0, "of {}", answers.len());
+        assert_eq!(servers(), before);
+    }
+
+    fn fencings(&self) -> usize {
+        self.lab.events().unwrap().matches("bmc: set power").count()
+    }
+}
+
+fn device(host: usize) -> String {
+    format!("ip={} username={BMC_USER} password={BMC_PASSWORD} lanplus=1 cipher=3", bmc_address(host))
+}
+
+fn pacemaker_cluster() -> Site {
+    let site = Site::boot(LabOptions::hosts(3).with_pacemaker().unwrap());
+    site.on_all(&format!("echo hacluster:{PASSWORD} | chpasswd; systemctl start pcsd"));
+    site.wait(1, &format!("pcs host auth node1 node2 node3 -u hacluster -p {PASSWORD}"));
+    site.run(1, "pcs cluster setup shop node1 node2 node3 --force --start --enable --wait=180");
+    site.on_all("systemctl stop pcsd pcsd-ruby");
+    let devices = (1..=3)
+        .map(|host| format!("p stonith create bmc{host} fence_ipmilan {} pcmk_host_list=node{host}\n", device(host)));
+    site.run(
+        1,
+        &format!(
+            "pcs cluster cib cib.xml; p() {{ pcs -f cib.xml \"$@\"; }}
+            {}
+            p property set load-threshold=0%
+            p resource defaults update resource-stickiness=100
+            p resource create address IPaddr2 ip={SERVICE_ADDRESS} cidr_netmask=24 --group web
+            p resource create site apache configfile=/etc/apache2/apache2.conf --group web
+            p resource create state ocf:heartbeat:Dummy --group web
+            p resource create cache systemd:redis-server clone interleave=true
+            p constraint colocation add web with cache-clone
+            p constraint order cache-clone then web
+            p constraint location web prefers node2=50 node3=20
+            pcs cluster cib-push cib.xml --config --wait=120",
+            String::from_iter(devices)
+        ),
+    );
+    site
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
+    let site = pacemaker_cluster();
+    let watch = site.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    let corosync_conf = site.on_all("cat /etc/corosync/corosync.conf");
+    let take_over = format!("ccs -h node1 -p {PASSWORD} --take-over pacemaker");
+    site.unnoticed("node2", || {
+        site.run(1, "pcs resource create role ocf:pacemaker:Stateful promotable --wait=60");
+        site.refusal(&take_over, "role is running, but is not translated");
+        site.run(1, "pcs resource delete role; crm_resource --wait");
+        site.run(1, "ccs --import-pacemaker /var/lib/pacemaker/cib/cib.xml /etc/corosync/corosync.conf -f new.conf");
+        site.run(
+            1,
+            &format!("sed 's/__instance=\"state\"//' new.conf >a.conf; sed s/{BMC_PASSWORD}/wrong/ new.conf >b.conf"),
+        );
+        site.refusal(&format!("{take_over} -f a.conf"), "on node2, but its agent reports it on no node");
+        site.refusal(&format!("{take_over} -f b.conf"), "the fence device bmc2 of node2 does not answer");
+        let table = site.run(1, &format!("{take_over} --dry-run"));
+        println!("{table}");
+        let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(table.lines().any(|line| words(line) == "without node2 web node3 node3"), "{table}");
+        site.on_all("test ! -e /etc/cluster/cluster.conf");
+
+        // One daemon cannot start. The others must not fence its node, however long it takes.
+        site.run(2, "systemctl mask --runtime rgmanager");
+        site.refusal(&take_over, "Run the command again");
+        assert!(!site.try_run(1, "timeout 20 sh -c 'until clustat -s web; do sleep 1; done'").0);
+        site.run(2, "systemctl unmask --runtime rgmanager");
+        println!("{}", site.run(1, &take_over));
+        site.on_all("! pidof pacemakerd");
+        // Makes rgmanager replace corosync.conf.
+        site.run(1, "ccs --settotem token=4000");
+        site.wait(1, "corosync-cmapctl -g totem.token | grep -q 4000");
+    });
+    assert_eq!(site.fencings(), 0);
+
+    let client = site.client("node2");
+    let cut = site.lab.power_off(2).unwrap();
+    client.wait_page(cut, SOON, |page| page == "node3").unwrap();
+    site.wait(1, "clustat -m node2 | grep -q 'Online.*rgmanager'");
+    site.wait(2, "pidof redis-server && ! pidof pacemakerd");
+    let fencings = site.fencings();
+
+    site.unnoticed("node3", || {
+        site.run(1, "ccs --addservice extra; ccs --addsubservice extra ip address=10.77.0.101/24");
+        site.refusal("ccs -h node1 --hand-back", "the resources of service:extra differ");
+        site.run(1, "ccs --rmservice extra");
+        site.wait(1, "! clustat | grep -q extra");
+        println!("{}", site.run(1, "ccs -h node1 --hand-back"));
+        site.on_all("! pidof rgmanager && systemctl is-enabled pacemaker && ! systemctl is-enabled rgmanager");
+    });
+    assert_eq!((site.on_all("cat /etc/corosync/corosync.conf"), site.fencings()), (corosync_conf, fencings));
+    site.run(1, "pcs node standby node3 --wait=60");
+    site.client("node2");
+    watch.finish().unwrap();
+}
+
+fn keepalived_conf(priority: u32) -> String {
+    format!(
+        "vrrp_script web {{\n script \"/usr/bin/systemctl is-active nginx\"\n interval 2\n}}\n\
+         vrrp_instance site {{\n interface eth0\n virtual_router_id 51\n priority {priority}\n\
+         virtual_ipaddress {{\n {SERVICE_ADDRESS}\n }}\n track_script {{\n web\n }}\n\
+         notify_master \"/usr/bin/touch /run/became-master\"\n}}\n"
+    )
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn keepalived_pair_is_taken_over_after_its_fencing_answers() {
+    let site = Site::boot(LabOptions::hosts(2));
+    for (host, priority) in [(1, 100), (2, 150)] {
+        site.lab.put(host, "/etc/keepalived/keepalived.conf", keepalived_conf(priority), 0o644).unwrap();
+        site.lab.put(1, format!("/root/node{host}.conf"), keepalived_conf(priority), 0o644).unwrap();
+    }
+    site.on_all("systemctl start nginx; systemctl enable --now keepalived");
+    let client = site.client("node2");
+    site.wait(1, &format!("! ip address | grep -q {SERVICE_ADDRESS}/"));
+    let watch = site.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    site.run(1, "ccs --import-keepalived node1=node1.conf node2=node2.conf -f new.conf");
+    let take_over = format!("ccs -h node1 -p {PASSWORD} -f new.conf --take-over keepalived");
+    site.refusal(&take_over, "node1 has no fence method");
+    for host in 1..=2 {
+        site.run(1, &format!("ccs -f new.conf --addfencedev bmc{host} agent=fence_ipmilan {}", device(host)));
+        site.run(1, &format!("ccs -f new.conf --addmethod power node{host}; ccs -f new.conf --addfenceinst bmc{host} node{host} power"));
+    }
+    println!("{}", site.run(1, &take_over));
+    site.on_all("! pidof keepalived && ! systemctl is-enabled keepalived");
+    client.wait_page(SystemTime::now(), SOON, |page| page == "node2").unwrap();
+    let answers = client.finish();
+    println!("longest gap: {:?}", longest_gap(&answers));
+    assert_eq!(answers.iter().filter(|answer| answer.page() != Some("node2")).count(), 0);
+    assert_eq!(site.fencings(), 0);
+
+    let client = site.client("node2");
+    client.wait_page(site.lab.power_off(2).unwrap(), SOON, |page| page == "node1").unwrap();
+    watch.finish().unwrap();
+}
