@@ -2,6 +2,7 @@
 
 use imports::Import;
 use imports::pacemaker::{Input, PacemakerFiles, RESOURCES_MAX, import};
+use imports::take_over::PacemakerStatus;
 use shared::conf::Document;
 
 const SEPARATOR: &str = "\u{1c}";
@@ -14,13 +15,24 @@ const SMALL: &str = r##"<configuration><nodes><node id="1" uname="a"/><node id="
 <resource_ref id="p"/></resource_set></rsc_colocation><rsc_location rsc-pattern="^p"><rule score="-5">
 <expression attribute="#uname" operation="eq" value="a"/></rule></rsc_location></constraints></configuration>"##;
 
+/// The output of `crm_mon`.
+const STATUS: &str = r#"<pacemaker-result><summary><cluster_options maintenance-mode="false"/></summary>
+<nodes><node name="a" online="true"/></nodes><resources><clone id="c"><resource id="q:0" active="true" failed="true">
+<node name="a"/></resource></clone></resources></pacemaker-result>"#;
+
 pub(crate) fn samples() -> Vec<String> {
     let with_corosync = [SMALL, &crate::files(FOLDER, "corosync.conf").concat()].join(SEPARATOR);
-    crate::files(FOLDER, "replicas.xml").into_iter().chain([SMALL.to_owned(), with_corosync]).collect()
+    crate::files(FOLDER, "replicas.xml")
+        .into_iter()
+        .chain([SMALL.to_owned(), STATUS.to_owned(), with_corosync])
+        .collect()
 }
 
 pub(crate) fn check(text: &str) {
     let (cib, corosync) = text.split_once(SEPARATOR).unwrap_or((text, ""));
+    if let Some(status) = PacemakerStatus::parse(cib) {
+        assert!(status.running.values().all(|nodes| !nodes.is_empty()), "a resource runs on no node");
+    }
     let files = PacemakerFiles { cib_xml: cib.to_owned(), corosync_conf: corosync.to_owned() };
     check_result(&import(&Input { files, keeps_node_ids: true, ..Input::default() }));
 }
