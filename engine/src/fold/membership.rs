@@ -466,3 +466,49 @@ fn next_branch(branch: Branch, view: ViewTag, members: &BTreeMap<NodeId, Member>
     }
     Branch(hash.finish())
 }
+
+#[cfg(test)]
+mod tests {
+    use shared::ids::{BootId, RequestId};
+    use shared::status::{Command, DatabaseReason};
+
+    use super::*;
+    use crate::state::replicated::RequestRecord;
+
+    const CONF: &str = "<cluster name='c' config_version='1'><clusternodes><clusternode name='n1' nodeid='1'/>\
+        <clusternode name='n2' nodeid='2'/></clusternodes><rm><service name='db'/></rm></cluster>";
+
+    fn hello(protocol: u8) -> Hello {
+        Hello {
+            nonce: 1,
+            at: Time(0),
+            view: ViewTag(0),
+            incarnation: Incarnation(1),
+            boot: BootId::default(),
+            protocol,
+            state: None,
+            claims: BTreeMap::new(),
+            instances: BTreeMap::new(),
+            conf: None,
+            withheld_conf: None,
+            intents: None,
+        }
+    }
+
+    #[test]
+    fn traces_of_a_removed_database_are_forgotten_only_for_an_older_member() {
+        for (protocol, is_kept) in [(8, true), (7, false)] {
+            let (conf, folded) = (shared::conf::load_view(CONF).unwrap(), &mut Folded::default());
+            let text = ConfText { version: conf.version, digest: shared::conf::digest(CONF), text: CONF.into() };
+            let mut state =
+                Replicated::found(Time(0), &conf, text, ViewTag(0), &[(NodeId(1), hello(8))].into(), folded);
+            let service = ServiceName::parse("db");
+            state.services.get_mut(&service).unwrap().reason = Reason::Database { why: DatabaseReason::NoCurrentCopy };
+            let command = Command::AcceptLoss { service };
+            state.requests.push(RequestRecord { id: RequestId("1".into()), command, refused: None, outcome: None });
+            assert!(state.fold_hello(Time(0), &conf, NodeId(2), &hello(protocol), folded));
+            let snapshot = serde_json::to_string(&state).unwrap();
+            assert_eq!([snapshot.contains("no-current-copy"), snapshot.contains("accept-loss")], [is_kept; 2]);
+        }
+    }
+}
