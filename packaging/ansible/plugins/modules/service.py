@@ -76,8 +76,8 @@ def full_name(name: str) -> str:
 def find(commands: Commands, name: str) -> dict[str, Any]:
     """The status of the service; empty if it does not exist."""
     status = json.loads(commands.output("clustat", "-o", "json"))
-    if not status["quorum"]["quorate"]:
-        commands.fail("this node has no quorum; find the cause with: clustat --diagnose")
+    if status.get("phase") != "member" or not status["quorum"]["quorate"]:
+        commands.fail("this node is not a member with quorum; find the cause with: clustat --diagnose")
     return next((service for service in status["services"] if service["name"] == name), {})
 
 

@@ -121,7 +121,7 @@ fn playbook_creates_a_cluster_and_changes_it_only_when_needed() {
     site.play_twice("create.yml");
     let watch = site.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     let client = site.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
-    let shows = |node: &str| drop(client.wait_page(SystemTime::now(), SOON, |page| page == node).unwrap());
+    let shows = |node: &str| drop(client.wait_page(SystemTime::now(), SOON / 5, |page| page == node).unwrap());
     shows("node1");
 
     options.rm = "<failoverdomains><failoverdomain name='second' restricted='1'><failoverdomainnode name='node2'/>\

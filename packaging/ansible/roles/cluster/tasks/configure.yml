@@ -42,9 +42,9 @@
       when: inventory_hostname == cluster_first.host
 
     - name: Wait until this node is a member
-      ansible.builtin.command: /usr/sbin/clustat -Q
+      ansible.builtin.command: /usr/sbin/clustat -o json
       register: cluster_joined
-      until: cluster_joined.rc == 0
+      until: (cluster_joined.stdout | default('{}', true) | from_json).phase | default('') == 'member'
       retries: 60
       delay: 1
       changed_when: not cluster_rank.is_member

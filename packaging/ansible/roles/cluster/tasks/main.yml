@@ -8,18 +8,21 @@
   failed_when: false
   check_mode: false
 
+# Quorum alone means nothing: Debian starts a corosync of one node.
 - name: Find the members
-  ansible.builtin.command: /usr/sbin/clustat -Q
-  register: cluster_quorum
+  ansible.builtin.command: /usr/sbin/clustat -o json
+  register: cluster_status
   changed_when: false
   failed_when: false
   check_mode: false
 
 - name: Rank the nodes
+  vars:
+    cluster_state: "{{ cluster_status.stdout | default('{}', true) | from_json }}"
   ansible.builtin.set_fact:
     cluster_rank:
       host: "{{ inventory_hostname }}"
-      is_member: "{{ cluster_quorum.rc == 0 }}"
+      is_member: "{{ cluster_state.phase | default('') == 'member' and cluster_state.quorum.quorate }}"
       version: "{{ '%020d' | format(cluster_version.stdout | default('') | int) }}"
 
 # A member, or else the node with the newest cluster.conf.
