@@ -164,7 +164,8 @@ fn terms(options: &Options) -> Terms {
         (false, true) => Timing::Activate,
         (false, false) => Timing::Default,
     };
-    Terms { ignore: options.ignore, despite_agents: options.despite_agents, timing }
+    let takes_over = options.command == Some("take-over");
+    Terms { ignore: options.ignore, despite_agents: options.despite_agents, takes_over, timing }
 }
 
 fn open_host(options: &Options, host: &str) -> Result<Remote, Fault> {

@@ -100,6 +100,8 @@ pub(super) struct Terms {
     pub(super) ignore: bool,
     /// Errors reported by resource agents.
     pub(super) despite_agents: bool,
+    /// The new addresses are expected to be in use.
+    pub(super) takes_over: bool,
     pub(super) timing: Timing,
 }
 
@@ -242,7 +244,8 @@ impl Target {
             return self.keep_draft(name, source, text, &incomplete);
         }
         let told = self.put(text, terms.despite_agents)?;
-        let news = news_of(text, present, &told);
+        let mut news = news_of(text, present, &told);
+        news.retain(|finding| !terms.takes_over || finding.rule != "address-in-use");
         complain_of("cluster.conf", &news);
         match draft_name {
             Some(name) => Home::open()?.drop_draft(&name),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use imports::take_over::{TakeOverFacts, TakeOverStep};
-use management::api::{CheckConf, FenceTest, FenceTestAction, FenceTested, ProblemCode, path};
+use management::api::{CheckConf, FenceTest, FenceTestAction, FenceTested, PORT, ProblemCode, path};
 use management::health::telling_line;
 use management::storage::StepDone;
 use reqwest::Method;
@@ -143,7 +143,7 @@ fn status(host: &Remote) -> Option<ClusterStatus> {
 
 fn perform(remote: &Remote, step: &TakeOverStep) -> Result<(), Fault> {
     let done: StepDone = remote.fetch(Method::POST, path::TAKE_OVER_STEP, Some(step), STORE)?;
-    print(&format!("{}: {}\n", remote.host, done.text));
+    print(&format!("{}: {}\n", remote.host.trim_end_matches(&format!(":{PORT}")), done.text));
     Ok(())
 }
 
