@@ -154,6 +154,12 @@ fn report(name: &str, peers: &Peers<'_>, ledger: &mut Ledger) -> bool {
             group.items.iter().for_each(|item| ledger.refused(*item, &reason));
             obstacle.get_or_insert(reason);
         }
+        let has_other_interface = |own: &Address| {
+            first.addresses.iter().any(|other| other.address == own.address && other.interface != own.interface)
+        };
+        if let Some(item) = group.items.first().filter(|_| group.addresses.iter().any(has_other_interface)) {
+            ledger.changed(*item, "the nodes name different interfaces, so the routing table chooses one");
+        }
         obstacle = obstacle
             .or_else(|| group.gaps.first().map(|gap| sentence!("{part} is not translated", part = ledger.text(*gap))));
     }

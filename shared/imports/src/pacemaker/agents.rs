@@ -332,14 +332,18 @@ fn with_parameters(kind: &str, mut own: Attributes, name: &str, wanted: &Values)
     (mapping::map(&model(&spec)).ok()?.parameters == *wanted).then_some(spec)
 }
 
+/// Whether a parameter of `VirtualDomain` makes it write to the CIB.
+pub(super) fn is_about_cib(parameter: &str) -> bool {
+    parameter.starts_with("autoset_utilization_")
+}
+
 /// The attributes of `<vm>` for a guest of libvirt.
 pub(super) fn guest(primitive: &Primitive) -> Option<Attributes> {
     if primitive.agent != "VirtualDomain" || primitive.provider != "heartbeat" {
         return None;
     }
     let mut wanted = primitive.parameters.clone();
-    // These write to the CIB.
-    wanted.retain(|name, _| !name.starts_with("autoset_utilization_"));
+    wanted.retain(|name, _| !is_about_cib(name));
     let own = attributes([("xmlfile", get(&wanted, "config")), ("hypervisor_uri", get(&wanted, "hypervisor"))]);
     with_parameters("vm", own, &primitive.id, &wanted).map(|spec| spec.attributes)
 }
@@ -382,7 +386,7 @@ fn actions(primitive: &Primitive, defaults: &Values, ledger: &mut Ledger) -> Vec
     actions
 }
 
-fn report_unused<'n>(names: impl Iterator<Item = &'n String>, primitive: &Primitive, ledger: &mut Ledger) {
+pub(super) fn report_unused<'n>(names: impl Iterator<Item = &'n String>, primitive: &Primitive, ledger: &mut Ledger) {
     let names: BTreeSet<&str> = names.map(String::as_str).collect();
     if !names.is_empty() {
         let names = Vec::from_iter(names.into_iter().take(10).map(short)).join(", ");

@@ -8,7 +8,7 @@ use shared::conf::connectivity::TARGETS_MAX;
 use shared::conf::edit::{AttributeChanges, TargetSpec};
 use shared::sentence;
 
-use super::agents::is_ping;
+use super::agents::{is_ping, report_unused};
 use super::cib::{Cib, Primitive};
 use super::constraints::Location;
 use super::expressions::Effect;
@@ -17,6 +17,9 @@ use crate::Answers;
 use crate::answers::ADDRESS_OF;
 use crate::ledger::Ledger;
 use crate::report::{Control, Question, short};
+
+/// One more than the cluster can have as targets, so that too many are noticed.
+const HOSTS_MAX: usize = TARGETS_MAX + 1;
 
 #[derive(Debug, Default)]
 pub(super) struct Connectivity {
@@ -65,6 +68,7 @@ impl Connectivity {
                 );
             } else {
                 ledger.translated(ping.item, "connectivity target");
+                report_differences(ping, ledger);
                 let names = targets.iter().map(|target| target.name.clone());
                 read.by_attribute.entry(attribute(ping).to_owned()).or_default().extend(names);
                 read.targets.extend(targets);
@@ -83,11 +87,25 @@ impl Connectivity {
     }
 }
 
+fn report_differences(ping: &Primitive, ledger: &mut Ledger) {
+    let unused = ping.parameters.keys().filter(|name| !matches!(name.as_str(), "host_list" | "name" | "multiplier"));
+    report_unused(unused, ping, ledger);
+    if get(&ping.meta, "target-role").eq_ignore_ascii_case("stopped") {
+        ledger.changed(ping.item, "it was stopped, but the target is active");
+    }
+    if hosts(ping).count() > HOSTS_MAX {
+        ledger.changed(ping.item, sentence!("only the first {limit} hosts are imported", limit = HOSTS_MAX));
+    }
+}
+
+fn hosts(ping: &Primitive) -> impl Iterator<Item = &str> {
+    get(&ping.parameters, "host_list").split([' ', '\t', ',']).filter(|host| !host.is_empty())
+}
+
 /// Targets are IP addresses, so each host name becomes a question.
 fn addresses(ping: &Primitive, answers: &Answers, ledger: &mut Ledger) -> Vec<String> {
     let mut addresses = Vec::new();
-    let hosts = get(&ping.parameters, "host_list").split([' ', '\t', ',']).filter(|host| !host.is_empty());
-    for host in hosts.take(TARGETS_MAX + 1) {
+    for host in hosts(ping).take(HOSTS_MAX) {
         if host.parse::<IpAddr>().is_ok() {
             addresses.push(host.to_owned());
             continue;

@@ -326,7 +326,12 @@ impl<'a> Reader<'a> {
                 }
                 (false, false) => self.link(item, Bond::Order { is_mandatory, is_symmetrical }, &then, &first),
                 // What stops first starts last.
-                (true, true) => self.link(item, Bond::Order { is_mandatory, is_symmetrical: true }, &first, &then),
+                (true, true) => {
+                    if !is_symmetrical {
+                        self.ledger.changed(item, "it also orders the starts");
+                    }
+                    self.link(item, Bond::Order { is_mandatory, is_symmetrical: true }, &first, &then);
+                }
                 _ if is_mandatory => {
                     self.refuse(item, &then.ends, "an order between a start and a stop is not supported")
                 }

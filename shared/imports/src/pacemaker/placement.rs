@@ -7,7 +7,7 @@ use super::cib::{Cib, Shape};
 use super::connectivity::Connectivity;
 use super::constraints::{Constraints, Role};
 use super::expressions::Effect;
-use super::values::{add_scores, switch};
+use super::values::{INFINITY, add_scores, switch};
 use crate::ledger::Ledger;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -97,7 +97,15 @@ pub(super) fn of_units(
             }
         }
     }
-    // Pacemaker starts nothing on a node with a negative score.
+    // Pacemaker starts nothing on a node with a negative score, but stickiness can keep a resource there.
+    for location in &constraints.locations {
+        let Effect::Scores(scores) = &location.effect else { continue };
+        let is_finite_negative = |score: &Option<i64>| score.is_some_and(|score| (1 - INFINITY..0).contains(&score));
+        let mut nodes = scores.iter().zip(&placements[location.unit].scores);
+        if nodes.any(|(score, sum)| is_finite_negative(score) && is_finite_negative(sum)) {
+            ledger.changed(location.item, "a node with a negative score is excluded");
+        }
+    }
     for sum in placements.iter_mut().flat_map(|placement| &mut placement.scores) {
         *sum = sum.filter(|sum| *sum >= 0);
     }

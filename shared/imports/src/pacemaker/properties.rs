@@ -54,6 +54,11 @@ pub(super) fn node_edits(cib: &Cib, names: &[NodeName], ledger: &mut Ledger) -> 
         if is_on("standby") || is_on("maintenance") {
             ledger.changed(item, "it will run services; standby and maintenance are not imported");
         }
+        let names = node.attributes.keys().filter(|name| !matches!(name.as_str(), "standby" | "maintenance"));
+        let names = Vec::from_iter(names.take(10).map(|name| short(name))).join(", ");
+        if !names.is_empty() {
+            ledger.changed(item, sentence!("its attributes are used only for the failover domains: {names}", names));
+        }
         let capacity = capacity(cib, std::iter::once(&node.capacity));
         if !capacity.is_empty() {
             let attributes = changes(capacity.iter().map(|(name, value)| (name.as_str(), value.as_str())));

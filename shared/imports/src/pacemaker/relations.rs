@@ -86,6 +86,9 @@ pub(super) fn relate(cib: &Cib, parts: &[Part], links: &[Link], plan: &mut Plan,
             }
         }
     }
+    for link in links.iter().filter(|link| relations.becomes_symmetrical(link)) {
+        ledger.changed(link.item, "it also orders the stops, because another order of the service does");
+    }
     for draft in &mut relations.plan.drafts {
         let mut order = std::mem::take(&mut draft.order);
         order.sort_by_key(|member| cib.units[cib.primitives[*member].unit].shape != Shape::Promotable);
@@ -116,6 +119,16 @@ impl Relations<'_> {
             Bond::Colocation { score } => score.abs() >= INFINITY || is_binding(link),
             Bond::Order { is_mandatory, .. } => is_mandatory && !self.is_whole_mirror(link.base.unit, link.roles[1]),
         }
+    }
+
+    /// A service has one `depend_mode` for all its dependencies.
+    fn becomes_symmetrical(&self, link: &Link) -> bool {
+        let homes = (self.plan.homes[link.dependent.unit], self.plan.homes[link.base.unit]);
+        let (Home::Draft(own), Home::Draft(other)) = homes else { return false };
+        let draft = &self.plan.drafts[own];
+        link.bond == (Bond::Order { is_mandatory: true, is_symmetrical: false })
+            && draft.is_hard
+            && draft.depend.contains(&other)
     }
 
     fn has_resources(&self, draft: usize) -> bool {

@@ -11,7 +11,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::agents::{Part, guest};
+use super::agents::{Part, guest, is_about_cib, report_unused};
 use super::cib::{Cib, Primitive, Shape};
 use super::plan::{Draft, Kind, Plan};
 use super::values::{add_scores, get, score, switch};
@@ -215,6 +215,12 @@ impl<'a> Builder<'a> {
         if is_on("allow-migrate") && draft.kind != Kind::Guest {
             ledger.changed(item, "it stops and starts instead of migrating");
         }
+        if draft.kind == Kind::Guest {
+            if !is_on("allow-migrate") {
+                ledger.changed(item, "it can be migrated while it runs");
+            }
+            report_unused(primitive.parameters.keys().filter(|name| is_about_cib(name)), primitive, ledger);
+        }
         if self.cib.units[primitive.unit].shape == Shape::Promotable && nodes > 2 {
             ledger.changed(item, "restrict its failover domain to the two nodes of the DRBD resource");
         }
@@ -224,6 +230,9 @@ impl<'a> Builder<'a> {
         recovery::report_for_copies(self.cib, primitive, ledger);
         if get(&primitive.meta, "clone-max").parse().is_ok_and(|count: usize| count < nodes) {
             ledger.changed(item, sentence!("clone-max is ignored; it runs on {nodes} nodes", nodes));
+        }
+        if !properties::capacity(self.cib, std::iter::once(&primitive.load)).is_empty() {
+            ledger.changed(item, "the utilization of a clone is not counted");
         }
         if is_on("globally-unique") {
             ledger.changed(item, "the agent gets no instance number");

@@ -86,3 +86,12 @@ fn interval_of_a_script_that_becomes_a_unit_is_reported_as_unused() {
     let pair = import(&FIRST.replacen("weight 2", "interval 7", 1), SECOND);
     assert_line(&pair, "lb1: interval 7", Changed, "no effect: interval");
 }
+
+#[test]
+fn different_interfaces_are_reported() {
+    let file =
+        |interface| format!("vrrp_instance a {{\n interface {interface}\n virtual_ipaddress {{\n 192.0.2.9\n }}\n}}\n");
+    let is_reported =
+        |second| format!("{:?}", import(&file("eth0"), &file(second)).report).contains("different interfaces");
+    assert_eq!(["eth0", "ens3"].map(is_reported), [false, true]);
+}

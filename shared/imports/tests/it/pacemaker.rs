@@ -278,3 +278,49 @@ fn unused_parameters_of_a_stonith_plugin_are_reported() {
         <nvpair name='priv' value='OPERATOR'/></instance_attributes></primitive></resources></configuration>";
     assert_line(&import(cib), "primitive bmc", Changed, "no effect: priv");
 }
+
+#[test]
+fn constraints_with_another_effect_are_reported_as_changed() {
+    let order = |id: &str, first: &str, rest: &str| format!("<rsc_order id='{id}' first='{first}' then='c' {rest}/>");
+    for (constraints, reason) in [
+        (order("x", "a", "first-action='stop' then-action='stop' symmetrical='false'"), "also orders the starts"),
+        (order("x", "a", "symmetrical='false'") + &order("y", "b", ""), "also orders the stops"),
+        ("<rsc_location id='x' rsc='a' node='n1' score='-10'/>".to_owned(), "negative score is excluded"),
+    ] {
+        let changed = small(&constraints).report.lines_with(Changed).iter().any(|line| line.reason.contains(reason));
+        assert!(changed, "{constraints}");
+    }
+}
+
+#[test]
+fn values_that_are_dropped_are_named() {
+    let pairs = |set: &str, name: &str, value: &str| format!("<{set}><nvpair name='{name}' value='{value}'/></{set}>");
+    let parameter = |name: &str, value: &str| pairs("instance_attributes", name, value);
+    let hosts: String = (1..200).map(|number| format!("192.0.2.{number} ")).collect();
+    let cib = format!(
+        "<configuration><crm_config>{}</crm_config><nodes><node id='1' uname='n1'>{}</node></nodes><resources>\
+         <primitive id='vm' class='ocf' provider='heartbeat' type='VirtualDomain'>{}{}</primitive>\
+         <primitive id='gw' class='ocf' provider='pacemaker' type='ping'>{}{}{}</primitive>\
+         <clone id='k'><primitive id='copy' class='systemd' type='copy'>{}</primitive></clone></resources></configuration>",
+        pairs("cluster_property_set", "placement-strategy", "utilization"),
+        parameter("site", "east"),
+        parameter("config", "/vm.xml"),
+        parameter("autoset_utilization_cpu", "true"),
+        parameter("host_list", &hosts),
+        parameter("dampen", "5s"),
+        pairs("meta_attributes", "target-role", "Stopped"),
+        pairs("utilization", "cpu", "1"),
+    );
+    let import = import(&cib);
+    for (line, reason) in [
+        ("node", "failover domains: site"),
+        ("primitive vm", "can be migrated"),
+        ("primitive vm", "no effect: autoset_utilization_cpu"),
+        ("primitive gw", "no effect: dampen"),
+        ("primitive gw", "it was stopped"),
+        ("primitive gw", "hosts are imported"),
+        ("primitive copy", "utilization of a clone"),
+    ] {
+        assert_line(&import, line, Changed, reason);
+    }
+}
