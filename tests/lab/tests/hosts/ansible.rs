@@ -124,34 +124,32 @@ fn playbook_creates_a_cluster_and_changes_it_only_when_needed() {
     let shows = |node: &str| drop(client.wait_page(SystemTime::now(), SOON / 5, |page| page == node).unwrap());
     shows("node1");
 
-    options.rm = "<failoverdomains><failoverdomain name='second' restricted='1'><failoverdomainnode name='node2'/>\
-                  </failoverdomain></failoverdomains>"
-        .to_owned()
-        + &lab::cluster::web_service(" domain='second'");
+    let second = "10.77.0.101";
+    let holders = || site.lab.holders(second.parse().unwrap());
+    let definition = format!("<service name='second'><ip address='{second}/24'/></service>");
+    options.rm += &definition;
     site.declare(&options);
     let version = site.version();
     let (changed, said) = site.play("create.yml --check --diff -v");
-    assert!(changed && said.contains("service:web: started on node1 -> started on node2"), "{said}");
+    assert!(changed && said.contains("service:second: uninitialized -> started on node2"), "{said}");
     assert!(!said.contains(lab::BMC_PASSWORD), "{said}");
-    assert_eq!(site.version(), version);
-    shows("node1");
+    assert_eq!((site.version(), holders()), (version, vec![]));
     site.play_twice("create.yml");
-    shows("node2");
+    assert_eq!(holders(), [2]);
 
     site.declare(&ClusterOptions::web(3));
     site.play_twice("create.yml");
     let to_third = "service.yml -e 'service=web state=started node=node3'";
-    assert!(site.play(&format!("{to_third} --check --diff")).1.contains("started on node2 -> started on node3"));
-    shows("node2");
+    assert!(site.play(&format!("{to_third} --check --diff")).1.contains("started on node1 -> started on node3"));
+    shows("node1");
     site.play_twice(to_third);
     shows("node3");
     watch.finish().unwrap();
 
-    let second = "10.77.0.101";
-    site.write("second.xml", &format!("<service name='second'><ip address='{second}/24'/></service>"));
-    for (variables, holders) in [("state=started node=node2 file=second.xml", &[2][..]), ("state=disabled", &[])] {
+    site.write("second.xml", &definition);
+    for (variables, expected) in [("state=started node=node2 file=second.xml", &[2][..]), ("state=disabled", &[])] {
         site.play_twice(&format!("service.yml -e 'service=second {variables}'"));
-        assert_eq!(site.lab.holders(second.parse().unwrap()), holders);
+        assert_eq!(holders(), expected);
     }
     site.play_twice("service.yml -e 'service=second state=absent'");
 }
