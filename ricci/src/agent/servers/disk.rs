@@ -155,7 +155,9 @@ async fn copy(source: &Path, target: &Path) -> Result<bool, ApiError> {
     let about = fs::metadata(&complete).map_err(failed("read", &complete))?;
     chown(target, Some(about.uid()), Some(about.gid())).map_err(failed("write", target))?;
     fs::set_permissions(target, about.permissions()).map_err(failed("write", target))?;
-    if Path::new("/sys/fs/selinux/enforce").exists() {
+    // A kernel can have SELinux without a policy; files then have no label.
+    let has_label = rustix::fs::getxattr(source, "security.selinux", &mut [0_u8; 0][..]).is_ok();
+    if has_label && Path::new("/sys/fs/selinux/enforce").exists() {
         run("chcon", &["--reference", &text(source), &text(target)]).await?;
     }
     fs::remove_dir(&complete).map_err(failed("remove", &complete))?;
