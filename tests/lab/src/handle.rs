@@ -44,7 +44,7 @@ pub struct Lab {
     /// Layers of the system that the hosts boot.
     image: Vec<PathBuf>,
     /// The hosts run their own kernels.
-    has_kernels: bool,
+    pub(crate) has_kernels: bool,
     /// The keeper, whose input this handle keeps open, if the handle owns the lab.
     owned: Option<Child>,
 }

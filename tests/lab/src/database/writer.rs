@@ -25,6 +25,8 @@ const CONNECT_WAIT: Duration = Duration::from_millis(30);
 /// While the address responds and commits wait. Each further session would wait in the server, too.
 const RETRY_FIRST: Duration = Duration::from_millis(300);
 const RETRY_MAX: Duration = Duration::from_secs(3);
+/// A login to an emulated host takes so long that further sessions would keep it from ever ending.
+const RETRY_EMULATED: Duration = Duration::from_secs(30);
 const SESSIONS_MAX: usize = 4;
 
 /// Unique among the writers of a test.
@@ -70,8 +72,10 @@ impl Writer {
         let target = SocketAddr::new(SERVICE_ADDRESS.parse()?, dialect.port);
         let shared = Arc::new(Shared::default());
         let theirs = Arc::clone(&shared);
-        let thread =
-            std::thread::spawn(move || netns::enter(namespace).and_then(|()| supervise(&theirs, dialect, target)));
+        let least = if lab.has_kernels { RETRY_EMULATED } else { Duration::ZERO };
+        let thread = std::thread::spawn(move || {
+            netns::enter(namespace).and_then(|()| supervise(&theirs, dialect, target, least))
+        });
         let writer = Self { shared, thread: Some(thread) };
         writer.wait_commit(SystemTime::now(), limit)?;
         Ok(writer)
@@ -127,7 +131,8 @@ impl Drop for Session {
     }
 }
 
-fn supervise(shared: &Arc<Shared>, dialect: Dialect, target: SocketAddr) -> Result<()> {
+/// `least`: how long a session may try before another one is opened.
+fn supervise(shared: &Arc<Shared>, dialect: Dialect, target: SocketAddr, least: Duration) -> Result<()> {
     let words = (dialect.client)();
     let mut sessions: VecDeque<Session> = VecDeque::new();
     let (mut opened, mut retry, mut count) = (Instant::now(), RETRY_FIRST, 0);
@@ -145,7 +150,7 @@ fn supervise(shared: &Arc<Shared>, dialect: Dialect, target: SocketAddr) -> Resu
         }
         let is_back = !std::mem::replace(&mut responded, TcpStream::connect_timeout(&target, CONNECT_WAIT).is_ok());
         probed = Instant::now();
-        if responded && (sessions.is_empty() || is_back || opened.elapsed() > retry) {
+        if responded && (sessions.is_empty() || (opened.elapsed() >= least && (is_back || opened.elapsed() > retry))) {
             (opened, retry, count) = (Instant::now(), (retry * 2).min(RETRY_MAX), count + 1);
             let mut command = Command::new(&words[0]);
             command.args(&words[1..]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
