@@ -74,7 +74,11 @@ impl Browser {
         let (status, text, _) = self.page(&path).await?;
         let live = text.split_once("data-live=\"").and_then(|(_, rest)| rest.split('"').next());
         let Some(live) = live else { bail!("{path} ({status}) names no stream") };
-        let answer = self.get(&live.replace("&amp;", "&")).header("accept", "text/event-stream").send().await?;
+        let answer = self
+            .get(&live.replace("&amp;", "&").replace("&#38;", "&"))
+            .header("accept", "text/event-stream")
+            .send()
+            .await?;
         if !answer.status().is_success() {
             bail!("{live}: {}", answer.status());
         }
