@@ -30,13 +30,13 @@ mod templates;
 mod test;
 mod tidy;
 
-use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 use deb::Profile;
 use image::Suite;
+use scratch::Scratch;
 
 #[derive(Parser)]
 #[command(name = "cargo xtask", about = "Build and test commands")]
@@ -221,7 +221,13 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
         run::cargo(&["build", "--release", "--package", "ricci", "--bins"])?;
     }
     let mut bench = Command::new(run::target().join(if debug { "debug" } else { "release" }).join("bench"));
-    Err(bench.arg(what).args(arguments).env("LAB_IMAGE", image).exec()).context("bench could not be started")
+    bench.arg(what).args(arguments).env("LAB_IMAGE", image);
+    // All hosts share one disk, and a host is off only when its writes have reached it. That takes seconds.
+    let scratch = if what == "database" { Scratch::new()? } else { None };
+    let status =
+        bench.envs(scratch.as_ref().map(Scratch::environment)).status().context("bench could not be started")?;
+    ensure!(status.success(), "bench ended with {status}");
+    Ok(())
 }
 
 /// luci alone under the load of a large site; its nodes are simulated, so no root is needed.
