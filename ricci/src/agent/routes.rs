@@ -359,7 +359,8 @@ pub(super) fn table() -> Vec<Route> {
             .takes::<api::FailService>()
             .gives::<Answer>(200),
         route(Delete, path::CLUSTER, "Remove this node from its cluster.", handlers::leave_cluster)
-            .within(WITH_SYSTEMD_S)
+            // It disables up to four units, and systemd reloads its files for each.
+            .within(4 * WITH_SYSTEMD_S)
             .gives_nothing(204),
         route(Get, path::FENCE_KEY, "The fence_xvm key.", handlers::fence_key).gives::<api::FenceKey>(200),
         route(Put, path::FENCE_KEY, "Save the fence_xvm key.", handlers::put_fence_key)
