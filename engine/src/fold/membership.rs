@@ -7,7 +7,7 @@ use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
 use shared::placement::level;
 use shared::sentence;
-use shared::status::{FactKind, FactSeverity, FencedHow, Reason, Subject};
+use shared::status::{FactKind, FactSeverity, FencedHow, Placement, Reason, Subject};
 use shared::text::ServiceState;
 
 use crate::fold::requests::is_about_database;
@@ -308,7 +308,7 @@ impl Replicated {
     /// feature.
     fn forget_reasons(&mut self, feature: Feature) {
         let version = self.conf.version;
-        for name in self.services.select(|_, record| record.reason.feature() == Some(feature)) {
+        for name in self.services.select(|_, record| feature_of(&record.reason) == Some(feature)) {
             if let Some(mut record) = self.services.get_mut(&name) {
                 record.reason = Reason::ConfChanged { version };
             }
@@ -465,6 +465,18 @@ fn next_branch(branch: Branch, view: ViewTag, members: &BTreeMap<NodeId, Member>
         hash.write(member.incarnation.0);
     }
     Branch(hash.finish())
+}
+
+/// The feature that a release needs to read a reason.
+fn feature_of(reason: &Reason) -> Option<Feature> {
+    match reason {
+        Reason::Placed { placement: Placement::Together | Placement::Prefer | Placement::Apart, .. }
+        | Reason::Excluded { .. }
+        | Reason::After { .. } => Some(Feature::PlacementRules),
+        Reason::Placed { because, .. } => feature_of(because),
+        Reason::Database { .. } => Some(Feature::Databases),
+        other => other.is_move_by_rule().then_some(Feature::PlacementRules),
+    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{DatabaseReason, FencedHow, MoreTargets};
 use crate::agents::footprint::Rival;
-use crate::feature::Feature;
 use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
@@ -281,18 +280,6 @@ impl Reason {
             | Self::GivesWay { service }
             | Self::Together { service } => Some(service),
             _ => None,
-        }
-    }
-
-    /// The feature that a release needs to read it.
-    pub fn feature(&self) -> Option<Feature> {
-        match self {
-            Self::Placed { placement: Placement::Together | Placement::Prefer | Placement::Apart, .. }
-            | Self::Excluded { .. }
-            | Self::After { .. } => Some(Feature::PlacementRules),
-            Self::Placed { because, .. } => because.feature(),
-            Self::Database { .. } => Some(Feature::Databases),
-            other => other.is_move_by_rule().then_some(Feature::PlacementRules),
         }
     }
 
