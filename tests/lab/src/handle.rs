@@ -44,7 +44,8 @@ pub struct Lab {
     /// Layers of the system that the hosts boot.
     image: Vec<PathBuf>,
     /// The hosts run their own kernels.
-    pub(crate) has_kernels: bool,
+    /// The hosts are emulated, which makes them much slower.
+    pub has_kernels: bool,
     /// The keeper, whose input this handle keeps open, if the handle owns the lab.
     owned: Option<Child>,
 }

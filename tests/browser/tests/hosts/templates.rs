@@ -143,9 +143,14 @@ fn owner(stage: &Stage, asked: usize) -> Result<usize> {
     host_of(group.split_once(" owner=\"").and_then(|(_, rest)| rest.split('"').next()).context("no owner")?)
 }
 
+/// Agents take half a minute each on emulated hosts.
+fn patience(stage: &Stage) -> Duration {
+    if stage.suite.lab.has_kernels { SOON * 4 } else { SOON }
+}
+
 /// Waits for the task on the page, which must end with an answer.
 async fn see_answer(stage: &Stage) -> Result<()> {
-    stage.browser.wait_within(&["task-done", "task-failed"].map(test).join(", "), SOON).await?;
+    stage.browser.wait_within(&["task-done", "task-failed"].map(test).join(", "), patience(stage)).await?;
     let end = stage.browser.text_at(&test("task-done")).await.unwrap_or_default();
     ensure!(end.contains(&format!("A client got an answer from {ADDRESS}:")), "the task ended with {end:?}");
     Ok(())
@@ -198,11 +203,16 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     let answers = stage.browser.page_text().await.matches("a client got an answer").count();
     ensure!(answers == lab.hosts(), "the rehearsal visited {answers} nodes");
     let (first, next) = (owner(stage, 1)?, owner(stage, 1)? % lab.hosts() + 1);
-    lab.sh_ok(Place::Host(first), &format!("clusvcadm -r shop -m node{next}"))?;
+    let moved = lab.exec_within(
+        patience(stage),
+        Place::Host(first),
+        &["clusvcadm", "-r", "shop", "-m", &format!("node{next}")],
+    )?;
+    ensure!(moved.ok(), "{moved:?}");
     write("second")?;
     lab.power_off(next)?;
     let read = format!("{login}; {}", server.read);
-    let rows = wait_for("the client to read", SOON, || lab.sh_ok(CLIENT, &read).ok())?;
+    let rows = wait_for("the client to read", patience(stage), || lab.sh_ok(CLIENT, &read).ok())?;
     let expected = if server.existing.is_empty() { "first\nsecond\n" } else { "old\nfirst\nsecond\n" };
     ensure!(rows == expected, "the client read {rows:?}");
     if let Some((command, refusal)) = server.stranger {
