@@ -101,7 +101,10 @@ mod tests {
                 "service:a runs on every node and cannot have exclusive",
             ),
             ("<service name='a' copies='all'><ip address='10.0.0.1'/></service>", "ip:10.0.0.1 cannot run on several"),
-            ("<service name='a'/><service name='b' needs='a'/>", "service:b needs service:a, which is neither a database nor"),
+            (
+                "<service name='a'/><service name='b' needs='a'/>",
+                "service:b needs service:a, which is neither a database nor",
+            ),
         ] {
             assert!(matches!(&errors(services)[..], [only] if only.starts_with(error)), "{:?}", errors(services));
         }
