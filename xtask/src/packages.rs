@@ -16,7 +16,8 @@ pub(crate) const BUILD: &[&[&str]] = &[TOOLCHAIN];
 pub(crate) const LAB: &[&[&str]] = &[TOOLCHAIN, HOSTS];
 
 /// Needed for hosts with their own kernels and an iSCSI disk.
-pub(crate) const KERNEL: &[&[&str]] = &[&["qemu-system-x86", "busybox-static", "cpio", "kmod", "tgt", "xz-utils"]];
+pub(crate) const KERNEL: &[&[&str]] =
+    &[&["qemu-system-x86", "busybox-static", "cpio", "kmod", "libnfs-utils", "tgt", "xz-utils"]];
 
 /// All packages, including the browser.
 pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS];

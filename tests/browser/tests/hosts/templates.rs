@@ -110,8 +110,8 @@ const NFS: Server = Server {
     entries: &[],
     unit: "nfs-server",
     existing: "",
-    write: "mount -o vers=3,nolock $A:/srv/shop /mnt && echo $V >>/mnt/rows && umount /mnt",
-    read: "mount -o vers=3,nolock,retry=0 $A:/srv/shop /mnt && cat /mnt/rows && umount /mnt",
+    write: "F=$(mktemp); trap 'rm $F' EXIT; echo $V >$F; nfs-cp $F nfs://$A/srv/shop/$V",
+    read: "timeout 30 nfs-cat nfs://$A/srv/shop/first && timeout 30 nfs-cat nfs://$A/srv/shop/second",
     stranger: None,
 };
 
@@ -192,8 +192,10 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     }
     lab.sh_ok(Place::Host(2), server.existing)?;
     let login = create(stage, server).await?;
+    // This machine's kernel may lack NFS, so that client is libnfs, which is not part of the hosts' system.
+    let client = if lab.has_kernels { Place::Client } else { CLIENT };
     let write = |value: &str| {
-        let place = if server.write.contains("$A") { CLIENT } else { Place::Host(owner(stage, 1)?) };
+        let place = if server.write.contains("$A") { client } else { Place::Host(owner(stage, 1)?) };
         lab.sh_ok(place, &format!("{login} V={value}; {}", server.write))
     };
     write("first")?;
@@ -212,7 +214,7 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     write("second")?;
     lab.power_off(next)?;
     let read = format!("{login}; {}", server.read);
-    let rows = wait_for("the client to read", patience(stage), || lab.sh_ok(CLIENT, &read).ok())?;
+    let rows = wait_for("the client to read", patience(stage), || lab.sh_ok(client, &read).ok())?;
     let expected = if server.existing.is_empty() { "first\nsecond\n" } else { "old\nfirst\nsecond\n" };
     ensure!(rows == expected, "the client read {rows:?}");
     if let Some((command, refusal)) = server.stranger {
