@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use shared::attributes::Change;
 use shared::conf::finding::Finding;
 use shared::conf::model::{FenceMethod, Resource, Service};
 use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
+use shared::sentence::Sentence;
 use shared::socket::PutConf;
 use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 
 use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
-use crate::types::{ConfText, Incarnation, Intents, MethodTried, WatchdogDevice};
+use crate::types::{ChangeId, ConfText, Incarnation, Intents, MethodTried, WatchdogDevice};
 
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,6 +85,8 @@ pub enum Event {
     RosterSaved { database: String, result: Result<(), String> },
     /// The state of the copy on this node under a job: at least once for every job, then after every change.
     DatabaseObserved { database: String, job: JobId, observation: Observation },
+    /// An agent on this node sets an attribute. Answered by `Action::AttributeSet`, unless the membership changes first.
+    SetAttribute { id: ChangeId, change: Change },
     /// Stop requested: the services move away, then the node sends its goodbye. Ends with `Action::Exit`.
     LeaveRequested,
     /// Restart requested: the daemon waits for its running agents, leaves the services running and ends with
@@ -217,6 +221,8 @@ pub enum Action {
     /// The database is no longer in cluster.conf. End its job, delete its roster, and leave a plain server with its data:
     /// running and writable if this node had the last primary, otherwise stopped. Not answered.
     ReleaseDatabase { database: String, was_primary: bool },
+    /// The response to `SetAttribute`.
+    AttributeSet { id: ChangeId, result: Result<(), Sentence> },
     /// The immediate response to `RequestReceived`.
     Answer { id: RequestId, answer: Answer },
     /// An accepted request has finished. Returned on every member; members without a waiting client ignore it.

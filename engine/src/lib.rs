@@ -35,8 +35,8 @@ pub use event::{
     Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, Operation, RebootReason, Run, RunId,
 };
 pub use message::{
-    DatabaseNews, Decide, Decision, DecodeError, FenceReport, Hello, MESSAGE_MAX_BYTES, Message, PartRemedy, Report,
-    ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
+    DatabaseNews, Decide, Decision, DecodeError, FenceReport, Hello, MESSAGE_MAX_BYTES, Message, PartRemedy,
+    ReplicaNews, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES, StateTag, WIRE,
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use report::adoption::forecast_adoption;
@@ -52,6 +52,6 @@ pub use state::replication::{CopyReport, Promotion, Purpose, Replication, Vacanc
 pub use state::services::Services;
 pub use state::watchdogs::Promise;
 pub use types::{
-    AfterStop, Branch, Claim, ConfText, Incarnation, Intent, Intents, MethodTried, Proof, Proofs, ViewTag,
+    AfterStop, Branch, ChangeId, Claim, ConfText, Incarnation, Intent, Intents, MethodTried, Proof, Proofs, ViewTag,
     WatchdogDevice,
 };

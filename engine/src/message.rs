@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use shared::attributes::Change;
 use shared::feature::Feature;
 use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ResourceName, ServiceName, Time};
 use shared::status::{Failure, FenceDeviceRun, FencedHow, Reason, Request, ResourceStatus, TargetStatus};
@@ -17,7 +18,7 @@ use crate::state::leftovers::Leftover;
 use crate::state::replicated::Replicated;
 use crate::state::replication::CopyReport;
 use crate::state::watchdogs::Promise;
-use crate::types::{AfterStop, Branch, Claim, ConfText, Incarnation, Intents, MethodTried, ViewTag};
+use crate::types::{AfterStop, Branch, ChangeId, Claim, ConfText, Incarnation, Intents, MethodTried, ViewTag};
 
 /// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores unknown
 /// message kinds and unknown fields.
@@ -79,6 +80,10 @@ pub enum Message {
     RestartSeen { node: NodeId, incarnation: Incarnation },
     /// About the replicated database with this name.
     Database { at: Time, incarnation: Incarnation, database: String, news: Box<DatabaseNews> },
+    /// An agent on the sender sets an attribute. `id`: it waits for the delivery.
+    Attribute { incarnation: Incarnation, id: Option<ChangeId>, change: Change },
+    /// Between the drivers, in order with the attributes. The engine ignores it.
+    Replica(Box<ReplicaNews>),
     /// The service network of the sender works again.
     LinkRestored { at: Time },
     /// The node cannot join, because its release lacks a feature that the cluster uses. Released daemons cannot decode
@@ -111,6 +116,16 @@ pub enum DatabaseNews {
         failed: Option<String>,
     },
     Copy(CopyReport),
+}
+
+/// How the copies of a `<replicated>` learn what happens to one of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ReplicaNews {
+    /// The nodes `to` call `notify` of the agent with these variables, without their common prefix.
+    Notify { id: u64, instance: String, to: BTreeSet<NodeId>, variables: BTreeMap<String, String> },
+    /// The sender has done that for the node `by`.
+    Notified { id: u64, by: NodeId },
 }
 
 /// The next roster of a running primary.
@@ -348,6 +363,7 @@ impl Message {
             Self::Copy { .. } => Feature::ReadyCopies,
             Self::Beat { .. } | Self::RestartSeen { .. } => Feature::Watchdog,
             Self::Database { .. } => Feature::Databases,
+            Self::Attribute { .. } | Self::Replica(_) => Feature::Promotion,
             Self::Sees { .. } => Feature::Connectivity,
             Self::Cleared { .. } => Feature::SharedResources,
             Self::SnapshotPiece { .. } => Feature::SnapshotPieces,

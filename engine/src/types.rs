@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use shared::attributes::Kept;
 use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::status::FenceVerdict;
 
@@ -22,6 +23,11 @@ pub struct Branch(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ViewTag(pub u64);
+
+/// Identifies a change of an attribute on this node; created by the driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ChangeId(pub u64);
 
 /// A whole cluster.conf with its version and digest.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -47,6 +53,9 @@ pub struct Intents {
     /// same.
     #[serde(default)]
     pub proofs: Proofs,
+    /// What agents have set for good.
+    #[serde(default, skip_serializing_if = "Kept::is_empty")]
+    pub attributes: Kept,
 }
 
 /// The administrator's intent for one service.

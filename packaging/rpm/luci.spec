@@ -63,6 +63,15 @@ Replaces the package heartbeat on nodes whose cluster was imported from
 Heartbeat. It contains hb_standby, hb_takeover and cl_status, the service name
 heartbeat, and the log /var/log/ha-log.
 
+%package -n pacemaker-compat
+Summary:        Stand-ins for the tools of Pacemaker in clusters with rgmanager
+Requires:       ricci = %{version}-%{release}
+
+%description -n pacemaker-compat
+Links crm_attribute, crm_mon and five more tools into /usr/sbin, for hooks and
+scripts that call them outside of a resource agent. Files of Pacemaker stay in
+place; the links appear when its tools are removed.
+
 %package -n cluster-witness
 Summary:        Witness (quorum device) for high-availability clusters
 Requires:       corosync-qnetd
@@ -118,6 +127,11 @@ put_programs heartbeat-compat %{_sbindir} ${heartbeat-compat programs}
 mv %{buildroot}%{_sbindir}/ricci %{buildroot}%{_libexecdir}/ricci/ricci
 ln -s ../libexec/ricci/ricci %{buildroot}%{_sbindir}/ricci
 
+mkdir -p %{buildroot}%{_libexecdir}/ricci/pacemaker
+for tool in ${crm tools}; do
+    ln -s ../cluster-commands %{buildroot}%{_libexecdir}/ricci/pacemaker/$tool
+done
+
 for unit in ${units}; do
     put 644 "packaging/systemd/$unit" "/usr/lib/systemd/system/$unit"
 done
@@ -172,6 +186,9 @@ put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/clus
 /usr/lib/systemd/system/heartbeat.service
 %config(noreplace) %{_sysconfdir}/logrotate.d/heartbeat
 
+%files -n pacemaker-compat
+%license LICENSE
+
 %files -n cluster-witness
 %license LICENSE
 %{_sbindir}/cluster-witness
@@ -213,6 +230,23 @@ fi
 # Not by a preset: the log is what the package is installed for.
 if [ $1 -eq 1 ]; then
     systemctl --quiet enable ha-log.service || :
+fi
+
+%post -n pacemaker-compat
+for tool in ${crm tools}; do
+    [ -e %{_sbindir}/$tool ] || ln -s ../libexec/ricci/cluster-commands %{_sbindir}/$tool
+done
+
+%triggerpostun -n pacemaker-compat -- pacemaker, pacemaker-cli
+for tool in ${crm tools}; do
+    [ -e %{_sbindir}/$tool ] || ln -s ../libexec/ricci/cluster-commands %{_sbindir}/$tool
+done
+
+%preun -n pacemaker-compat
+if [ $1 -eq 0 ]; then
+    for tool in ${crm tools}; do
+        [ "$(readlink %{_sbindir}/$tool)" != ../libexec/ricci/cluster-commands ] || rm %{_sbindir}/$tool
+    done
 fi
 
 %post -n cluster-witness

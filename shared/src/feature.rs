@@ -52,6 +52,8 @@ pub enum Feature {
     Watchdog,
     /// `<apart>`, `<together>`, `<require>`, `<prefer>`, `after`, capacity, several `depend`, `recovery="fence"`.
     PlacementRules,
+    /// `<replicated>`, and the attributes that agents set.
+    Promotion,
 }
 
 impl Feature {
@@ -75,6 +77,7 @@ impl Feature {
             | Self::Renaming
             | Self::Watchdog
             | Self::PlacementRules
+            | Self::Promotion
             | Self::UpgradeRequired => 8,
         }
     }
@@ -107,6 +110,9 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     }
     if !Feature::Watchdog.is_in(protocol) && crate::conf::watchdog::is_used(conf) {
         return Some(Requirement { attribute: crate::conf::watchdog::AGENT, feature: Feature::Watchdog });
+    }
+    if !Feature::Promotion.is_in(protocol) && conf.replicas().next().is_some() {
+        return Some(Requirement { attribute: crate::conf::replicated::ELEMENT, feature: Feature::Promotion });
     }
     if !Feature::PlacementRules.is_in(protocol)
         && let Some(attribute) = conf.first_placement_rule()

@@ -6,6 +6,7 @@
 pub mod admission;
 pub mod adoption;
 pub mod agents;
+pub mod attributes;
 pub mod conf;
 pub mod delays;
 mod error_chain;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::attributes::{Attributes, Change};
 use crate::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
 use crate::status::{Answer, ClusterStatus, FenceAttempt, Outcome, Request, StreamItem, StreamPosition};
 use crate::survival::{Survival, SurvivalQuery};
@@ -56,6 +57,10 @@ pub enum Ask {
     FailService { service: ServiceName, origin: String },
     /// Runs the fence methods of a node from this member, as `fence_node` does → `Reply::Fence`, possibly much later.
     FenceNode { node: NodeName, operation: FenceOperation },
+    /// → `Reply::Attributes`.
+    Attributes,
+    /// → `Reply::Done` when the change has been delivered to all members.
+    SetAttribute { change: Change },
     /// Move services away and leave the cluster (`systemctl stop rgmanager`) → `Reply::Done` afterwards.
     Leave,
 }
@@ -110,6 +115,9 @@ pub enum Reply {
     /// `attempts` is empty when the node has no method (or no unfence section).
     Fence {
         attempts: Vec<FenceAttempt>,
+    },
+    Attributes {
+        attributes: Box<Attributes>,
     },
     Done,
     /// The request failed: cause and solution.

@@ -9,6 +9,7 @@ use crate::conf::model::{Resource, Service};
 fn levels(parent_kind: &str, kind: &str) -> Option<(u8, u8)> {
     let table: &[(&str, u8, u8)] = match parent_kind {
         "service" => &[
+            ("replicated", 0, 10),
             ("lvm", 1, 9),
             ("fs", 2, 8),
             ("clusterfs", 3, 7),

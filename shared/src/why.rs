@@ -114,6 +114,7 @@ pub enum RuleKind {
     Require,
     Prefer,
     Capacity,
+    Promotion,
 }
 
 /// A check and its result.
@@ -289,6 +290,7 @@ impl Test {
                 RuleKind::Require => "required attribute",
                 RuleKind::Prefer => "preferred attribute",
                 RuleKind::Capacity => "capacity",
+                RuleKind::Promotion => "promotion",
             },
             Self::Tried => "no failed start",
             Self::Avoided => "just moved away",

@@ -1,6 +1,6 @@
 //! Debian packages: `ricci` for cluster nodes, `luci` for the console, `heartbeat-compat` for the habits of Heartbeat,
-//! `cluster-witness` for a quorum device. All are made from one build. The control files and maintainer scripts are in
-//! `packaging/debian`; the list of installed files is here.
+//! `cluster-witness` for a quorum device, `pacemaker-compat` for programs that call Pacemaker's tools. All are made from
+//! one build. The control files and maintainer scripts are in `packaging/debian`; the list of installed files is here.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -46,7 +46,7 @@ impl Package {
     }
 }
 
-pub(crate) const PACKAGES: [Package; 4] = [
+pub(crate) const PACKAGES: [Package; 5] = [
     Package {
         name: "ricci",
         programs: &[
@@ -124,7 +124,20 @@ pub(crate) const PACKAGES: [Package; 4] = [
         ],
         links: &[],
     },
+    Package {
+        name: "pacemaker-compat",
+        programs: &[],
+        programs_go_to: "usr/sbin",
+        units: &[],
+        others: &[],
+        links: &[],
+    },
 ];
+
+/// The stand-ins for Pacemaker's tools. `ricci` has them in a folder for agents, and `pacemaker-compat` in their usual
+/// place.
+pub(crate) const CRM_TOOLS: [&str; 7] =
+    ["attrd_updater", "cibadmin", "crm_attribute", "crm_master", "crm_mon", "crm_node", "crm_resource"];
 
 /// Fence agents that are installed with a node unless the administrator declines: those that need nothing large. Debian
 /// 12 has all agents in one package; elsewhere each has its own, and those for clouds bring hundreds of megabytes.
@@ -282,6 +295,13 @@ fn install_files(package: &Package, tree: &Path, programs: &Path) -> Result<()> 
     for (path, target) in package.links {
         link(tree, path, target)?;
     }
+    for tool in CRM_TOOLS {
+        match package.name {
+            "ricci" => link(tree, &format!("usr/libexec/ricci/pacemaker/{tool}"), &format!("../{COMMANDS}"))?,
+            "pacemaker-compat" => link(tree, &format!("usr/sbin/{tool}"), &format!("../libexec/ricci/{COMMANDS}"))?,
+            _ => {}
+        }
+    }
     put(Path::new("LICENSE"), tree, &format!("usr/share/doc/{}/copyright", package.name), 0o644)
 }
 
@@ -348,6 +368,8 @@ fn write_control(package: &Package, tree: &Path, version: &str, architecture: &s
         let name = entry?.file_name().to_string_lossy().into_owned();
         let is_script = !["control", "conffiles"].contains(&name.as_str());
         put(&source.join(&name), tree, &format!("DEBIAN/{name}"), if is_script { 0o755 } else { 0o644 })?;
+        let file = tree.join("DEBIAN").join(&name);
+        fs::write(&file, fs::read_to_string(&file)?.replace("@CRM_TOOLS@", &CRM_TOOLS.join(" ")))?;
     }
     // After the loop: dpkg-shlibdeps finds the package's root by its DEBIAN folder.
     let libraries = libraries(package, tree)?;

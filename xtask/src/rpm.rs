@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::deb::{FENCE_AGENTS, PACKAGES, Profile, Revision, compile};
+use crate::deb::{CRM_TOOLS, FENCE_AGENTS, PACKAGES, Profile, Revision, compile};
 use crate::{packages, run};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -47,6 +47,7 @@ fn spec(revision: &str) -> Result<String> {
         .replace("${luci programs}", &programs("luci")?)
         .replace("${ricci programs}", &programs("ricci")?)
         .replace("${heartbeat-compat programs}", &programs("heartbeat-compat")?)
+        .replace("${crm tools}", &CRM_TOOLS.join(" "))
         .replace("${units}", &units.join(" "));
     Ok(text)
 }
@@ -160,6 +161,7 @@ mod tests {
         }
         for file in [
             "/usr/libexec/ricci/ricci",
+            "/usr/libexec/ricci/pacemaker/crm_attribute",
             "/usr/lib/systemd/system/rgmanager.service",
             "/usr/lib/firewalld/services/ricci.xml",
             "/usr/lib/systemd/system/corosync.service.d/ricci.conf",

@@ -3,6 +3,7 @@
 //! `handle` works in a fixed order: it processes the event (state, view, quorum), then the runner follows the state,
 //! then the coordinator (if it is this node) makes decisions. All actions are returned in one list, in order.
 
+mod attributes;
 mod by_hand;
 mod changes;
 mod conditions;
@@ -27,6 +28,7 @@ mod votes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use shared::attributes::Change;
 use shared::conf::model::{Conf, Service};
 use shared::feature::PROTOCOL;
 use shared::ids::{BootId, ConfDigest, NodeId, NodeName, RequestId, ServiceName, Time};
@@ -98,6 +100,8 @@ pub struct Engine {
     view_at: Time,
     pub(crate) runner: Runner,
     databases: Databases,
+    /// Set before this node had the state.
+    unsent_attributes: Vec<Change>,
     pub(crate) losses: BTreeMap<NodeId, LossSeen>,
     /// When a node was last found off, unless it has joined since.
     pub(crate) found_off: BTreeMap<NodeId, Time>,
@@ -164,6 +168,7 @@ impl Engine {
             view_at: Time(0),
             runner: Runner::default(),
             databases: Databases::default(),
+            unsent_attributes: Vec::new(),
             losses: BTreeMap::new(),
             found_off: BTreeMap::new(),
             hurry: None,
@@ -332,6 +337,7 @@ impl Engine {
             Event::DatabaseObserved { database, job, observation } => {
                 self.databases.handle_observed(now, &database, job, observation)
             }
+            Event::SetAttribute { id, change } => self.handle_set_attribute(id, change, out),
             Event::TimePassed => {}
             Event::CorosyncLost => self.handle_corosync_lost(now, out),
         }
@@ -555,6 +561,10 @@ impl Engine {
                     state.retry_now(at);
                 }
             }),
+            Message::Attribute { incarnation, id, change } => {
+                self.handle_attribute((from, incarnation), id, &change, out)
+            }
+            Message::Replica(_) => {}
             // For joining nodes only.
             Message::UpgradeRequired { .. }
             | Message::Found { .. }
@@ -596,6 +606,7 @@ impl Engine {
         self.follow_countdown(now);
         self.follow_lease(now, out);
         self.tell_fenced_by_hand(now, out);
+        self.send_attributes(out);
         self.send_ready(now, out);
         self.offer_newer(now, out);
         self.send_targets(now, out);

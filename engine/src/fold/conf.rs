@@ -89,6 +89,7 @@ impl Replicated {
         }
         self.watchdogs.retain(|id, _| watchdog_method(conf, *id).is_some());
         self.standby.retain(|id| conf.node_by_id(*id).is_some());
+        self.attributes.retain_nodes(|name| conf.node(name).is_some());
         self.unpark();
     }
 

@@ -100,6 +100,7 @@ impl Replicated {
         folded: &mut Folded,
     ) {
         let Some(lost) = self.lost.remove(&node) else { return };
+        self.forget_attributes(conf, node);
         let how = self.end_promise(at, conf, (node, &lost), how);
         let name = node_name(conf, node);
         let text = match &how {

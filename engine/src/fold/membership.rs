@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use shared::attributes::Attributes;
 use shared::conf::model::{Conf, Service};
 use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
@@ -60,6 +61,7 @@ impl Replicated {
             by_hand: BTreeMap::new(),
             watchdogs: BTreeMap::new(),
             proofs: intents.proofs.clone(),
+            attributes: Attributes::default(),
             requests: Vec::new(),
         };
         for service in &conf.services {
@@ -68,6 +70,9 @@ impl Replicated {
         }
         for (&id, hello) in hellos.iter().filter(|(id, _)| conf.node_by_id(**id).is_some()) {
             state.members.insert(id, Member::from_hello(hello, true));
+        }
+        if state.supports(Feature::Promotion) {
+            state.attributes.kept = intents.attributes.clone();
         }
         for node in conf.nodes.iter().filter(|node| !state.members.contains_key(&node.id)) {
             state.lost.insert(node.id, Lost::new(None, true, Some(at), state.conf.version));
@@ -134,6 +139,7 @@ impl Replicated {
             let Some(member) = self.members.remove(&id) else { continue };
             let name = node_name(conf, id);
             if member.goodbye {
+                self.forget_attributes(conf, id);
                 let text = sentence!("{name} left the cluster", name);
                 folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeLeft, text, None);
             } else {
@@ -280,6 +286,10 @@ impl Replicated {
         if !self.supports(Feature::Databases) {
             self.forget_reasons(Feature::Databases);
             self.requests.retain(|record| !is_about_database(&record.command));
+        }
+        if !self.supports(Feature::Promotion) {
+            self.forget_reasons(Feature::Promotion);
+            self.attributes = Attributes::default();
         }
         if !self.supports(Feature::Renaming) {
             self.renamed.clear();
@@ -473,6 +483,7 @@ fn feature_of(reason: &Reason) -> Option<Feature> {
         Reason::Placed { placement: Placement::Together | Placement::Prefer | Placement::Apart, .. }
         | Reason::Excluded { .. }
         | Reason::After { .. } => Some(Feature::PlacementRules),
+        Reason::Placed { placement: Placement::Promotion, .. } | Reason::Demoted { .. } => Some(Feature::Promotion),
         Reason::Placed { because, .. } => feature_of(because),
         Reason::Database { .. } => Some(Feature::Databases),
         other => other.is_move_by_rule().then_some(Feature::PlacementRules),

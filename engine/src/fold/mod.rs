@@ -3,6 +3,7 @@
 //!
 //! Nothing here depends on the local node, quorum or a timer. `law` checks decisions before they are applied.
 
+mod attributes;
 mod by_hand;
 mod conf;
 mod copies;

@@ -148,6 +148,9 @@ impl Replicated {
             Command::Relocate { to: None, .. } if self.lacks_standby(conf, service) => {
                 refuse(ResultCode::Failure, DatabaseReason::NoCurrentCopy.sentence())
             }
+            Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => {
+                refuse(ResultCode::Failure, sentence!("no other copy can be promoted; see clustat --why"))
+            }
             Command::Migrate { .. } if is_there => Handling::Already(ResultCode::Success),
             Command::Migrate { to, .. } => self.admit_migrate(conf, service, to),
             Command::Freeze { .. } | Command::Unfreeze { .. } => Handling::Mark,
@@ -173,6 +176,14 @@ impl Replicated {
         })
     }
 
+    /// Like `lacks_standby`, for `<replicated>`.
+    fn lacks_replica(&self, conf: &Conf, name: &ServiceName) -> bool {
+        let Some(service) = conf.service(name).filter(|service| service.promotes()) else { return false };
+        let (owner, load) = (self.services.get(name).and_then(|record| record.owner), Load::of(self, conf));
+        let takes_over = |node: NodeId| owner != Some(node) && load.veto(node, service).is_none();
+        owner.is_some() && !eligible_nodes(self).into_iter().any(takes_over)
+    }
+
     /// Checks the other services of the node before the service is stopped (rhel6.md#requests).
     fn admit_beside_others(
         &self,
@@ -188,7 +199,13 @@ impl Replicated {
         }
         match Load::of(self, conf).veto(node.id, service) {
             Some(veto @ Veto::NoCopy(_)) => refuse(ResultCode::Dependency, veto.sentence(name)),
-            Some(veto @ (Veto::NoData | Veto::Rule(_))) => refuse(ResultCode::Failure, veto.sentence(name)),
+            // The copies start with the service.
+            Some(Veto::Unpromotable(_)) if self.services.get(&service.name).is_some_and(|it| it.owner.is_none()) => {
+                handling
+            }
+            Some(veto @ (Veto::NoData | Veto::Unpromotable(_) | Veto::Rule(_))) => {
+                refuse(ResultCode::Failure, veto.sentence(name))
+            }
             Some(veto) => refuse(code, veto.sentence(name)),
             None => handling,
         }

@@ -168,8 +168,9 @@ impl Record {
         let dependency_missing = matches!(reason, Reason::DependencyMissing { .. });
         let crowded_out = matches!(reason, Reason::ExclusiveConflict { .. });
         let lacks_data = matches!(reason, Reason::Database { .. });
-        step.folded.intents_changed += u64::from(lacks_data);
         let is_excluded = matches!(reason, Reason::Excluded { .. });
+        // The service may have been disabled, and now starts as soon as it can.
+        step.folded.intents_changed += u64::from(lacks_data || is_excluded);
         self.pause.parked = !dependency_missing && !crowded_out && !lacks_data && !is_excluded;
         if !crowded_out {
             self.round.tried.clear();

@@ -13,6 +13,7 @@ pub(crate) mod plan;
 pub(crate) mod precedence;
 mod preparation;
 pub(crate) mod rebalance;
+mod replicas;
 mod rules;
 pub(crate) mod services;
 mod standby;

@@ -28,7 +28,8 @@ impl ServiceView<'_> {
             _ => return Some((decision, reason)),
         };
         let service = self.service.filter(|service| self.state.supports(Feature::PreparedMove) && has_overlap(service));
-        let Some(service) = service else { return Some((decision, reason)) };
+        // The copies of a `<replicated>` already run.
+        let Some(service) = service.filter(|service| !service.promotes()) else { return Some((decision, reason)) };
         match obstacle(self.state, self.conf, self.name, self.record) {
             // A node must first stop resources that it does not own. Until then the service keeps running.
             Some(Reason::ClaimedBy { .. }) => return None,

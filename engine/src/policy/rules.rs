@@ -6,6 +6,7 @@
 use shared::conf::model::Service;
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::placement::constraints::{Position, fits_alone, standing, unmet_requirement};
+use shared::placement::promotion::score;
 use shared::status::Reason;
 use shared::text::ServiceState;
 
@@ -60,7 +61,9 @@ impl ServiceView<'_> {
     }
 
     fn broken_rule(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> Option<Reason> {
-        if unmet_requirement(self.conf, service, owner).is_some() {
+        // The agents of a joining node set their attributes before it is clean.
+        let is_known = self.state.members.get(&owner).is_some_and(|member| member.clean);
+        if is_known && unmet_requirement(self.conf, service, owner, load).is_some() {
             return Some(Reason::Unsuitable { node: node_name(self.conf, owner) });
         }
         let queue = self.queue(load);
@@ -104,9 +107,10 @@ impl ServiceView<'_> {
         self.move_to(service, to, Reason::GivesWay { service: other.clone() })
     }
 
-    /// Whether `<prefer>` and `<apart>` rate the node at least as well as the owner.
+    /// Whether `<prefer>`, `<apart>` and the promotion score rate the node at least as well as the owner.
     pub(super) fn suits(&self, service: &Service, node: NodeId, owner: NodeId, load: &Load<'_>) -> bool {
         standing(self.conf, service, node, load) <= standing(self.conf, service, owner, load)
+            && score(service, owner, load).is_ok_and(|here| score(service, node, load).is_ok_and(|there| there >= here))
     }
 
     /// Removes the nodes that earlier services need for their start. Returns whether there were any.

@@ -229,7 +229,7 @@ impl ServiceView<'_> {
             };
             return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason));
         }
-        let by_rule = self.keep_rules(service, owner, load);
+        let by_rule = self.demote(service, owner, load).or_else(|| self.keep_rules(service, owner, load));
         if by_rule.is_some() || self.state.is_follower(self.conf, self.name) {
             return by_rule;
         }
@@ -426,6 +426,9 @@ impl ServiceView<'_> {
         if (waits_quietly || ranked.is_empty()) && self.waits_for_copies(service) {
             return None;
         }
+        if self.waits_for_replicas(service, &ranked, now) {
+            return None;
+        }
         let gives_way = self.keep_clear(&mut ranked, load);
         let Some((node, choice)) = self.choose(service, &ranked, now) else {
             if gives_way || self.expects_room(load) {
@@ -459,6 +462,7 @@ impl ServiceView<'_> {
             Choice::Only => (Placement::OnlyNode, false, None),
             Choice::Ranked { by, over } => match by {
                 Criterion::Connectivity => (Placement::DomainScore, false, load.more_targets(service, node, over)),
+                Criterion::Promotion => (Placement::Promotion, false, None),
                 Criterion::Together => (Placement::Together, false, None),
                 Criterion::Prefer => (Placement::Prefer, false, None),
                 Criterion::Apart => (Placement::Apart, false, None),
@@ -512,7 +516,8 @@ impl ServiceView<'_> {
             // A standby takes over sooner than a crashed server recovers.
             let in_place = service.recovery.restarts_in_place()
                 && self.restarts_left(service, now)
-                && !self.has_database_crashed();
+                && !self.has_database_crashed()
+                && !self.record.has_primary_failed();
             match here {
                 Some(node) if in_place => return Some((node, Choice::Given(Placement::SameNode))),
                 _ => avoid = avoid.or(self.record.last_owner),
@@ -548,6 +553,8 @@ impl ServiceView<'_> {
             Command::Enable { on: Some(name), .. } | Command::Relocate { to: Some(name), .. } => {
                 self.conf.node(name).map(|node| node.id)
             }
+            // The agent knows better which copy has the newest data.
+            Command::Enable { on: None, .. } if self.service.is_some_and(Service::promotes) => None,
             Command::Enable { on: None, by_domain: false, .. } => Some(order.asked_on),
             Command::Restart { .. } => self.record.last_owner,
             _ => None,

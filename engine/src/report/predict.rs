@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use shared::attributes::{Change, Scope, score_name};
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
 use shared::sentence;
@@ -321,6 +322,7 @@ impl<'a> Simulation<'a> {
         }
         reported |= self.report_fences(failing);
         reported |= self.report_copies();
+        reported |= self.report_replicas();
         reported |= self.report_databases();
         let Replicated { leftovers, services, .. } = &mut self.state;
         let known = leftovers.len();
@@ -394,6 +396,29 @@ impl<'a> Simulation<'a> {
                 };
                 self.change(|state, conf, folded| state.fold_copy(at, conf, node, (name, copy), folded));
                 reported = true;
+            }
+        }
+        reported
+    }
+
+    /// Starts the copies of `<replicated>` resources. An agent that has not given a score yet is assumed to allow the
+    /// promotion.
+    fn report_replicas(&mut self) -> bool {
+        let (at, conf, mut reported) = (self.now, Arc::clone(&self.conf), false);
+        for service in conf.services.iter().filter(|service| service.promotes()) {
+            for node in self.state.members.keys().copied().collect::<Vec<_>>() {
+                if self.state.is_replica_pending(&conf, &service.name, node) {
+                    let copy = (&service.name, CopyState::Running);
+                    self.change(|state, conf, folded| state.fold_copy(at, conf, node, copy, folded));
+                    reported = true;
+                }
+                for name in service.promoted.iter().map(|instance| score_name(instance)) {
+                    if self.state.attribute(&conf, node, &name).is_none() {
+                        let change =
+                            Change { scope: Scope::Boot(node_name(&conf, node)), name, value: Some("0".into()) };
+                        reported |= self.state.fold_attribute(&conf, &change).is_ok();
+                    }
+                }
             }
         }
         reported

@@ -109,6 +109,7 @@ impl Engine {
             fence_proofs: state.map(|state| self.fence_proofs(state, id)).unwrap_or_default(),
             standby: state.is_some_and(|state| state.standby.contains(&id)),
             alarms: self.release_alarm(id).into_iter().collect(),
+            attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
             watches: Vec::new(),
             targets: self.connectivity.members.of(id).to_vec(),
@@ -256,7 +257,8 @@ impl Engine {
     /// not run.
     fn readiness(&self, state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record) -> Vec<NodeReadiness> {
         let has_copies = conf.services_with_copies().contains(name) || conf.always_ready_services().contains(name);
-        if !has_copies || !record.is_in_use() || !state.supports(Feature::ReadyCopies) {
+        let has_replicas = || conf.service(name).is_some_and(|it| it.promotes() && record.wants_replicas(it));
+        if !has_copies || !(record.is_in_use() || has_replicas()) || !state.supports(Feature::ReadyCopies) {
             return Vec::new();
         }
         let nodes = conf.nodes.iter().filter(|node| record.owner != Some(node.id) && is_in_domain(conf, name, node.id));

@@ -1,6 +1,6 @@
 //! Failure counts and retry times of the always-ready resources on this node.
 
-use shared::ids::Time;
+use shared::ids::{Epoch, Time};
 use shared::status::Failure;
 
 use crate::state::copies::CopyState;
@@ -21,6 +21,7 @@ pub(crate) struct Attempts {
     pub(crate) next: Option<Time>,
     /// Last reported.
     pub(crate) reported: Option<CopyState>,
+    pub(crate) reported_in: Option<Epoch>,
 }
 
 impl Attempts {

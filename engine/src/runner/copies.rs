@@ -58,6 +58,11 @@ impl LocalService {
             return;
         }
         let Local { attempts, service, .. } = &mut self.local;
+        // The state forgets the copies whenever the service is stopped, but those of a `<replicated>` keep running.
+        let epoch = ask.record.map(|record| record.epoch);
+        if service.promotes() && std::mem::replace(&mut attempts.reported_in, epoch) != epoch {
+            attempts.reported = None;
+        }
         let readiness = match (&self.work, &attempts.failure) {
             (Work::Ready(ready), None) if ready.since.is_some() => CopyState::Running,
             (_, Some(failure)) => CopyState::Failed(failure.clone()),

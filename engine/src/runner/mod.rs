@@ -9,6 +9,7 @@ mod change;
 pub(crate) mod checks;
 mod copies;
 pub(crate) mod databases;
+mod demotion;
 mod in_place;
 mod isolation;
 pub(crate) mod local;

@@ -1,7 +1,7 @@
 //! The resources that this node keeps ready for a service on another node (`shared::conf::overlap`). `readiness`
 //! decides what to do with them.
 
-use shared::ids::Time;
+use shared::ids::{Epoch, Time};
 use shared::status::Failure;
 use shared::tree::start_order;
 
@@ -18,11 +18,13 @@ pub(crate) struct Ready {
     pub(crate) checks: Vec<Check>,
     /// A failure found by a check.
     pub(crate) failure: Option<Failure>,
+    /// The epoch in which this node has reported the stop of the rest of the service.
+    pub(crate) demoted_in: Option<Epoch>,
 }
 
 impl Ready {
     pub(crate) fn new(sequence: Sequence) -> Self {
-        Self { sequence, since: None, checks: Vec::new(), failure: None }
+        Self { sequence, since: None, checks: Vec::new(), failure: None, demoted_in: None }
     }
 
     /// Everything has started.

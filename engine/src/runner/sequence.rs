@@ -30,6 +30,8 @@ pub(crate) struct Sequence {
     /// For a stop: the number of overlapping resources at the end of `todo`. When only these are left, the service
     /// can start on another node.
     pub(crate) overlapping: Option<usize>,
+    /// For a stop: the always-ready resources of a service with `<replicated>` are left out.
+    pub(crate) spares_replicas: bool,
     /// For a start: resources that were already running.
     pub(crate) started_before: BTreeSet<ResourceName>,
     /// For a stop: if an agent fails, its status check shows whether the resource still runs.
@@ -50,6 +52,7 @@ impl Sequence {
             cancelled: false,
             peer: None,
             overlapping: None,
+            spares_replicas: false,
             started_before: BTreeSet::new(),
             asks_failed: false,
             doubt: None,

@@ -182,9 +182,11 @@ impl LocalService {
             }
             // The report is being sent; the resulting task will have another epoch.
             (Assignment::Stop(epoch), Work::StopFailed { epoch: failed, .. }) if *failed == epoch => {}
+            (Assignment::Stop(epoch), Work::Ready(ready)) if ready.demoted_in == Some(epoch) => {}
             (Assignment::Stop(epoch), _) => {
                 self.begin_stop(StopFor::Assignment(epoch), agents);
                 self.ask_failed(ask);
+                self.spare_replicas(ask);
                 if ask.record.is_some_and(|record| record.copies.has_prepared()) {
                     self.stop_overlapping_last();
                 }
@@ -325,6 +327,9 @@ impl LocalService {
                 }
                 let failure = sequence.failure.take();
                 local.stop_failure.clone_from(&failure);
+                if sequence.spares_replicas && failure.is_none() {
+                    return self.end_demotion(now, purpose, agents, reports);
+                }
                 let repeated = matches!(purpose, StopFor::Foreign | StopFor::Again(_));
                 *work = match &failure {
                     None => Work::Stopped { purpose },

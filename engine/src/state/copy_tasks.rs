@@ -34,12 +34,17 @@ impl Replicated {
             return None;
         }
         let (record, member) = (self.services.get(name)?, self.members.get(&node)?);
-        let may_start = record.state == ServiceState::Started && !record.frozen && !self.locked;
-        let may_start = may_start && member.clean && !member.restarting;
+        let promoting = conf.service(name).filter(|service| service.promotes());
+        let is_due = if promoting.is_some() { self.lost.is_empty() } else { record.state == ServiceState::Started };
+        let may_start = is_due && !record.frozen && !self.locked && member.clean && !member.restarting;
         let task = |may_start| Some(if may_start { CopyTask::Start } else { CopyTask::Keep });
         if !is_everywhere {
             let exclusive = conf.exclusive_services().iter().any(|other| self.services.on(node).contains(other));
-            let is_wanted = record.owner != Some(node) && record.is_in_use() && self.is_copy_node(conf, name, node);
+            let is_in_use = match promoting {
+                Some(service) => record.wants_replicas(service) && !self.is_banned(conf, service, node),
+                None => record.is_in_use(),
+            };
+            let is_wanted = record.owner != Some(node) && is_in_use && self.is_copy_node(conf, name, node);
             let needs = conf.service(name).map(|service| service.needs.as_slice()).unwrap_or_default();
             let has_copy = |needed| self.services.get(needed).is_some_and(|it| it.copies.runs_on(node));
             let may_start = may_start && needs.iter().all(has_copy);
@@ -79,6 +84,12 @@ impl Replicated {
     pub(crate) fn is_copy_pending(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let copy = self.services.get(name).and_then(|record| record.copies.nodes.get(&node));
         self.wants_copy(conf, name, node) && !matches!(copy, Some(CopyState::Running | CopyState::Failed(_)))
+    }
+
+    /// For `<replicated>`: whether the node is starting its copy.
+    pub(crate) fn is_replica_pending(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+        let copy = self.services.get(name).and_then(|record| record.copies.nodes.get(&node));
+        self.copy_task(conf, name, node) == Some(CopyTask::Start) && matches!(copy, None | Some(CopyState::Starting))
     }
 
     /// Whether a service that needs the copy must leave the node. After a restart of the daemon, the copy is unknown

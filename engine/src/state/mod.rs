@@ -16,6 +16,7 @@ mod positions;
 pub(crate) mod reachability;
 pub(crate) mod record;
 mod renames;
+mod replicas;
 pub(crate) mod replicated;
 pub(crate) mod replication;
 pub(crate) mod rivals;

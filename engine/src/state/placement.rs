@@ -10,9 +10,9 @@ use shared::conf::placement::Dimension;
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName};
 use shared::placement::constraints::{self, Position, Standing};
-use shared::placement::is_allowed;
 use shared::placement::rules::{self, Usage, Veto};
 pub use shared::placement::{Level, Situation, level};
+use shared::placement::{is_allowed, promotion};
 use shared::status::MoreTargets;
 use shared::text::ServiceState;
 
@@ -201,6 +201,19 @@ impl Usage for Load<'_> {
             || database.is_some_and(|it| it.has_data(node) || (!it.is_wanted() && it.involves(node)))
     }
 
+    /// A ban also stops the copy, which the node does not report.
+    fn has_replica(&self, node: NodeId, service: &ServiceName) -> bool {
+        let has_task = || self.state.copy_task(self.conf, service, node).is_some();
+        self.state
+            .services
+            .get(service)
+            .is_some_and(|it| it.owner == Some(node) || (it.is_ready_on(node) && has_task()))
+    }
+
+    fn attribute(&self, node: NodeId, name: &str) -> Option<&str> {
+        self.state.attribute(self.conf, node, name)
+    }
+
     fn position(&self, service: &ServiceName) -> Position {
         self.planned_on(service).map_or_else(|| self.state.position(self.conf, service), Position::Heading)
     }
@@ -277,6 +290,8 @@ pub(crate) fn situation<'a>(record: &Record, online: &'a [NodeId]) -> Situation<
 /// A node that can run a service, with its criteria in the order in which they count. The smallest is the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
+    /// The promotion score, which stands for the state of the data.
+    score: Reverse<i64>,
     /// How many of the service's connectivity targets it reaches.
     targets: Reverse<Option<u32>>,
     /// It could not run the other services of the `<together>`, too.
@@ -293,6 +308,7 @@ pub(crate) struct Rank {
 /// What makes one node better than another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Criterion {
+    Promotion,
     Connectivity,
     Together,
     Prefer,
@@ -307,6 +323,7 @@ impl Rank {
     /// The first criterion in which the two differ.
     pub(crate) fn decisive(&self, other: &Self) -> Criterion {
         let differences = [
+            (self.score != other.score, Criterion::Promotion),
             (self.targets != other.targets, Criterion::Connectivity),
             (self.strands != other.strands, Criterion::Together),
             (self.standing.unmet != other.standing.unmet, Criterion::Prefer),
@@ -319,8 +336,8 @@ impl Rank {
     }
 
     /// The criteria that are worth a move.
-    pub(crate) fn merit(&self) -> (Reverse<Option<u32>>, bool, Standing, Reverse<Level>) {
-        (self.targets, self.strands, self.standing, self.level)
+    pub(crate) fn merit(&self) -> impl Ord + Copy + use<> {
+        (self.score, self.targets, self.strands, self.standing, self.level)
     }
 
     /// The rank if connectivity targets did not count.
@@ -334,6 +351,7 @@ pub(crate) fn rank(conf: &Conf, service: &Service, record: &Record, online: &[No
     let situation = situation(record, online);
     let keeps_ready = conf.always_ready_services().contains(&service.name);
     let rate = |&node: &NodeId| Rank {
+        score: Reverse(promotion::score(service, node, load).unwrap_or_default()),
         targets: Reverse(None),
         strands: false,
         standing: Standing::default(),

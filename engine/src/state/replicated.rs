@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use shared::attributes::Attributes;
 use shared::conf::finding::Severity;
 use shared::conf::model::Conf;
 use shared::conf::renames::Renames;
@@ -62,6 +63,8 @@ pub struct Replicated {
     pub watchdogs: BTreeMap<NodeId, Promise>,
     #[serde(default)]
     pub proofs: Proofs,
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
     /// Requests, oldest first.
     pub requests: Vec<RequestRecord>,
 }
@@ -176,6 +179,7 @@ impl Replicated {
                 .map(|(name, intent)| (conf.service(name).map_or(name, |service| service.instance()).clone(), intent))
                 .collect(),
             proofs: self.proofs.clone(),
+            attributes: self.attributes.kept.clone(),
         }
     }
 

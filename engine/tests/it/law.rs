@@ -69,6 +69,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
         by_hand: BTreeMap::new(),
         watchdogs: BTreeMap::new(),
         proofs: BTreeMap::new(),
+        attributes: Default::default(),
         requests: Vec::new(),
     }
 }

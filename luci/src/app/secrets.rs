@@ -47,6 +47,10 @@ fn agent_of(document: &Document, element: ElementId) -> Option<(AgentClass, Stri
             let provider = document.attribute(element, "provider").unwrap_or("heartbeat");
             Some((AgentClass::Resource, format!("ocf:{provider}:{}", document.attribute(element, "type")?)))
         }
+        "replicated" => {
+            let (provider, agent) = mapping::split_agent(document.attribute(element, "agent")?)?;
+            Some((AgentClass::Resource, format!("ocf:{provider}:{agent}")))
+        }
         kind => match &mapping::kind(kind)?.runs {
             shared::agents::kinds::Runs::Ocf { provider, agent } => {
                 Some((AgentClass::Resource, format!("ocf:{provider}:{agent}")))

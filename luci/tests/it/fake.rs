@@ -410,6 +410,7 @@ impl World {
                     targets: Vec::new(),
                     watches: Vec::new(),
                     alarms: Vec::new(),
+                    attributes: BTreeMap::new(),
                 }
             })
             .collect();

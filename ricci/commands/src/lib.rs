@@ -12,6 +12,7 @@ pub mod clusvcadm;
 pub mod cman_tool;
 pub mod conf_file;
 pub mod console;
+pub mod crm;
 pub mod definition;
 pub mod fence_ack;
 pub mod fence_check;

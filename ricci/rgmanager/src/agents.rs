@@ -37,7 +37,7 @@ pub const OCF_ROOT: &str = "/usr/lib/ocf";
 /// Where agents keep small state files that must not survive a boot. The packaged agents expect it to exist.
 pub(super) const AGENT_STATE: &str = "/run/resource-agents";
 
-const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(super) const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Maximum concurrent checks. More would only compete for the processors. A hanging check blocks its slot until its
 /// timeout.
@@ -69,11 +69,11 @@ pub(super) const OCF_ERR_INSTALLED: i32 = 5;
 /// OCF exit code: not running.
 pub(super) const OCF_NOT_RUNNING: i32 = 7;
 /// OCF exit code: running in the promoted role.
-const OCF_RUNNING_PROMOTED: i32 = 8;
+pub(super) const OCF_RUNNING_PROMOTED: i32 = 8;
 /// OCF 1.1 exit code: running, but likely to fail soon.
-const OCF_DEGRADED: i32 = 190;
+pub(super) const OCF_DEGRADED: i32 = 190;
 /// OCF 1.1 exit code: degraded in the promoted role.
-const OCF_DEGRADED_PROMOTED: i32 = 191;
+pub(super) const OCF_DEGRADED_PROMOTED: i32 = 191;
 /// The engine's code for a VM that failed to migrate and still runs on the source node.
 const NOT_MOVED: i32 = 150;
 
@@ -122,6 +122,10 @@ pub struct RunSpec {
     pub hands_over: bool,
     /// For a VM: the possible paths of its definition.
     pub definitions: Vec<String>,
+    /// For `<replicated>`: the action of the agent, instead of that of `operation`. Its exit code keeps the role.
+    pub action: Option<&'static str>,
+    /// More variables for an OCF agent. They override the usual ones.
+    pub variables: Vec<(String, String)>,
 }
 
 impl RunSpec {
@@ -130,8 +134,12 @@ impl RunSpec {
         self.operation == Operation::Monitor && self.interval_ms == 0
     }
 
+    fn action(&self) -> &'static str {
+        self.action.unwrap_or(self.operation.name())
+    }
+
     /// The result of a run for which no process is started.
-    fn refused(&self, code: i32, output: String) -> RunFinished {
+    pub(crate) fn refused(&self, code: i32, output: String) -> RunFinished {
         RunFinished {
             id: self.id,
             service: self.service.clone(),
@@ -232,21 +240,33 @@ impl Runs {
 
     /// Starts a run and returns immediately. Exactly one `RunFinished` with its ID follows.
     pub fn start(&self, spec: RunSpec) {
+        let runs = self.clone();
+        self.start_with((spec.id, spec.is_probe()), |abort| async move { runs.call(spec, abort).await });
+    }
+
+    /// Like `start`, for work that consists of several calls.
+    pub(crate) fn start_with<F>(&self, (id, is_probe): (RunId, bool), work: impl FnOnce(CancellationToken) -> F)
+    where
+        F: Future<Output = RunFinished> + Send + 'static,
+    {
         let abort = CancellationToken::new();
-        lock(&self.inner.aborts).insert(spec.id, abort.clone());
-        let inner = Arc::clone(&self.inner);
+        lock(&self.inner.aborts).insert(id, abort.clone());
+        let (inner, work) = (Arc::clone(&self.inner), work(abort));
         let mut tasks = lock(&self.inner.tasks);
         // Finished tasks are collected here, so that the set holds the running ones only.
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
-            let id = spec.id;
-            let is_probe = spec.is_probe();
-            let finished = inner.run(spec, abort).await;
+            let finished = work.await;
             let finished = if is_probe || finished.code == Some(0) { finished } else { inner.explain(finished).await };
             lock(&inner.aborts).remove(&id);
             // If there is no receiver, the driver has stopped, and the result is not needed.
             let _ = inner.results.send(finished).await;
         });
+    }
+
+    /// Runs an agent and returns its result to the caller only.
+    pub(crate) async fn call(&self, spec: RunSpec, abort: CancellationToken) -> RunFinished {
+        Box::pin(self.inner.run(spec, abort)).await
     }
 
     /// Kills the process group of a run; its `RunFinished` is still delivered. Unknown IDs belong to runs that have
@@ -263,7 +283,7 @@ impl Runs {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Nothing panics while it holds one of these locks; and if it did, the data would still be consistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -380,7 +400,7 @@ impl Inner {
     /// The running processes of a resource that is about to start. An agent's stop can leave some of them, for
     /// example workers whose master was killed.
     fn living(&self, spec: &RunSpec) -> BTreeMap<u32, String> {
-        let cgroups = self.cgroups.as_ref().filter(|_| spec.operation == Operation::Start);
+        let cgroups = self.cgroups.as_ref().filter(|_| spec.action() == Operation::Start.name());
         cgroups.map(|cgroups| cgroups.living(&spec.instance, &spec.resource)).unwrap_or_default()
     }
 
@@ -445,7 +465,8 @@ impl Inner {
     /// Wraps the invocation in the first step (`ENTER`).
     fn place(&self, spec: &RunSpec, mut invocation: Invocation) -> Invocation {
         let cgroup = self.cgroups.as_ref().map(|cgroups| {
-            let stays = spec.operation == Operation::Start;
+            // Agents also start servers when they change the role of a copy.
+            let stays = matches!(spec.action(), "start" | "promote" | "demote" | "notify");
             cgroups.of_run(&spec.instance, &spec.resource, stays).inspect_err(|error| {
                 tracing::warn!("{} {}: running without a cgroup: {error}", spec.service, spec.resource);
             })
@@ -467,7 +488,7 @@ impl Inner {
         check_word(kind)?;
         let path = self.places.ocf_root.join("resource.d").join(provider).join(kind);
         check_executable(&path)?;
-        let operation = spec.operation.name();
+        let operation = spec.action();
         let agent_instance = spec.agent_instance.clone().unwrap_or_else(|| instance(&spec.instance, &spec.resource));
         let mut environment = essentials();
         for (name, value) in [
@@ -495,11 +516,15 @@ impl Inner {
             Operation::Start | Operation::Stop | Operation::Monitor => None,
         };
         environment.extend(told.zip(spec.peer.clone()).map(|(name, peer)| (name.to_owned(), peer)));
+        environment.extend(spec.variables.iter().cloned());
         for (name, value) in &spec.parameters {
             check_parameter(name, value)?;
             environment.push((format!("OCF_RESKEY_{name}"), value.clone()));
         }
-        let (path, arguments) = file_system_check::command(spec, path);
+        let (path, arguments) = match spec.action {
+            Some(action) => (path, vec![action.into()]),
+            None => file_system_check::command(spec, path),
+        };
         Ok(Invocation { path, arguments, environment })
     }
 }
@@ -608,14 +633,15 @@ fn finished(spec: &RunSpec, ended: Finished, secrets: &[String]) -> RunFinished 
         mask(&output, spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())), secrets);
     let timed_out = matches!(how, How::TimedOut);
     let (code, remark) = match how {
+        How::Exited(code) if spec.action.is_some() => (Some(code), None),
         How::Exited(code) => (Some(ocf_code(&spec.runner, spec.operation, code)), None),
         // Use the shell's exit code convention. This is an ordinary failure.
         How::Signalled(signal) => (Some(128 + signal), Some(format!("killed by signal {signal}"))),
         How::TimedOut => {
             let seconds = duration.as_secs_f64();
-            (None, Some(format!("{} timed out after {seconds:.1} seconds and was killed", spec.operation.name())))
+            (None, Some(format!("{} timed out after {seconds:.1} seconds and was killed", spec.action())))
         }
-        How::Aborted => (None, Some(format!("{} was canceled and killed", spec.operation.name()))),
+        How::Aborted => (None, Some(format!("{} was canceled and killed", spec.action()))),
         How::NotStarted(error) => (None, Some(format!("cannot be run: {error}"))),
     };
     if let Some(remark) = remark {
@@ -672,7 +698,7 @@ fn with_earlier(
 /// Converts an exit code to an OCF code.
 fn ocf_code(runner: &Runner, operation: Operation, code: i32) -> i32 {
     match (runner, operation) {
-        // Services never promote resources, so any role counts as running.
+        // Only `<replicated>` has roles; elsewhere any role counts as running.
         (Runner::Ocf { .. }, Operation::Monitor)
             if [OCF_RUNNING_PROMOTED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED].contains(&code) =>
         {

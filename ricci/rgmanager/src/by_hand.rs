@@ -9,12 +9,14 @@ use std::path::PathBuf;
 
 use engine::{Operation, Run, RunId};
 use shared::conf::model::{Conf, Resource};
+use shared::conf::replicated;
 use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::status::Failure;
 use tokio::sync::mpsc;
 
 use super::agents::{Places, RunFinished, Runs};
 use super::plan;
+use super::replicas::{Replicas, View};
 use super::times::Times;
 
 /// The operation to run on each resource.
@@ -82,6 +84,8 @@ async fn run_with(
     verb: Verb,
     told: &mut impl FnMut(&Resource, Option<Step>),
 ) -> bool {
+    let mut replicas = Replicas::new(runs.clone(), None);
+    replicas.follow(View::alone(conf), times);
     let mut all_worked = true;
     for (number, resource) in (0..).zip(order) {
         told(resource, None);
@@ -101,11 +105,13 @@ async fn run_with(
             is_first: false,
             hands_over: false,
         };
-        let finished = match plan::plan(RunId(number), &run, verb == Verb::Probe, times) {
-            Ok(spec) => {
-                runs.start(spec);
-                results.recv().await
-            }
+        let started = match replicated::part(resource) {
+            // Agents take a probe as a sign that the node has just joined, and may reset their attributes.
+            Some(_) => replicas.start(RunId(number), &run, false, times),
+            None => plan::plan(RunId(number), &run, verb == Verb::Probe, times).map(|spec| runs.start(spec)),
+        };
+        let finished = match started {
+            Ok(()) => results.recv().await,
             Err(refused) => Some(refused),
         };
         let step = step(resource, operation, finished);

@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use shared::attributes::{Attributes, Change};
 use shared::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
+use shared::sentence::Sentence;
 use shared::socket::{Ask, FenceOperation, LINE_MAX_BYTES, PutConf, Reply};
 use shared::status::{Answer, FenceAttempt, Outcome, Request, StreamPosition};
 use shared::survival::{Survival, SurvivalQuery};
@@ -90,6 +92,13 @@ pub enum Question {
         node: NodeName,
         operation: FenceOperation,
         reply: oneshot::Sender<Result<Vec<FenceAttempt>, String>>,
+    },
+    Attributes {
+        reply: oneshot::Sender<Attributes>,
+    },
+    SetAttribute {
+        change: Change,
+        reply: oneshot::Sender<Result<(), Sentence>>,
     },
     /// Answered when nothing runs here any more and the node has left the group.
     Leave {
@@ -323,6 +332,14 @@ impl House {
                     None => or_ended(None),
                 })
             }
+            Ask::Attributes => {
+                let all = self.ask(client, soon, |reply| Question::Attributes { reply }).await?;
+                Ok(or_ended(all.map(|all| Reply::Attributes { attributes: Box::new(all) })))
+            }
+            Ask::SetAttribute { change } => {
+                let result = self.ask(client, soon, |reply| Question::SetAttribute { change, reply }).await?;
+                Ok(or_ended(result.map(|it| it.map_or_else(|why| Reply::Error { text: why.text() }, |()| Reply::Done))))
+            }
             Ask::Leave => {
                 let left = self.ask(client, late, |reply| Question::Leave { reply }).await?;
                 // The daemon exits after leaving, so a lost reply also means that it has left.
@@ -445,6 +462,8 @@ fn needs_root(ask: &Ask) -> bool {
         | Ask::ExplainNode { .. }
         | Ask::Request { .. }
         | Ask::Conf
+        | Ask::Attributes
+        | Ask::SetAttribute { .. }
         | Ask::PutConf { .. }
         | Ask::FenceNode { .. }
         | Ask::Leave => true,

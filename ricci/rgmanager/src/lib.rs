@@ -6,7 +6,7 @@
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon.
 //! `take_over` is for ricci, when services come from Pacemaker or return to it.
-//! `databases` runs the copies of replicated databases.
+//! `databases` runs the copies of replicated databases, and `replicas` those of `<replicated>`, with `crm_tools`.
 //! `hurry` detects certain failures before corosync does. `agents` and `fence` use
 //! `systemd`, `output`, `cause`, `ports`, `masking`, `leftover`, `started` and `cgroup`. Only the engine decides where
 //! services run.
@@ -21,6 +21,7 @@ pub mod cgroup;
 mod client_checks;
 pub mod clock;
 pub mod control;
+mod crm_tools;
 mod databases;
 mod disk;
 mod driver;
@@ -47,6 +48,7 @@ pub mod publish;
 mod qdevice;
 mod reboot;
 mod reload;
+mod replicas;
 pub mod start;
 pub mod started;
 pub mod systemd;

@@ -9,8 +9,8 @@ use shared::agents::mapping::{self, DEFAULT_TIMES, MappingError};
 use shared::conf::model::Resource;
 
 use super::agents::{RunFinished, RunSpec, Runner};
-use super::file_system_check;
 use super::times::Times;
+use super::{crm_tools, file_system_check};
 
 /// OCF exit code: invalid configuration.
 const OCF_ERR_CONFIGURED: i32 = 6;
@@ -52,6 +52,8 @@ pub(super) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         depth: run.depth,
         peer: run.peer.as_ref().map(|peer| peer.0.clone()),
         hands_over: run.hands_over,
+        action: None,
+        variables: if mapping::uses_crm_tools(resource) { crm_tools::variables() } else { Vec::new() },
         // A probe checks whether the resource runs here, a stop only whether it is gone.
         link_of: mapping::monitored_link(resource).filter(|_| is_check || run.operation == Operation::Start),
         vacant: things(resource).into_iter().filter(|_| run.is_first).find_map(|thing| match thing {
@@ -82,6 +84,14 @@ struct Declared {
     /// `None`: systemd has its own limit for the unit.
     timeout_ms: Option<u64>,
     interval_ms: u64,
+}
+
+/// The timeout of any action of an OCF agent.
+pub(super) fn timeout_ms(resource: &Resource, action: &str, times: &Times) -> u64 {
+    let is_it = |name: &str| name == action || (action, name) == ("monitor", "status");
+    let declared = resource.actions.iter().filter(|it| is_it(&it.name)).find_map(|it| it.timeout_ms);
+    let advised = || times.schema_of(resource)?.timeout_ms(action, 0);
+    declared.or_else(advised).unwrap_or(DEFAULT_TIMES.start_timeout_ms)
 }
 
 /// The timeout of an operation for which cluster.conf has none.

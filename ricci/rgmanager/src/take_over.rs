@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use node::files;
+use shared::attributes::Change;
 use shared::conf::model::Conf;
 use shared::ids::Time;
 use shared::sentence::Text;
@@ -18,6 +19,8 @@ pub enum Mark {
     AwaitAllNodes,
     /// Forget the services, which keep running, and exit.
     Release,
+    /// Set the attributes that the file lists, which agents had set under Pacemaker.
+    Attributes,
 }
 
 impl Mark {
@@ -25,6 +28,7 @@ impl Mark {
         socket.with_file_name(match self {
             Self::AwaitAllNodes => "await-all-nodes",
             Self::Release => "release-services",
+            Self::Attributes => "attributes.json",
         })
     }
 
@@ -35,6 +39,16 @@ impl Mark {
     pub(crate) fn clear(self, options: &Options) {
         remove(&self.path(&options.socket));
     }
+}
+
+/// Reads and deletes `Mark::Attributes`.
+pub(crate) fn take_attributes(options: &Options) -> Vec<Change> {
+    let Ok(Some(bytes)) = files::read(&Mark::Attributes.path(&options.socket)) else { return Vec::new() };
+    Mark::Attributes.clear(options);
+    serde_json::from_slice(&bytes).unwrap_or_else(|error| {
+        tracing::warn!("cannot read the attributes from Pacemaker: {error}");
+        Vec::new()
+    })
 }
 
 /// Deletes what would make a later daemon treat the services as its own.

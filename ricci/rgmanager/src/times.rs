@@ -56,6 +56,11 @@ impl Times {
         self.agents.get(runner)
     }
 
+    /// The metadata of a resource's agent.
+    pub(super) fn schema_of(&self, resource: &Resource) -> Option<&AgentSchema> {
+        self.of(&ocf_runner(resource)?.name()).map(|times| &times.schema)
+    }
+
     /// Whether the query for this resource's agent is pending.
     pub(super) fn is_pending(&self, resource: &Resource) -> bool {
         !self.pending.is_empty() && ocf_runner(resource).is_some_and(|runner| self.pending.contains(&runner.name()))

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::agents::{Places, essentials};
 use crate::masking::mask;
-use crate::{systemd, watchdog};
+use crate::{crm_tools, systemd, watchdog};
 use node::distribution;
 use node::guests::choose_definition;
 use node::process::{self, How, Program};
@@ -229,6 +229,11 @@ async fn run(
         ("HA_debug", "0".into()),
     ] {
         environment.push((name.to_owned(), value));
+    }
+    if let Some(copies) = question.copies {
+        environment.extend(crm_tools::variables().into_iter().chain(crm_tools::clone_variables(copies)));
+        // DRBD's agent concludes from this list that it gets notifications.
+        environment.push(crm_tools::meta("notify_start_uname", " "));
     }
     for (name, value) in parameters {
         environment.push((format!("OCF_RESKEY_{name}"), value));

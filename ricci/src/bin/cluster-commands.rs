@@ -30,9 +30,13 @@ fn main() -> ExitCode {
     let called = PathBuf::from(std::env::args_os().next().unwrap_or_default());
     // An administrator's own link to a command can have any name.
     let links = std::iter::successors(Some(called), |path| follow(path));
-    let main = links.take(LINKS_MAX).find_map(|path| COMMANDS.iter().find(|(name, _)| path.ends_with(name)));
-    if let Some((_, main)) = main {
-        return main();
+    for path in links.take(LINKS_MAX) {
+        if let Some((_, main)) = COMMANDS.iter().find(|(name, _)| path.ends_with(name)) {
+            return main();
+        }
+        if let Some(tool) = commands::crm::TOOLS.iter().find(|name| path.ends_with(name)) {
+            return commands::crm::main(tool);
+        }
     }
     let names = COMMANDS.map(|(name, _)| name).join(", ");
     let _ = writeln!(std::io::stderr(), "cluster-commands: run this program as one of: {names}");

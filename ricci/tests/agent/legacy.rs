@@ -139,6 +139,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         targets: Vec::new(),
         watches: Vec::new(),
         alarms: Vec::new(),
+        attributes: std::collections::BTreeMap::new(),
         watchdog: None,
         fence_proofs: Vec::new(),
     };

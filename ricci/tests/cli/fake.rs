@@ -186,6 +186,7 @@ pub(crate) fn node(id: u32, name: &str) -> NodeStatus {
         targets: Vec::new(),
         watches: Vec::new(),
         alarms: Vec::new(),
+        attributes: std::collections::BTreeMap::new(),
     }
 }
 

@@ -92,6 +92,8 @@ fn spec(operation: Operation) -> RunSpec {
         link_of: None,
         vacant: None,
         hands_over: false,
+        action: None,
+        variables: Vec::new(),
         definitions: Vec::new(),
     }
 }

@@ -94,6 +94,10 @@ const SERVERS: &[(&str, &[&str], &str)] = &[
 
 /// The footprint of a resource; empty for types without a known footprint.
 pub fn things(resource: &Resource) -> Vec<Thing> {
+    // Its copies run on every node, and the copy and its promotion would collide.
+    if resource.kind == crate::conf::replicated::ELEMENT {
+        return Vec::new();
+    }
     let Ok(Mapped { runner, parameters }) = mapping::map(resource) else { return Vec::new() };
     let value = |name: &str| parameters.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
     match runner {
@@ -138,6 +142,28 @@ pub fn things(resource: &Resource) -> Vec<Thing> {
         },
         Runner::Lsb { .. } | Runner::Builtin => Vec::new(),
     }
+}
+
+/// Agents that make a cloud send an address to this node, and the parameter that identifies the address.
+const CLOUD_ADDRESSES: [(&str, &str); 9] = [
+    ("aliyun-vpc-move-ip", "address"),
+    ("aws-vpc-move-ip", "ip"),
+    ("awseip", "elastic_ip"),
+    ("awsvip", "secondary_private_ip"),
+    ("azure-lb", "port"),
+    ("gcp-ilb", "port"),
+    ("gcp-vpc-move-route", "ip"),
+    ("gcp-vpc-move-vip", "alias_ip"),
+    ("openstack-floating-ip", "ip_id"),
+];
+
+/// The agent and the address, or the port of a load balancer's health probe. It is no `Thing`, because the same service
+/// usually has an `<ip>` with this address, and released members do not know it.
+pub fn cloud_address(resource: &Resource) -> Option<(&'static str, String)> {
+    let agent = resource.attributes.get("type").filter(|_| resource.kind == "ocf")?;
+    let (agent, parameter) = CLOUD_ADDRESSES.iter().find(|(name, _)| name == agent)?;
+    let value = resource.attributes.get(*parameter).map(|value| value.trim()).unwrap_or_default();
+    Some((agent, parse_address(value).map_or_else(|| value.to_owned(), |address| address.to_string())))
 }
 
 /// Parses and normalizes an address: `::ffff:10.0.0.1` becomes `10.0.0.1`, and a prefix length is ignored.

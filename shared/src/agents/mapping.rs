@@ -12,6 +12,7 @@ use thiserror::Error;
 
 use super::kinds::{Becomes, Compose, KINDS, Kind, Runs};
 use crate::conf::model::{Conf, Resource};
+use crate::conf::replicated;
 use crate::sentence;
 use crate::sentence::Sentence;
 
@@ -198,6 +199,28 @@ pub fn service_addresses(conf: &Conf) -> Vec<IpAddr> {
         .collect()
 }
 
+/// Packaged agents that call Pacemaker's tools although they are not promoted.
+const CALL_CRM_TOOLS: [&str; 10] = [
+    "HealthCPU",
+    "HealthIOWait",
+    "HealthSMART",
+    "SAPHanaFilesystem",
+    "SAPHanaTopology",
+    "SAPInstance",
+    "SysInfo",
+    "attribute",
+    "ethmonitor",
+    "ifspeed",
+];
+
+/// Whether the agent gets the stand-ins for Pacemaker's tools.
+pub fn uses_crm_tools(resource: &Resource) -> bool {
+    match resource.kind.as_str() {
+        "ocf" => value(resource, "type").is_some_and(|agent| CALL_CRM_TOOLS.contains(&agent)),
+        kind => kind == replicated::ELEMENT,
+    }
+}
+
 /// The RHEL 6 default, where libvirt looked up the guest by name.
 const XEN_FOLDER: &str = "/etc/xen";
 
@@ -232,7 +255,7 @@ pub fn map(resource: &Resource) -> Result<Mapped, MappingError> {
     let mut parameters: BTreeMap<String, String> =
         kind.fixed.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     for (name, text) in &resource.attributes {
-        if text.is_empty() || name == INSTANCE {
+        if text.is_empty() || name == INSTANCE || name == replicated::COPY_MARK {
             continue;
         }
         match kind.attribute(name).map(|attribute| attribute.becomes) {
@@ -287,6 +310,12 @@ fn runner(kind: &Kind, resource: &Resource) -> Result<Runner, MappingError> {
             }
             Ok(Runner::Ocf { provider: provider.to_owned(), agent: agent.to_owned() })
         }
+        Runs::OcfByName => {
+            let name = value(resource, "agent").ok_or_else(|| missing(resource, "agent"))?;
+            let (provider, agent) = split_agent(name)
+                .ok_or_else(|| invalid(resource, "agent", "enter the full name, for example ocf:heartbeat:pgsql"))?;
+            Ok(Runner::Ocf { provider: provider.to_owned(), agent: agent.to_owned() })
+        }
         Runs::LsbByFile => {
             let script = value(resource, "file").ok_or_else(|| missing(resource, "file"))?;
             if !script.starts_with('/') {
@@ -305,6 +334,15 @@ fn runner(kind: &Kind, resource: &Resource) -> Result<Runner, MappingError> {
         Runs::Grouping => Ok(Runner::Builtin),
         Runs::Not { reason } => Err(MappingError::NoSuccessor { kind: kind.name.to_owned(), reason }),
     }
+}
+
+/// Provider and type of `ocf:heartbeat:pgsql`. As with `pcs`, the beginning can be left out.
+pub fn split_agent(name: &str) -> Option<(&str, &str)> {
+    let name = name.trim();
+    let name = name.strip_prefix("ocf:").unwrap_or(name).trim_start_matches(':');
+    let (provider, agent) = name.split_once(':').unwrap_or(("heartbeat", name));
+    let is_valid = |part: &str| !part.is_empty() && !part.contains(':') && is_file_name(part);
+    (is_valid(provider) && is_valid(agent)).then_some((provider, agent))
 }
 
 /// Names become part of a path, so they must not be able to escape the agent directory.

@@ -177,6 +177,7 @@ fn server(resource: &Resource) -> Option<(CheckKind, Option<u16>)> {
     let attribute = |name: &str| resource.attributes.get(name).map(|value| value.trim());
     let program = match resource.kind.as_str() {
         "ocf" => attribute("type")?,
+        "replicated" => crate::agents::mapping::split_agent(attribute("agent")?)?.1,
         "systemd" => attribute("unit")?.split(['.', '@']).next()?,
         kind => kind,
     };

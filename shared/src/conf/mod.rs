@@ -31,6 +31,7 @@ mod parse;
 pub mod placement;
 pub mod qdevice;
 pub mod renames;
+pub mod replicated;
 pub mod sealed;
 pub mod secret;
 mod splice;

@@ -324,6 +324,9 @@ pub struct Service {
     /// `<database>`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<Box<Database>>,
+    /// The instances of its `<replicated>` resources, if they have one primary.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub promoted: Vec<String>,
     #[serde(default, skip_serializing_if = "ServiceRules::is_empty")]
     pub rules: ServiceRules,
     /// The top-level resources in document order.
@@ -440,6 +443,7 @@ impl Service {
             needs: Vec::new(),
             checks: Vec::new(),
             database: None,
+            promoted: Vec::new(),
             rules: ServiceRules::default(),
             tree: Vec::new(),
         }

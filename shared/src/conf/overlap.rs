@@ -5,7 +5,7 @@
 //! or a virtual machine never overlaps, even if it is marked.
 
 use super::model::{Conf, Resource, Service};
-use crate::agents::footprint::{Thing, things};
+use crate::agents::footprint::{Thing, cloud_address, things};
 
 /// The service with only the resources that can run on two nodes. Children of other resources are omitted too.
 pub fn overlapping(service: &Service) -> Service {
@@ -34,7 +34,7 @@ fn marked_resources(resources: &[Resource], is_marked: fn(&Resource) -> bool) ->
 /// node, or if no resource would run on the owner alone, they start for planned moves only.
 pub(super) fn is_always_ready(conf: &Conf, service: &Service) -> bool {
     let is_marked = service.tree.iter().any(|resource| resource.isolation.always_ready && can_overlap(resource));
-    is_marked && shares_nodes(conf, service) && !is_only_ready(service)
+    service.promotes() || (is_marked && shares_nodes(conf, service) && !is_only_ready(service))
 }
 
 /// Whether all resources of the service are always ready.
@@ -69,7 +69,7 @@ pub fn can_overlap(resource: &Resource) -> bool {
         Thing::Disk(_) => is_read_only(),
         thing => !thing.is_for_one_node(),
     };
-    can_kind_overlap(&resource.kind) && things(resource).iter().all(is_harmless)
+    can_kind_overlap(&resource.kind) && cloud_address(resource).is_none() && things(resource).iter().all(is_harmless)
 }
 
 #[cfg(test)]

@@ -53,11 +53,15 @@ pub struct Condition {
 
 impl Condition {
     pub fn is_met_by(&self, node: &Node) -> bool {
-        node.attributes.get(&self.attribute).is_some_and(|value| match (&self.equals, self.at_least) {
+        node.attributes.get(&self.attribute).is_some_and(|value| self.accepts(value))
+    }
+
+    pub fn accepts(&self, value: &str) -> bool {
+        match (&self.equals, self.at_least) {
             (Some(wanted), _) => value.eq_ignore_ascii_case(wanted),
             (None, Some(least)) => value.parse::<i64>().is_ok_and(|number| number >= least),
             (None, None) => false,
-        })
+        }
     }
 
     /// `site = east` or `gpus ≥ 2`.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Loaded;
 use super::finding::{Finding, Place, Severity};
 use super::model::{Resource, Service};
+use super::replicated;
 use super::secret::{MASK, is_secret};
 use super::view;
 use crate::agents::mapping::{self, Mapped, Runner};
@@ -41,6 +42,8 @@ pub struct Question {
     pub definitions: Vec<String>,
     /// The service mounts or activates storage before this resource starts, so missing files may be on that storage.
     pub behind_storage: bool,
+    /// For `<replicated>`: the number of copies and of primaries.
+    pub copies: Option<(usize, usize)>,
 }
 
 /// The result of running the agent.
@@ -96,9 +99,12 @@ fn runs(loaded: &Loaded) -> BTreeMap<(ServiceName, ResourceName), Question> {
             behind.get(&located.service).is_some_and(|resources| resources.contains(&located.resource.name));
         let place = loaded.document.place(located.element);
         let definitions = mapping::definition_files(&located.resource);
+        let copies = conf.service(&located.service).filter(|_| located.resource.kind == replicated::ELEMENT);
+        let copies = copies.map(|service| conf.count_replicas(service));
         let (service, resource) = (located.service, located.resource.name);
         let key = (service.clone(), resource.clone());
-        let question = Question { service, resource, place, provider, agent, parameters, definitions, behind_storage };
+        let question =
+            Question { service, resource, place, provider, agent, parameters, definitions, behind_storage, copies };
         found.entry(key).or_insert(question);
     }
     found
@@ -162,6 +168,21 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Word) 
         found.push(Finding::new(rule, severity, question.place.clone(), text, hint));
     };
     if let Some(schema) = schema {
+        match (question.copies.is_some(), schema.has_action("promote")) {
+            (true, false) => tell(
+                "agent-cannot-promote",
+                Severity::Error,
+                sentence!("{agent} cannot promote {resource} of {service}", agent, resource, service),
+                sentence!("use <ocf> for this agent"),
+            ),
+            (false, true) if resource.as_str().starts_with("ocf:") => tell(
+                "agent-not-promoted",
+                Severity::Warning,
+                sentence!("{agent} can be promoted, but {resource} of {service} never is", agent, resource, service),
+                sentence!("for replication, use <replicated>; a single server needs no change"),
+            ),
+            _ => {}
+        }
         for complaint in check(schema, &question.given()) {
             let severity = if complaint.is_fault { Severity::Error } else { Severity::Warning };
             let text = sentence!(

@@ -19,6 +19,7 @@ use super::model::{
     Isolation, LinkMode, LinkSettings, Node, Recovery, Resource, Rm, Service, Totem,
 };
 use super::placement::{self, APART, PREFER, REQUIRE, ServiceRules, Size, TOGETHER};
+use super::replicated;
 use crate::agents::fence_names::{is_same_argument, translated};
 use crate::agents::footprint;
 use crate::agents::kinds::Becomes;
@@ -398,6 +399,9 @@ impl Reader<'_> {
         if copies {
             super::overlap::mark_all(&mut tree);
         }
+        let promoted = replicated::elements(&tree).into_iter().filter(|_| !copies);
+        let promoted = promoted.map(|element| replicated::instance(element).to_owned()).collect();
+        let tree = replicated::with_copies(tree);
         let names = |name| {
             let read = |text| placement::read_names(text, |name| self.service_names.contains(name));
             attribute(name).map(read).unwrap_or_default()
@@ -425,6 +429,7 @@ impl Reader<'_> {
             needs: attribute("needs").into_iter().flat_map(words).map(ServiceName::parse).collect(),
             checks: self.read_client_checks(element, &tree),
             database: self.read_database(element).filter(|_| kind == "service").map(Box::new),
+            promoted,
             rules: ServiceRules { after, require, prefer, demand: Size::read(attribute) },
             name,
             tree,
@@ -491,6 +496,10 @@ impl Reader<'_> {
             resource.isolation.independent_subtree = 0;
         }
         self.resources.push(LocatedResource { element, service: service.clone(), resource: resource.clone() });
+        // A promotion never overlaps; the check reports the mark.
+        if kind == replicated::ELEMENT {
+            (resource.isolation.overlaps, resource.isolation.always_ready) = (false, false);
+        }
         let here = Ancestor { kind, attributes: &attributes, above: Some(above) };
         resource.children = self.read_children(element, service, &here, names);
         Some(resource)

@@ -60,17 +60,25 @@ pub fn breaches<'a>(conf: &'a Conf, service: &'a Service, node: NodeId, usage: &
 /// Like `breaches`, without `<together>`.
 fn own_breaches<'a>(conf: &'a Conf, service: &'a Service, node: NodeId, usage: &dyn Usage) -> Vec<Breach<'a>> {
     let neighbours = conf.apart_from(&service.name, true).filter(|other| usage.occupies(node, other));
-    let unmet = unmet_requirement(conf, service, node).map(Breach::Unmet);
+    let unmet = unmet_requirement(conf, service, node, usage).map(Breach::Unmet);
     unmet.into_iter().chain(neighbours.map(Breach::Apart)).chain(overflow(conf, &[service], node, usage)).collect()
 }
 
 /// The first `<require>` that the node does not meet.
-pub fn unmet_requirement<'a>(conf: &Conf, service: &'a Service, node: NodeId) -> Option<&'a Condition> {
-    service.rules.require.iter().find(|condition| !is_met(conf, condition, node))
+pub fn unmet_requirement<'a>(
+    conf: &Conf,
+    service: &'a Service,
+    node: NodeId,
+    usage: &dyn Usage,
+) -> Option<&'a Condition> {
+    service.rules.require.iter().find(|condition| !is_met(conf, condition, node, usage))
 }
 
-fn is_met(conf: &Conf, condition: &Condition, node: NodeId) -> bool {
-    conf.node_by_id(node).is_some_and(|node| condition.is_met_by(node))
+/// An agent cannot override an attribute of cluster.conf.
+fn is_met(conf: &Conf, condition: &Condition, node: NodeId, usage: &dyn Usage) -> bool {
+    let configured = conf.node_by_id(node).and_then(|node| node.attributes.get(&condition.attribute));
+    let value = configured.map(String::as_str).or_else(|| usage.attribute(node, &condition.attribute));
+    value.is_some_and(|value| condition.accepts(value))
 }
 
 /// What the services need, and what other services leave free on the node. `None`: there is no demand or no limit.
@@ -136,7 +144,7 @@ pub fn misfit<'a>(
 pub fn standing(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) -> Standing {
     let preferred = service.rules.prefer.iter().take(CONDITIONS_MAX);
     Standing {
-        unmet: preferred.fold(0, |bits, condition| (bits << 1) | u32::from(!is_met(conf, condition, node))),
+        unmet: preferred.fold(0, |bits, condition| (bits << 1) | u32::from(!is_met(conf, condition, node, usage))),
         neighbours: conf.apart_from(&service.name, false).filter(|other| usage.occupies(node, other)).count(),
     }
 }
@@ -183,13 +191,13 @@ fn free_amount(name: &NodeName, dimension: Dimension, needed: u64, free: u64) ->
 /// The lines of `clustat --why` for one node.
 pub fn tests(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) -> Vec<Test> {
     let Some(name) = conf.node_by_id(node).map(|node| &node.name) else { return Vec::new() };
-    let mut tests = Vec::new();
+    let mut tests = Vec::from_iter(super::promotion::test(service, (node, name), usage));
     let mut push = |rule, outcome, why| tests.push(Test::Rule { rule, outcome, why });
     for breach in breaches(conf, service, node, usage) {
         push(breach.rule(), Outcome::Blocks, breach.sentence(name));
     }
     let has = |it: &Condition| sentence!("{name} has {condition}", name, condition = it.text());
-    for condition in service.rules.require.iter().filter(|condition| is_met(conf, condition, node)) {
+    for condition in service.rules.require.iter().filter(|condition| is_met(conf, condition, node, usage)) {
         push(RuleKind::Require, Outcome::Passes, has(condition));
     }
     for dimension in Dimension::ALL {
@@ -203,7 +211,11 @@ pub fn tests(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) ->
     }
     for condition in &service.rules.prefer {
         let lacks = || sentence!("{name} does not have {condition}", name, condition = condition.text());
-        push(RuleKind::Prefer, Outcome::Told, if is_met(conf, condition, node) { has(condition) } else { lacks() });
+        push(
+            RuleKind::Prefer,
+            Outcome::Told,
+            if is_met(conf, condition, node, usage) { has(condition) } else { lacks() },
+        );
     }
     for other in conf.apart_from(&service.name, false).filter(|other| usage.occupies(node, other)) {
         push(

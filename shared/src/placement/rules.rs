@@ -6,6 +6,7 @@
 
 use super::constraints::{Breach, Position, breaches};
 use super::is_allowed;
+use super::promotion::{self, Hindrance};
 use crate::agents::footprint::Rival;
 use crate::conf::model::{Conf, Service};
 use crate::conf::placement::Dimension;
@@ -27,6 +28,10 @@ pub trait Usage {
     /// Whether the node's copy of the service's database is the primary, or can become it without a loss.
     fn has_data(&self, node: NodeId, service: &ServiceName) -> bool;
     fn position(&self, service: &ServiceName) -> Position;
+    /// Whether the copies of the service's `<replicated>` resources run on the node.
+    fn has_replica(&self, node: NodeId, service: &ServiceName) -> bool;
+    /// An attribute that an agent has set.
+    fn attribute(&self, node: NodeId, name: &str) -> Option<&str>;
 
     /// Whether the service runs on the node, or is on its way there.
     fn occupies(&self, node: NodeId, service: &ServiceName) -> bool {
@@ -56,6 +61,8 @@ pub enum Veto<'a> {
     NoCopy(&'a ServiceName),
     /// The node has no up-to-date copy of the service's database.
     NoData,
+    /// `<replicated>`: the node's copy cannot be promoted.
+    Unpromotable(Hindrance<'a>),
     /// A placement rule of cluster.conf.
     Rule(Breach<'a>),
 }
@@ -71,7 +78,7 @@ struct Candidate<'a, 'u> {
 type Rule = for<'a> fn(&Candidate<'a, '_>) -> Option<Veto<'a>>;
 
 /// In the order in which they are reported.
-const RULES: &[Rule] = &[standby, domain, same_files, exclusive, needs, data];
+const RULES: &[Rule] = &[standby, domain, same_files, exclusive, needs, data, promotable];
 
 /// Every rule that excludes the node.
 pub fn vetoes<'a>(
@@ -138,6 +145,10 @@ fn data<'a>(it: &Candidate<'a, '_>) -> Option<Veto<'a>> {
     (it.service.database.is_some() && !it.usage.has_data(it.node, &it.service.name)).then_some(Veto::NoData)
 }
 
+fn promotable<'a>(it: &Candidate<'a, '_>) -> Option<Veto<'a>> {
+    promotion::score(it.service, it.node, it.usage).err().map(Veto::Unpromotable)
+}
+
 impl Veto<'_> {
     pub fn sentence(self, name: &NodeName) -> Sentence {
         match self {
@@ -150,6 +161,7 @@ impl Veto<'_> {
             Self::ExclusiveThere => sentence!("{name} runs an exclusive service", name),
             Self::NoData => sentence!("{name} has no up-to-date copy of the database", name),
             Self::Rule(breach) => breach.sentence(name),
+            Self::Unpromotable(hindrance) => hindrance.sentence(name),
             Self::NoCopy(service) => {
                 sentence!("the service needs {service}, which is not running on {name}", service, name)
             }
@@ -164,6 +176,7 @@ impl Veto<'_> {
             | Self::SameFiles(_)
             | Self::Exclusive
             | Self::ExclusiveThere
+            | Self::Unpromotable(_)
             | Self::Rule(_) => None,
             Self::NoData => Some(Test::DatabaseCopy { is_current: false }),
             Self::NoCopy(service) => Some(Test::Dependency { on: service.clone(), started: false }),

@@ -226,6 +226,10 @@ pub enum Reason {
     Unsuitable {
         node: NodeName,
     },
+    /// The agent of a `<replicated>` no longer allows the primary on this node.
+    Demoted {
+        node: NodeName,
+    },
     /// The selected node and the deciding criterion.
     Placed {
         node: NodeName,
@@ -256,6 +260,8 @@ pub enum Placement {
     Prefer,
     /// `<apart>`.
     Apart,
+    /// `<replicated>`: the agent's score.
+    Promotion,
 }
 
 impl Reason {
@@ -374,6 +380,7 @@ impl Reason {
             Self::After { service } => sentence!("it starts after {service}, which is starting", service),
             Self::GivesWay { service } => sentence!("it is kept apart from {service}", service),
             Self::Together { service } => sentence!("it is kept together with {service}", service),
+            Self::Demoted { node } => sentence!("its agent no longer allows the primary on {node}", node),
             Self::Unsuitable { node } => sentence!("{node} lacks an attribute that it requires", node),
             // The rule chose the node, not an operator.
             Self::Placed { because, placement: Placement::Requested, .. } if because.is_move_by_rule() => {
@@ -396,6 +403,7 @@ impl Reason {
                     Placement::LowestId => sentence!("has the lowest node ID of equally suitable nodes"),
                     Placement::SameNode => sentence!("ran it before"),
                     Placement::Together => sentence!("can also run the services that are kept together with it"),
+                    Placement::Promotion => sentence!("has the highest promotion score"),
                     Placement::Prefer => sentence!("has an attribute that it prefers"),
                     Placement::Apart => sentence!("runs the fewest services that are kept apart from it"),
                 };

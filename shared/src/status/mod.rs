@@ -9,6 +9,8 @@ mod fencing;
 mod requests;
 mod services;
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -124,6 +126,9 @@ pub struct NodeStatus {
     /// Faults that the node reports about itself. Always empty for members of releases before 0.3.0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<Alarm>,
+    /// The attributes that resource agents have set for the node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, String>,
 }
 
 /// Whether a node reaches a connectivity target.
@@ -234,7 +239,7 @@ impl ClusterStatus {
 }
 
 fn merge<T: Clone, K: Ord>(old: &[T], changed: &[T], removed: &[K], key: impl Fn(&T) -> K) -> Vec<T> {
-    let mut all: std::collections::BTreeMap<K, T> = old.iter().map(|entry| (key(entry), entry.clone())).collect();
+    let mut all: BTreeMap<K, T> = old.iter().map(|entry| (key(entry), entry.clone())).collect();
     all.extend(changed.iter().map(|entry| (key(entry), entry.clone())));
     for gone in removed {
         all.remove(gone);

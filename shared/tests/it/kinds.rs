@@ -114,7 +114,7 @@ const ROWS: &[(&str, &str, &str)] = &[
 ];
 
 /// Types that RHEL 6 did not have.
-const OURS: [&str; 3] = ["systemd", "ocf", "lvs"];
+const OURS: [&str; 4] = ["systemd", "ocf", "replicated", "lvs"];
 
 fn runner(kind: &Kind) -> String {
     match kind.runs {
@@ -123,7 +123,7 @@ fn runner(kind: &Kind) -> String {
         Runs::LsbByFile => "lsb".into(),
         Runs::Grouping => "grouping".into(),
         Runs::Not { .. } => "not".into(),
-        Runs::OcfByAttributes | Runs::SystemdByUnit => "free".into(),
+        Runs::OcfByAttributes | Runs::OcfByName | Runs::SystemdByUnit => "free".into(),
     }
 }
 

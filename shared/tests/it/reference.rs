@@ -41,6 +41,7 @@ fn describe(kind: &Kind) -> String {
     let mut text = match kind.runs {
         Runs::Ocf { provider, agent } => format!("{}. Agent: `ocf:{provider}:{agent}`.", kind.title),
         Runs::OcfByAttributes => format!("{}. Agent: `ocf:PROVIDER:TYPE`, as the attributes say.", kind.title),
+        Runs::OcfByName => format!("{}. Runs the OCF agent `agent`.", kind.title),
         Runs::LsbByFile => format!("{}. Runs the init script `file`.", kind.title),
         Runs::SystemdByUnit => format!("{}. Starts the systemd unit `unit`.", kind.title),
         Runs::Systemd { unit } => format!("{}. Starts the systemd unit `{unit}`.", kind.title),

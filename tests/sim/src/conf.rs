@@ -81,6 +81,8 @@ pub struct ServiceSpec {
     pub copies: bool,
     /// It needs the service `STORE`, while that one has copies.
     pub needs_store: bool,
+    /// It has a `<replicated>`, unless it is a virtual machine.
+    pub promotes: bool,
 }
 
 /// Fault isolation attributes of one resource (rhel6.md#fault-isolation).
@@ -143,6 +145,7 @@ impl ServiceSpec {
             always_ready: is_always_ready(rng),
             copies: false,
             needs_store: false,
+            promotes: false,
         }
     }
 }
@@ -379,6 +382,9 @@ fn render_service(text: &mut String, index: usize, service: &ServiceSpec, more: 
     if service.machine {
         text.push_str("</vm>\n");
         return;
+    }
+    if service.promotes {
+        let _ = write!(text, "<replicated name=\"{name}\" agent=\"ocf:pacemaker:Stateful\"/>");
     }
     let mut marks = service.isolation.map(Isolation::render).unwrap_or_default();
     if service.overlaps {

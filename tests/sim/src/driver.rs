@@ -145,7 +145,7 @@ impl Sim {
             Action::SaveRoster { database, saved } => self.save_roster(id, database, saved),
             Action::RunDatabase { id: job_id, job } => self.run_database(id, job_id, *job),
             Action::ReleaseDatabase { database, was_primary } => self.release_database(id, &database, was_primary),
-            Action::StatusChanged | Action::ReloadCorosync => {}
+            Action::AttributeSet { .. } | Action::StatusChanged | Action::ReloadCorosync => {}
             Action::Exit { reason } => self.exit(id, pid, reason),
         }
     }

@@ -129,6 +129,7 @@ impl Sim {
                     || conf.has_rules(name)
                     // The preferred node may have lacked the data.
                     || service.database.is_some()
+                    || service.promotes()
                     // The preferred node may have lacked a copy.
                     || self.has_known_copies()
                     // Includes a removed one: it kept other services away, and running services move only when a node
@@ -146,7 +147,10 @@ impl Sim {
             other => {
                 let situation = Situation { online: &online, owner: None, running: false };
                 let is_allowed = |id| level(conf, service, id, situation) > Level::Illegal;
-                let place = online.iter().any(|&id| is_allowed(id) && self.has_needed_copies(state, service, id));
+                let has_copy = |id| !service.promotes() || keeps_ready(state, conf, name, id);
+                let place = online
+                    .iter()
+                    .any(|&id| is_allowed(id) && has_copy(id) && self.has_needed_copies(state, service, id));
                 let exclusive = service.exclusive > 0 || conf.services.iter().any(|other| other.exclusive > 0);
                 (place && !waits_for_dependency(state, service) && !exclusive && !conf.has_rules(name)).then(|| {
                     format!(

@@ -118,11 +118,14 @@ impl Sim {
         let (service, conf) = (&run.service, self.conf_in_force(id));
         let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated().filter(|_| daemon.quorate_told));
         let record = state.and_then(|state| state.services.get(service));
+        // Its copies start before it has an owner.
+        let promotes = conf.as_ref().and_then(|conf| conf.service(service)).is_some_and(|it| it.promotes());
         match record {
             Some(record) if record.owner == Some(id) => self.check_start(id, run),
             Some(record) if record.copies.next.is_some_and(|it| it.on == id) && !record.frozen => {}
             Some(record)
-                if record.is_in_use() && state.zip(conf).is_some_and(|it| keeps_ready(it.0, &it.1, service, id)) => {}
+                if (record.is_in_use() || promotes)
+                    && state.zip(conf).is_some_and(|it| keeps_ready(it.0, &it.1, service, id)) => {}
             _ => self.violate(|| format!("n{id} starts {} of {service}, which does not move there", run.resource.name)),
         }
     }

@@ -5,8 +5,8 @@
 //! `invariants` and `goal` (checks at every step and at the end), `told` (checks of status output), `rogue` and `laws`
 //! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
 //! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
-//! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer), `rules`
-//! (placement rules).
+//! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer), `replicas`
+//! (promotable agents), `rules` (placement rules).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod any_conf;
@@ -26,6 +26,7 @@ pub mod params;
 pub mod pieces;
 pub mod quorum;
 pub mod random;
+mod replicas;
 pub mod rng;
 pub mod rogue;
 pub mod rules;

@@ -58,6 +58,8 @@ pub struct Options {
     pub watchdogs_late_ms: u64,
     /// Services have random placement rules. The run ends with a standby, its return and a rebalance.
     pub rules: bool,
+    /// Most services have a `<replicated>`.
+    pub promotions: bool,
 }
 
 impl Default for Options {
@@ -78,6 +80,7 @@ impl Default for Options {
             watchdogs: false,
             watchdogs_late_ms: 0,
             rules: false,
+            promotions: false,
         }
     }
 }
@@ -108,6 +111,9 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
         service.overlaps = true;
         service.resources = service.resources.min(2);
     }
+    for service in spec.services.iter_mut().filter(|_| options.promotions) {
+        service.promotes = rng.chance(700);
+    }
     if options.copies {
         spec.add_store(&mut rng);
     }
@@ -130,7 +136,9 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
         node.drift_permille = if sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };
         node.watchdog.late_ms = options.watchdogs_late_ms;
     }
-    if sim.rng.chance(250) && !options.watchdogs && !options.copies && !options.databases && !options.rules {
+    let needs_this_release =
+        options.watchdogs || options.copies || options.databases || options.rules || options.promotions;
+    if sim.rng.chance(250) && !needs_this_release {
         // A rolling upgrade is under way.
         let ids: Vec<NodeId> = sim.nodes.keys().copied().collect();
         for id in ids {

@@ -121,7 +121,14 @@ impl Judge<'_> {
 
     fn unmet_attribute(&self, service: &Service, id: NodeId) -> Option<String> {
         let node = self.conf.node_by_id(id)?;
-        service.rules.require.iter().find(|it| !it.is_met_by(node)).map(|it| format!("it requires {}", it.text()))
+        let of_agent =
+            |name| self.state.attributes.of_node(&node.name, name).filter(|_| !node.attributes.contains_key(name));
+        let unmet = service
+            .rules
+            .require
+            .iter()
+            .find(|it| !it.is_met_by(node) && !of_agent(&it.attribute).is_some_and(|value| it.accepts(value)));
+        unmet.map(|it| format!("it requires {}", it.text()))
     }
 
     /// The services on the node that must be apart from this one.
@@ -188,6 +195,7 @@ impl Judge<'_> {
         let gives_way = |other: &&ServiceName| self.conf.precedence(other) > self.conf.precedence(name);
         let could_run = |node: &NodeId| {
             is_allowed(self.conf, service, *node)
+                && (!service.promotes() || crate::goal::keeps_ready(self.state, self.conf, name, *node))
                 && !is_crowded(*node)
                 && self.unfit(service, *node).or_else(|| self.split(service, *node)).is_none()
                 && self.neighbours(service, *node).iter().all(gives_way)

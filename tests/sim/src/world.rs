@@ -56,18 +56,21 @@ impl Sim {
 
     pub(crate) fn run_effect(&mut self, id: NodeId, key: u64) {
         let Some(node) = self.nodes.get_mut(&id) else { return };
+        let lacks_copy = node.runs.get(&key).is_some_and(|run| node.lacks_copy(&run.resource));
         let Some(run) = node.runs.get_mut(&key) else { return };
         if !std::mem::take(&mut run.takes_effect) {
             return;
         }
         let what = (run.service.clone(), run.resource.clone());
         match run.operation {
+            Operation::Start if lacks_copy => run.code = run.code.map(|_| 7),
             Operation::Start => {
                 node.running.insert(what);
             }
             // Resources with the same name are shared on a node: a stop affects every service that uses one.
             Operation::Stop if !run.only_released => {
                 node.running.retain(|(_, resource)| *resource != what.1);
+                node.end_lone_promotions();
             }
             Operation::Stop => {
                 node.running.remove(&what);
@@ -125,6 +128,7 @@ impl Sim {
         if let Some(daemon) = node.daemon.as_mut().filter(|daemon| daemon.pid == pid) {
             daemon.runs.remove(&run_id);
             let output = if run.code == Some(0) { String::new() } else { "it did not work".to_owned() };
+            self.update_score(id, &run);
             self.happen(id, Event::RunFinished { id: run_id, code: run.code, output });
         }
     }
@@ -135,6 +139,7 @@ impl Sim {
         if !node.running.remove(&(service.clone(), resource.clone())) {
             return;
         }
+        node.end_lone_promotions();
         self.tell(|| format!("world: {resource} of {service} dies on n{id}"));
         if let Some(pid) = self.daemon(id).map(|daemon| daemon.pid).filter(|_| self.params.notices) {
             let delay = self.rng.between(self.params.take_ms);

@@ -48,6 +48,10 @@ pub fn agent_of(kind: &str, attributes: &Attributes) -> Option<String> {
             let given = |name: &str| attributes.get(name).map(String::as_str).filter(|value| !value.is_empty());
             Some(format!("ocf:{}:{}", given("provider").unwrap_or("heartbeat"), given("type")?))
         }
+        Runs::OcfByName => {
+            let (provider, agent) = mapping::split_agent(attributes.get("agent")?)?;
+            Some(format!("ocf:{provider}:{agent}"))
+        }
         _ => None,
     }
 }

@@ -28,9 +28,9 @@ pub fn resource(kind: &str, schema: Option<&AgentSchema>, attributes: &Attribute
         return with_extras(fields, Vec::new(), Vec::new(), attributes, &[]);
     };
     let mut form = of_table(row, schema, attributes);
-    if let (Runs::OcfByAttributes, Some(schema)) = (row.runs, schema) {
+    if let (Runs::OcfByAttributes | Runs::OcfByName, Some(schema)) = (row.runs, schema) {
         let drawn = of_agent(row, schema, attributes);
-        form.fields.retain(|field| field.name == "name");
+        form.fields.retain(|field| row.attribute(&field.name).is_some() && !AGENT.contains(&field.name.as_str()));
         form.fields.extend(drawn.fields);
         form.advanced = drawn.advanced;
         form.older = drawn.older;
@@ -44,7 +44,8 @@ pub const AGENT: &[&str] = &["provider", "type"];
 
 /// All parameters of an agent, as attributes of `<ocf>`.
 fn of_agent(row: &Kind, schema: &AgentSchema, attributes: &Attributes) -> AttributeForm {
-    let elsewhere: Vec<&str> = ISOLATION.iter().chain(AGENT).chain(&["name", "ref"]).copied().collect();
+    let elsewhere: Vec<&str> =
+        ISOLATION.iter().chain(&["ref"]).copied().chain(row.attributes.iter().map(|it| it.name)).collect();
     let drawing =
         Drawing { schema, attributes, elsewhere: &elsewhere, language: language_of_agents(), kind: Some(row) };
     let few = schema.parameters.iter().filter(|parameter| !parameter.deprecated).count() <= FEW;

@@ -10,7 +10,7 @@ use shared::placement::constraints::Position;
 use shared::placement::rules::{Usage, Veto, veto};
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ServiceStatus};
+use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 
 /// Why each request would be rejected; `None` if it would be accepted.
@@ -34,6 +34,9 @@ pub struct Occupancy<'a> {
     copies: BTreeSet<(NodeId, &'a ServiceName)>,
     /// The copies of databases that are up to date.
     current: BTreeSet<(NodeId, &'a ServiceName)>,
+    /// The running copies of `<replicated>` resources.
+    replicas: BTreeSet<(NodeId, &'a ServiceName)>,
+    attributes: BTreeMap<NodeId, &'a BTreeMap<String, String>>,
     standby: BTreeSet<NodeId>,
     positions: BTreeMap<&'a ServiceName, Position>,
 }
@@ -46,6 +49,8 @@ impl<'a> Occupancy<'a> {
             owned: BTreeMap::new(),
             copies: BTreeSet::new(),
             current: BTreeSet::new(),
+            replicas: BTreeSet::new(),
+            attributes: status.nodes.iter().map(|node| (node.id, &node.attributes)).collect(),
             standby,
             positions: BTreeMap::new(),
         };
@@ -58,6 +63,9 @@ impl<'a> Occupancy<'a> {
                 // The copies of a stopped database report their positions only when it starts.
                 all.current.extend((runs || service.owner.is_none()).then_some((node, &service.name)));
             }
+            let ready = service.ready.iter().filter(|it| it.state == ReadyState::Ready).map(|it| &it.node);
+            let ready = ready.chain(&service.owner).filter_map(|name| ids.get(name));
+            all.replicas.extend(ready.map(|node| (*node, &service.name)));
             for &node in service.running_on().into_iter().filter_map(|name| ids.get(name)) {
                 if service.copies {
                     all.copies.insert((node, &service.name));
@@ -81,6 +89,8 @@ impl<'a> Occupancy<'a> {
             return node.standby.then(|| Veto::Standby.sentence(&node.name).into());
         };
         Some(match (veto(conf, own, node.id, self)?, &own.domain) {
+            // The copies start with the service.
+            (Veto::Unpromotable(_), _) if !self.positions.contains_key(service) => return None,
             (Veto::OutsideDomain, Some(domain)) => {
                 sentence!("the restricted failover domain {domain} does not include {node}", domain, node = node.name)
                     .into()
@@ -93,6 +103,14 @@ impl<'a> Occupancy<'a> {
 impl Usage for Occupancy<'_> {
     fn has_data(&self, node: NodeId, service: &ServiceName) -> bool {
         self.current.contains(&(node, service))
+    }
+
+    fn has_replica(&self, node: NodeId, service: &ServiceName) -> bool {
+        self.replicas.contains(&(node, service))
+    }
+
+    fn attribute(&self, node: NodeId, name: &str) -> Option<&str> {
+        self.attributes.get(&node)?.get(name).map(String::as_str)
     }
 
     fn position(&self, service: &ServiceName) -> Position {

@@ -105,6 +105,7 @@ fn status_of(members: members::Members) -> ClusterStatus {
         targets: Vec::new(),
         watches: Vec::new(),
         alarms: Vec::new(),
+        attributes: std::collections::BTreeMap::new(),
     });
     ClusterStatus {
         cluster: members.cluster.unwrap_or_else(|| "unknown".to_owned()),

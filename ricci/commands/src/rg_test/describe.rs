@@ -144,6 +144,7 @@ fn agent_text(kind: &Kind) -> String {
     match kind.runs {
         Runs::Ocf { provider, agent } => format!("ocf:{provider}:{agent}"),
         Runs::OcfByAttributes => "the OCF agent named by provider and type".to_owned(),
+        Runs::OcfByName => "the OCF agent named by agent".to_owned(),
         Runs::LsbByFile => "the init script named by file".to_owned(),
         Runs::SystemdByUnit => "the systemd unit named by unit".to_owned(),
         Runs::Systemd { unit } => format!("systemd:{unit}"),

@@ -1,6 +1,7 @@
 //! How the driver runs resource agents for the engine.
 
 use engine::{Event, Run, RunId};
+use shared::conf::replicated;
 use shared::ids::ServiceName;
 use shared::status::with_cause;
 
@@ -50,17 +51,22 @@ impl Driver {
             tracing::info!("not stopping {} of {}: {output}", run.resource.name, run.service);
             return self.happen(Event::RunFinished { id, code: Some(OCF_SUCCESS), output });
         }
-        match plan::plan(id, &run, !self.agents.probed, &self.agents.times) {
-            Ok(spec) => {
-                let (resource, operation) = (&spec.resource, spec.operation.name());
-                tracing::debug!("run {} begins: {} {resource} {operation}", id.0, spec.service);
-                self.agents.runs.start(spec);
-            }
-            Err(RunFinished { id, code, output, operation, .. }) => {
-                let output = with_cause(&output, &cause(&output, operation));
-                self.happen(Event::RunFinished { id, code, output });
-            }
+        tracing::debug!("run {} begins: {} {} {}", id.0, run.service, run.resource.name, run.operation.name());
+        if let Err(RunFinished { id, code, output, operation, .. }) = self.start_run(id, &run) {
+            let output = with_cause(&output, &cause(&output, operation));
+            self.happen(Event::RunFinished { id, code, output });
         }
+    }
+
+    /// `Err`: the result of a run that cannot be attempted.
+    pub(super) fn start_run(&mut self, id: RunId, run: &Run) -> Result<(), RunFinished> {
+        let is_probe = !self.agents.probed;
+        if replicated::part(&run.resource).is_none() {
+            return plan::plan(id, run, is_probe, &self.agents.times).map(|spec| self.agents.runs.start(spec));
+        }
+        self.replication.is_used = true;
+        self.show_replicas();
+        self.replication.replicas.start(id, run, is_probe, &self.agents.times)
     }
 
     pub(super) fn abort_run(&mut self, id: RunId) {

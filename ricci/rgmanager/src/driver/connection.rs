@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use engine::Event;
+use engine::{Event, Message};
 use node::corosync::{self, Corosync, Handle, MulticastError, SpawnError, query};
 use shared::agents::mapping;
 use shared::ids::NodeId;
@@ -123,6 +123,7 @@ impl Driver {
             }
             corosync::Event::Delivered { from, payload } => {
                 match self.connection.group.read(Instant::now(), from, &payload) {
+                    Ok(Message::Replica(news)) => self.replication.replicas.take(from.node, *news, &self.agents.times),
                     Ok(message) => self.happen(Event::Delivered { from: from.node, message: Box::new(message) }),
                     Err(Some(nonsense)) => tracing::warn!("{nonsense}"),
                     Err(None) => {}

@@ -9,7 +9,6 @@ use shared::text::ResultCode;
 
 use super::Driver;
 use crate::agents::{OCF_SUCCESS, RunFinished};
-use crate::plan;
 
 /// The engine counts its runs from 0 and never reaches this ID.
 pub(super) const DRILL_RUN: RunId = RunId(u64::MAX);
@@ -24,11 +23,10 @@ impl Driver {
             Ok(run) => run,
             Err(refusal) => return Answer::Refused(refusal),
         };
-        match plan::plan(DRILL_RUN, &run, false, &self.agents.times) {
-            Ok(spec) => {
+        match self.start_run(DRILL_RUN, &run) {
+            Ok(()) => {
                 tracing::warn!("drill by {origin}: stopping {} of {service}", run.resource.name);
                 self.agents.drilled = Some(run.service);
-                self.agents.runs.start(spec);
                 Answer::Accepted
             }
             Err(refused) => Answer::Refused(Refusal { code: ResultCode::Failure, text: refused.output.into() }),

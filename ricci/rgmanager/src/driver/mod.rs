@@ -11,6 +11,7 @@ mod connection;
 mod drill;
 mod fencing;
 mod hurry;
+mod replication;
 mod shutdown;
 mod watchdog;
 
@@ -33,6 +34,7 @@ use self::connection::Connection;
 pub(super) use self::fencing::log_devices;
 use self::fencing::{FenceEnded, Fencing};
 use self::hurry::Hurrying;
+use self::replication::Replication;
 use self::shutdown::{Shutdown, leaves_nothing_running};
 use self::watchdog::Reported;
 use crate::agents::{RunFinished, Runs};
@@ -48,6 +50,7 @@ use crate::leaving::Leaving;
 use crate::notice::{self, Appeared, Notice, Noticed, Watched};
 use crate::options::{Options, StartError};
 use crate::publish::Feed;
+use crate::replicas::{Errand, Replicas};
 use crate::started::Started;
 use crate::targets::{Seen, Targets};
 use crate::watchdog::Watchdog;
@@ -86,6 +89,7 @@ pub(super) struct Reports {
     runs: mpsc::Receiver<RunFinished>,
     fences: mpsc::Receiver<FenceEnded>,
     disk: mpsc::Receiver<Done>,
+    errands: mpsc::Receiver<Errand>,
     questions: mpsc::Receiver<Question>,
     notices: mpsc::Receiver<Noticed>,
     targets: mpsc::Receiver<Seen>,
@@ -147,6 +151,7 @@ enum Woken {
     Question(Question),
     Notice(Noticed),
     Databases,
+    Errand(Errand),
     Targets(Seen),
     Alarms(alarms::Report),
     ClientChecks(client_checks::Update),
@@ -178,6 +183,7 @@ pub(super) struct Driver {
     shutdown: Shutdown,
     disk: Disk,
     databases: Databases,
+    replication: Replication,
     watchdog: Watchdog,
     reported: Reported,
     watched: Watched,
@@ -202,6 +208,7 @@ impl Driver {
         let (run_ended, runs) = mpsc::channel(REPORTS_MAX);
         let (fence_ended, fences) = mpsc::channel(REPORTS_MAX);
         let (written, disk) = mpsc::channel(REPORTS_MAX);
+        let (errand, errands) = mpsc::channel(REPORTS_MAX);
         let (ask, questions) = mpsc::channel(QUESTIONS_MAX);
         let (done_beside, beside) = mpsc::channel(REPORTS_MAX);
         let (watched, notices) = notice::start(options.cgroups.clone())?;
@@ -214,6 +221,7 @@ impl Driver {
             runs,
             fences,
             disk,
+            errands,
             questions,
             notices,
             targets: seen,
@@ -232,6 +240,7 @@ impl Driver {
         let driver = Self {
             engine,
             clock,
+            replication: Replication::new(Replicas::new(runs.clone(), Some(errand))),
             agents: Agents::new(runs, Started::new(options.places.started.clone())),
             databases: Databases::new(&options),
             options,
@@ -264,7 +273,7 @@ impl Driver {
         booted: Booted,
     ) -> Result<End, StartError> {
         let Booted { node, incarnation, boot, conf, intents, started } = booted;
-        self.connection = Connection::new(node);
+        (self.connection, self.replication.me) = (Connection::new(node), node);
         (self.watchdog, self.reported.node) = (watchdog, Some(node));
         self.use_conf(&conf);
         let late = self.beside.clone();
@@ -291,6 +300,9 @@ impl Driver {
         self.events.extend(self.databases.load());
         self.happen(Event::Booted { node, incarnation, boot, conf, intents, started });
         self.inherit_lease();
+        for change in crate::take_over::take_attributes(&self.options) {
+            self.set_attribute(change, tokio::sync::oneshot::channel().0);
+        }
         let reason = loop {
             self.settle();
             self.report_watchdog();
@@ -332,6 +344,7 @@ impl Driver {
             Some(ended) = reports.fences.recv() => Woken::Fence(ended),
             Some(done) = reports.disk.recv() => Woken::Disk(done),
             () = self.databases.changed() => Woken::Databases,
+            Some(errand) = reports.errands.recv() => Woken::Errand(errand),
             Some(question) = reports.questions.recv() => Woken::Question(question),
             Some(notice) = reports.notices.recv() => Woken::Notice(notice),
             Some(seen) = reports.targets.recv() => Woken::Targets(seen),
@@ -360,6 +373,7 @@ impl Driver {
             Woken::Run(finished) => self.take_run(finished),
             Woken::Fence(ended) => self.take_fence(ended),
             Woken::Databases => self.events.extend(self.databases.events()),
+            Woken::Errand(errand) => self.take_errand(errand),
             Woken::Disk(done) => self.take_disk(done),
             Woken::Question(question) | Woken::Beside(Beside::Asked(question)) => self.take_question(question),
             Woken::Notice((Notice { service, resource }, evidence)) => {
@@ -510,7 +524,11 @@ impl Driver {
                 self.clients.feed.tell(fact);
                 self.status_changes();
             }
-            Action::StatusChanged => self.status_changes(),
+            Action::AttributeSet { id, result } => self.answer_attribute(id, result),
+            Action::StatusChanged => {
+                self.show_replicas();
+                self.status_changes();
+            }
             Action::Exit { reason } => self.shutdown.exit = Some(End::Done(reason)),
         }
     }

@@ -357,7 +357,9 @@ fn told(ask: &Ask) -> Option<String> {
             Some(format!("{} {node}", serde_json::to_string(operation).unwrap().trim_matches('"')))
         }
         Ask::Leave => Some("leave".to_owned()),
+        Ask::SetAttribute { change } => Some(format!("set {}", change.name)),
         Ask::Status
+        | Ask::Attributes
         | Ask::Watch { .. }
         | Ask::Await { .. }
         | Ask::Conf
@@ -415,7 +417,8 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
             Ask::Survival { query } => Reply::Survival { survival: Box::new(survival(query.pairs)) },
             Ask::Predict { assumption } => Reply::Prediction { prediction: Box::new(prediction(&status, assumption)) },
             Ask::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
-            Ask::Leave => Reply::Done,
+            Ask::Attributes => Reply::Attributes { attributes: Box::default() },
+            Ask::Leave | Ask::SetAttribute { .. } => Reply::Done,
         })
     })
 }

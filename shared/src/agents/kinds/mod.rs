@@ -57,6 +57,8 @@ pub enum Runs {
     },
     /// Attributes `provider` and `type`.
     OcfByAttributes,
+    /// Attribute `agent`: `ocf:PROVIDER:TYPE`.
+    OcfByName,
     /// Attribute `file`.
     LsbByFile,
     /// Attribute `unit`.

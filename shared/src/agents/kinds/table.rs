@@ -162,6 +162,24 @@ pub const KINDS: &[Kind] = &[
         ..BASE
     },
     Kind {
+        name: "replicated",
+        title: "Promotable OCF agent",
+        runs: Runs::OcfByName,
+        attributes: &[
+            NAME.required(),
+            composed("agent")
+                .required()
+                .effect("Runs on every node of the failover domain, and is promoted on the owner of the service.")
+                .example("ocf:heartbeat:pgsql"),
+            composed("primaries")
+                .holds(Values::Words(&["1", "all"]))
+                .effect("Default: 1. With all, the service must run on every node."),
+        ],
+        free_attributes: true,
+        max_instances: 1,
+        ..BASE
+    },
+    Kind {
         name: "lvs",
         title: "Load balancer (LVS)",
         runs: Runs::Ocf { provider: "ricci", agent: "lvs" },

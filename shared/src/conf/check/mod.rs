@@ -5,6 +5,7 @@
 
 mod agent_instances;
 mod client_checks;
+mod cloud_addresses;
 mod cluster;
 mod connectivity;
 mod copies;
@@ -17,6 +18,7 @@ mod mounts;
 mod overlap;
 mod placement;
 mod quorum;
+mod replicated;
 mod resources;
 mod secrets;
 mod services;
@@ -65,6 +67,8 @@ pub(super) fn check(document: &Document, reading: &Reading) -> Vec<Finding> {
         overlap::RULES,
         copies::RULES,
         databases::RULES,
+        replicated::RULES,
+        cloud_addresses::RULES,
         placement::RULES,
         secrets::RULES,
         spelling::RULES,

@@ -42,6 +42,7 @@ fn check_always_ready(ctx: &mut Context<'_>) {
     let resources: BTreeMap<ElementId, &Resource> =
         reading.resources.iter().map(|located| (located.element, &located.resource)).collect();
     let marked = reading.resources.iter().filter(|it| it.resource.isolation.always_ready && can_overlap(&it.resource));
+    let marked = marked.filter(|it| conf.service(&it.service).is_some_and(|service| !service.promotes()));
     for located in marked {
         let (element, name) = (located.element, &located.resource.name);
         let place = ctx.document.attribute_place(element, "__overlap");

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Context, Rule, as_written};
+use crate::agents::mapping;
 use crate::conf::document::ElementId;
 use crate::conf::finding::{Place, short};
 use crate::conf::model::{Conf, Node, Recovery, Service};
@@ -199,26 +200,34 @@ struct Homes<'a> {
     conf: &'a Conf,
     /// The nodes of each restricted failover domain.
     domains: BTreeMap<&'a str, BTreeSet<&'a NodeName>>,
+    /// An agent that sets attributes is configured.
+    has_setters: bool,
 }
 
 impl<'a> Homes<'a> {
     fn of(conf: &'a Conf) -> Self {
         let restricted = conf.domains.iter().filter(|domain| domain.restricted);
         let domains = restricted.map(|it| (it.name.as_str(), it.nodes.iter().map(|(name, _)| name).collect()));
-        Self { conf, domains: domains.collect() }
+        let has_setters = conf.services.iter().flat_map(crate::tree::start_order).any(mapping::uses_crm_tools);
+        Self { conf, domains: domains.collect(), has_setters }
     }
 
     fn allows(&self, node: &Node, services: &[&Service]) -> bool {
         let allows = |service: &&Service| {
             let domain = service.domain.as_ref().and_then(|name| self.conf.domain(name));
             domain.and_then(|it| self.domains.get(it.name.as_str())).is_none_or(|nodes| nodes.contains(&node.name))
-                && service.rules.require.iter().all(|condition| condition.is_met_by(node))
+                && service.rules.require.iter().all(|condition| self.may_meet(node, condition))
         };
         let fits = |dimension| {
             let needed: u64 = services.iter().filter_map(|service| service.rules.demand.of(dimension)).sum();
             node.capacity.of(dimension).is_none_or(|limit| needed <= limit)
         };
         services.iter().all(allows) && Dimension::ALL.into_iter().all(fits)
+    }
+
+    /// Agents can set the attributes that cluster.conf does not.
+    fn may_meet(&self, node: &Node, condition: &Condition) -> bool {
+        condition.is_met_by(node) || (self.has_setters && !node.attributes.contains_key(&condition.attribute))
     }
 
     fn has_none(&self, services: &[&Service]) -> bool {
@@ -238,7 +247,7 @@ fn check_nodes_suffice(ctx: &mut Context<'_>) {
         if homes.has_none(&[service]) {
             ctx.warning("rule-unmet", document.place(element), sentence!("no node can run {name}", name), hint());
         }
-        for unmet in service.rules.prefer.iter().filter(|it| !conf.nodes.iter().any(|node| it.is_met_by(node))) {
+        for unmet in service.rules.prefer.iter().filter(|it| !conf.nodes.iter().any(|node| homes.may_meet(node, it))) {
             let text = sentence!("{name} prefers {condition}, which no node has", name, condition = unmet.text());
             ctx.warning("rule-unmet", document.place(element), text, sentence!("set the attribute on a node"));
         }

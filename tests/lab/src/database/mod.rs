@@ -155,7 +155,7 @@ impl Replicated {
     pub fn explained<T>(&self, result: Result<T>) -> Result<T> {
         result.with_context(|| {
             let tail = |log: String| {
-                let lines: Vec<&str> = log.lines().collect();
+                let lines: Vec<&str> = log.lines().filter(|line| !line.contains("pam_unix")).collect();
                 lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
             };
             let of_host = |host: usize| {

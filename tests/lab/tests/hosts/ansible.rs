@@ -54,7 +54,10 @@ impl Site {
             site.lab.put(host, "/root/.ssh/authorized_keys", &key, 0o600).unwrap();
             site.lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
             site.lab
-                .sh_ok(Place::Host(host), "dpkg --purge heartbeat-compat cluster-witness ricci; rm -rf /etc/cluster")
+                .sh_ok(
+                    Place::Host(host),
+                    "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness ricci; rm -rf /etc/cluster",
+                )
                 .unwrap();
         }
         site.write("create.yml", CREATE);

@@ -22,6 +22,7 @@ mod placement;
 mod policy;
 mod postgresql;
 mod probes;
+mod promotable;
 mod quorum_device;
 mod redis;
 mod releases;

@@ -14,7 +14,7 @@ const CLIENT: &str = r#"setpriv --pdeathsig KILL redis-cli --no-raw --no-auth-wa
     sed -u '/^(integer) [1-9]/d; s/^.*"\([0-9]*\)"$/\1/'"#;
 
 /// A write counts as acknowledged when `WAIT` reports it on a standby.
-const REDIS: Dialect = Dialect {
+pub(crate) const REDIS: Dialect = Dialect {
     kind: "redis",
     port: 6379,
     client: || ["bash", "-c", CLIENT, SERVICE_ADDRESS, lab::database::PASSWORD].map(str::to_owned).to_vec(),

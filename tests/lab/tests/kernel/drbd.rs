@@ -151,3 +151,50 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     assert_eq!(missing(&cluster, 3 - owner), Vec::<usize>::new());
     assert_eq!(power_cuts(&cluster), cuts + 1, "{}", journal(&cluster));
 }
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn agent_of_linbit_switches_over_and_survives_a_power_cut() {
+    let service = "<service name='db' autostart='0'><replicated name='r0' agent='ocf:linbit:drbd' drbd_resource='r0'>\
+        <action name='monitor' interval='20' timeout='120'/><fs name='db' device='/dev/drbd0' mountpoint='/srv' \
+        fstype='ext4' force_unmount='1'/></replicated></service>";
+    let cluster = boot(pair(service), |lab| lab.local_disks(20));
+    let lab = &cluster.lab;
+    let on = |host| {
+        format!(
+            "on node{host} {{ disk /dev/disk/by-id/virtio-local{host}; address {}:7788; }}",
+            Place::Host(host).address()
+        )
+    };
+    let resource = format!(
+        "resource r0 {{ device /dev/drbd0; meta-disk internal; disk {{ fencing resource-and-stonith; }} \
+         handlers {{ fence-peer /usr/libexec/ricci/fence_drbd; }} {} {} }}",
+        on(1),
+        on(2)
+    );
+    for host in [1, 2] {
+        sh(
+            &cluster,
+            host,
+            &format!("echo '{resource}' >/etc/drbd.d/r0.res; modprobe drbd; drbdadm create-md r0; drbdadm up r0"),
+        );
+    }
+    wait_disks(&cluster, 1, "Inconsistent/Inconsistent");
+    let format = "drbdadm primary r0; mkfs.ext4 -q /dev/drbd0; udevadm settle; drbdadm secondary r0";
+    sh(&cluster, 1, &format!("drbdadm new-current-uuid --clear-bitmap r0/0; {format}"));
+    for host in [1, 2] {
+        sh(&cluster, host, "drbdadm down r0");
+    }
+    sh(&cluster, 1, "clusvcadm -e db -m node1");
+    let _listener = lab.spawn(Place::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
+    wait_for("a score", SOON, || lab.sh_ok(NODE1, "clustat --why db | grep -q 'gives node2 the'").ok()).unwrap();
+    sh(&cluster, 1, "clusvcadm -r db -m node2");
+    assert_eq!(sh(&cluster, 1, "drbdadm role r0"), "Secondary/Primary\n");
+    let writer = write_rows(&cluster, 2, "1");
+    wait_rows(&cluster, 30);
+    lab.power_off(2).unwrap();
+    drop(writer);
+    wait_owner(&cluster, 1);
+    assert_eq!(missing(&cluster, 1), Vec::<usize>::new());
+    wait_disks(&cluster, 1, "UpToDate/UpToDate");
+}

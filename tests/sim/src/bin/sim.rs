@@ -65,6 +65,9 @@ struct Arguments {
     /// Services have random placement rules.
     #[arg(long)]
     rules: bool,
+    /// Most services have a promotable resource.
+    #[arg(long)]
+    promotions: bool,
     /// Continue after a violation and list all violations.
     #[arg(long)]
     all: bool,
@@ -91,6 +94,7 @@ fn main() -> anyhow::Result<ExitCode> {
         watchdogs: arguments.watchdogs,
         watchdogs_late_ms: arguments.watchdogs_late,
         rules: arguments.rules,
+        promotions: arguments.promotions,
         ..Options::default()
     };
     if let Some(rule) = arguments.break_law {

@@ -146,7 +146,10 @@ impl Fitting<'_> {
             Message::Beat { number, promise, .. } => {
                 one(from, Message::Beat { incarnation: self.incarnation_of(from), number, promise })
             }
-            message @ Message::RestartSeen { .. } => one(from, message),
+            message @ (Message::RestartSeen { .. } | Message::Replica(_)) => one(from, message),
+            Message::Attribute { id, change, .. } => {
+                one(from, Message::Attribute { incarnation: self.incarnation_of(from), id, change })
+            }
             Message::Leaving { .. } => one(from, Message::Leaving { incarnation: self.incarnation_of(from) }),
             Message::Restarting { at, .. } => {
                 one(from, Message::Restarting { at, incarnation: self.incarnation_of(from) })

@@ -220,3 +220,10 @@ fn seeds_that_once_broke_a_placement_rule_pass() {
         assert!(verdict.violation.is_none(), "{}; with --rules", describe(&verdict));
     }
 }
+
+#[test]
+fn promotable_resource_never_has_two_primaries() {
+    if let Some(verdict) = first_violation(0..200, Options { promotions: true, ..Options::default() }) {
+        panic!("{}; with --promotions", describe(&verdict));
+    }
+}

@@ -125,6 +125,7 @@ fn status() -> ClusterStatus {
         targets: Vec::new(),
         watches: Vec::new(),
         alarms: Vec::new(),
+        attributes: std::collections::BTreeMap::new(),
     };
     let resource =
         |name: String, depth| ResourceStatus { name: ResourceName(name), depth, state: ResourceState::Started, at: AT };

@@ -1,0 +1,42 @@
+//! The attributes of agents (`shared::attributes`) in the shared state.
+
+use shared::attributes::{Change, Scope};
+use shared::conf::model::Conf;
+use shared::feature::Feature;
+use shared::ids::NodeId;
+use shared::sentence;
+use shared::sentence::Sentence;
+
+use crate::state::replicated::Replicated;
+
+impl Replicated {
+    pub(crate) fn fold_attribute(&mut self, conf: &Conf, change: &Change) -> Result<(), Sentence> {
+        if !self.supports(Feature::Promotion) {
+            return Err(sentence!("a member runs an older release, which does not support attributes"));
+        }
+        if let Scope::Boot(name) | Scope::Node(name) = &change.scope
+            && conf.node(name).is_none()
+        {
+            return Err(sentence!("node {name} is not in cluster.conf", name));
+        }
+        if self.attributes.apply(change)? {
+            self.intents_changed += u64::from(!matches!(change.scope, Scope::Boot(_)));
+            self.note_attribute(conf, &change.name);
+        }
+        Ok(())
+    }
+
+    /// The node is off, or has stopped everything and left.
+    pub(crate) fn forget_attributes(&mut self, conf: &Conf, node: NodeId) {
+        if let Some(node) = conf.node_by_id(node) {
+            self.attributes.of_boots.remove(&node.name);
+        }
+    }
+
+    /// Makes the policy and the runner look at the services that read the attribute.
+    fn note_attribute(&mut self, conf: &Conf, name: &str) {
+        for service in conf.services.iter().filter(|service| service.reads_attribute(name)) {
+            drop(self.services.get_mut(&service.name));
+        }
+    }
+}

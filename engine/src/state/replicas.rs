@@ -1,0 +1,51 @@
+//! Services with `<replicated>` (`shared::conf::replicated`). Unlike other always-ready resources, their copies start
+//! before the service has an owner, because the agents choose the primary among running copies.
+
+use shared::attributes::ban_name;
+use shared::conf::model::{Conf, Service};
+use shared::conf::replicated;
+use shared::ids::NodeId;
+use shared::status::Reason;
+use shared::text::ServiceState;
+
+use crate::state::record::Record;
+use crate::state::replicated::Replicated;
+use crate::types::AfterStop;
+
+impl Record {
+    /// The copies run unless an operator has disabled or stopped the service. They stop after the primary.
+    pub(crate) fn wants_replicas(&self, service: &Service) -> bool {
+        let is_asked_up = self.order.as_ref().is_some_and(|order| !order.wants_down());
+        match self.state {
+            ServiceState::Disabled => is_asked_up,
+            ServiceState::Stopped => {
+                let is_kept_down = self.pause.parked && matches!(self.reason, Reason::Requested { .. });
+                let may_start = service.autostart || self.enabled_by_hand || self.last_transition.is_some();
+                is_asked_up || (may_start && !is_kept_down)
+            }
+            _ => true,
+        }
+    }
+
+    /// Whether the primary itself has failed, and not a resource on top of it.
+    pub(crate) fn has_primary_failed(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| replicated::is_part(&failure.resource))
+    }
+
+    /// Whether the current stop only demotes, and leaves the copy running.
+    pub(crate) fn stop_spares_replicas(&self) -> bool {
+        let has_failed = self.state == ServiceState::Recoverable && self.has_primary_failed();
+        !has_failed && matches!(self.stop.after, AfterStop::Recover | AfterStop::Relocate { .. } | AfterStop::Wait)
+    }
+}
+
+impl Replicated {
+    pub(crate) fn attribute(&self, conf: &Conf, node: NodeId, name: &str) -> Option<&str> {
+        self.attributes.of_node(&conf.node_by_id(node)?.name, name)
+    }
+
+    /// Whether an agent or an operator has banned a resource of the service from the node.
+    pub(crate) fn is_banned(&self, conf: &Conf, service: &Service, node: NodeId) -> bool {
+        service.promoted.iter().any(|instance| self.attribute(conf, node, &ban_name(instance)).is_some())
+    }
+}

@@ -1,0 +1,160 @@
+//! Stand-ins for the tools of Pacemaker, as far as resource agents call them. They answer from rgmanager.
+//!
+//! While rgmanager does not run, a call goes to the real tool, if there is one. So both can be installed, and a
+//! take-over or a hand-back switches the tools with the daemons.
+
+mod arguments;
+mod attribute;
+mod monitor;
+mod node;
+mod resource;
+
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use shared::attributes::{Attributes, Change};
+use shared::ids::NodeName;
+use shared::socket::{Ask, Reply};
+use shared::status::{ClusterStatus, NodeStatus};
+
+use crate::client::{ACCEPT_LIMIT, AskError, Client, socket_path};
+use crate::console::{complain, print};
+
+/// The names of the tools.
+pub const TOOLS: [&str; 7] =
+    ["attrd_updater", "cibadmin", "crm_attribute", "crm_master", "crm_mon", "crm_node", "crm_resource"];
+
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+
+/// Pacemaker's exit codes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Code {
+    Error = 1,
+    Usage = 64,
+    NotConnected = 102,
+    NoSuchObject = 105,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Fault(Code, String);
+
+impl Fault {
+    fn unsupported(what: &str) -> Self {
+        Self(Code::Usage, format!("{what} is not supported with rgmanager; use clustat, clusvcadm or ccs"))
+    }
+}
+
+/// What a call reads.
+struct Cluster {
+    status: ClusterStatus,
+    attributes: Attributes,
+    /// `OCF_RESOURCE_INSTANCE`.
+    instance: Option<String>,
+}
+
+/// What a call prints, and what it changes.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Effect {
+    output: String,
+    changes: Vec<Change>,
+}
+
+impl Effect {
+    fn print(output: String) -> Self {
+        Self { output, changes: Vec::new() }
+    }
+
+    fn change(change: Change) -> Self {
+        Self { output: String::new(), changes: vec![change] }
+    }
+}
+
+impl Cluster {
+    /// The node with this name, or else this node. Agents pass host names, often in lower case or without a domain.
+    fn node(&self, name: Option<&str>) -> Result<&NodeStatus, Fault> {
+        let nodes = || self.status.nodes.iter().filter(|node| node.configured);
+        let short = |name: &str| name.split('.').next().unwrap_or(name).to_ascii_lowercase();
+        let found = match name.filter(|name| !matches!(*name, "" | "auto" | "localhost")) {
+            None => nodes().find(|node| node.local),
+            Some(name) => nodes()
+                .find(|node| node.name.as_str().eq_ignore_ascii_case(name))
+                .or_else(|| nodes().find(|node| short(node.name.as_str()) == short(name))),
+        };
+        let unknown = || Fault(Code::NoSuchObject, format!("node {} is not in cluster.conf", name.unwrap_or_default()));
+        found.ok_or_else(unknown)
+    }
+
+    fn node_name(&self, name: Option<&str>) -> Result<NodeName, Fault> {
+        self.node(name).map(|node| node.name.clone())
+    }
+
+    /// The resource that a call names, or else that of the calling agent, without the number of a clone instance.
+    fn resource<'a>(&'a self, given: Option<&'a str>) -> Result<&'a str, Fault> {
+        let name = given.filter(|name| !name.is_empty()).or(self.instance.as_deref());
+        let name = name.ok_or_else(|| Fault(Code::Usage, "name the resource with -r".into()))?;
+        Ok(name.split(':').next().unwrap_or(name))
+    }
+}
+
+/// Runs one of `TOOLS`.
+pub fn main(tool: &str) -> ExitCode {
+    let arguments: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
+    let result = match Client::connect(&socket_path(), CONNECT_LIMIT) {
+        Ok(client) => run(client, tool, &arguments),
+        Err(error) => Err(match real_tool(tool).filter(|_| matches!(error, AskError::NotRunning { .. })) {
+            Some(path) => {
+                let error = Command::new(&path).arg0(tool).args(std::env::args_os().skip(1)).exec();
+                Fault(Code::Error, format!("cannot run {}: {error}", path.display()))
+            }
+            None => Fault(Code::NotConnected, error.to_string()),
+        }),
+    };
+    let Err(Fault(code, text)) = result else { return ExitCode::SUCCESS };
+    complain(&format!("{tool}: {text}"));
+    ExitCode::from(code as u8)
+}
+
+/// Where the package `pacemaker-compat` has moved it, or in its usual place.
+fn real_tool(tool: &str) -> Option<PathBuf> {
+    let own = std::env::current_exe().and_then(std::fs::canonicalize).ok()?;
+    let paths = [format!("{tool}.pacemaker"), tool.to_owned()].map(|name| Path::new("/usr/sbin").join(name));
+    paths.into_iter().find(|path| path.canonicalize().is_ok_and(|target| target != own))
+}
+
+fn run(mut client: Client, tool: &str, arguments: &[String]) -> Result<(), Fault> {
+    let mut ask = |ask: Ask| match client.ask(&ask, ACCEPT_LIMIT) {
+        Ok(Reply::Error { text }) => Err(Fault(Code::Error, text)),
+        Ok(Reply::PermissionDenied) => Err(Fault(Code::Error, "permission denied; run this command as root".into())),
+        Ok(reply) => Ok(reply),
+        Err(error) => Err(Fault(Code::NotConnected, error.to_string())),
+    };
+    let (Reply::Status { status }, Reply::Attributes { attributes }) = (ask(Ask::Status)?, ask(Ask::Attributes)?)
+    else {
+        return Err(Fault(Code::Error, "unexpected response from rgmanager".into()));
+    };
+    let instance = std::env::var("OCF_RESOURCE_INSTANCE").ok();
+    let Effect { output, changes } =
+        answer(tool, arguments, &Cluster { status: *status, attributes: *attributes, instance })?;
+    for change in changes {
+        ask(Ask::SetAttribute { change })?;
+    }
+    print(&output);
+    Ok(())
+}
+
+fn answer(tool: &str, arguments: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+    match tool {
+        "attrd_updater" => attribute::attrd_updater(arguments, cluster),
+        "cibadmin" => monitor::cibadmin(arguments, cluster),
+        "crm_attribute" => attribute::crm_attribute(arguments, cluster),
+        "crm_master" => attribute::crm_master(arguments, cluster),
+        "crm_mon" => monitor::crm_mon(arguments, cluster),
+        "crm_node" => node::crm_node(arguments, cluster),
+        _ => resource::crm_resource(arguments, cluster),
+    }
+}
+
+#[cfg(test)]
+mod tests;
