@@ -43,7 +43,7 @@ pub fn check_host_name(field: &str, name: &str) -> Result<(), FieldError> {
     }
 }
 
-fn check_entries(entries: &[NodeEntry]) -> Vec<FieldError> {
+pub(super) fn check_entries(entries: &[NodeEntry]) -> Vec<FieldError> {
     let mut wrong = Vec::new();
     for (place, entry) in entries.iter().enumerate() {
         wrong.extend(check_host_name(&format!("node-{place}-name"), entry.node.name.as_str()).err());

@@ -41,6 +41,7 @@ pub mod setup;
 pub mod storage;
 pub mod survival;
 pub mod tags;
+pub mod take_over;
 pub mod tasks;
 pub mod templates;
 pub mod users;

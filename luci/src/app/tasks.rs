@@ -1,7 +1,7 @@
 //! Long-running work: stores a task with its steps and wakes `tasks`, which runs it. Passwords stay in memory and
 //! are never stored.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use management::api::PairRequest;
@@ -126,6 +126,15 @@ pub enum Input {
         nodes: Vec<NodeRow>,
         host: Option<String>,
     },
+    /// `answers`: to the questions of the import. The task reads the CIB itself, because it contains passwords.
+    TakeOver {
+        nodes: Vec<NodeRow>,
+        answers: BTreeMap<String, String>,
+    },
+    /// The names outlive the cluster's records.
+    HandBack {
+        nodes: Vec<(NodeRow, NodeName)>,
+    },
     /// `stages`: which node does what, as planned when the storage was checked.
     Storage {
         plan: storage::Plan,
@@ -186,6 +195,21 @@ impl Plan {
             Input::Witness { nodes, host: None } => {
                 vec![(StepKind::WitnessConf, vec![WHOLE_CLUSTER]), (StepKind::WitnessCertificate, nodes.clone())]
             }
+            Input::TakeOver { nodes, .. } => vec![
+                (Contact, nodes.clone()),
+                (Pair, nodes.clone()),
+                (StepKind::TakeOverCheck, vec![WHOLE_CLUSTER]),
+                (StepKind::TakeOverHold, vec![WHOLE_CLUSTER]),
+                (StepKind::StopPacemaker, nodes.clone()),
+                (StepKind::StartRgmanager, nodes.clone()),
+                (StepKind::TakeOverEnd, vec![WHOLE_CLUSTER]),
+            ],
+            Input::HandBack { nodes } => vec![
+                (StepKind::HandBackCheck, vec![WHOLE_CLUSTER]),
+                (StepKind::HandBackRelease, vec![WHOLE_CLUSTER]),
+                (StepKind::StartPacemaker, nodes.iter().map(|(row, _)| *row).collect()),
+                (StepKind::HandBackEnd, vec![WHOLE_CLUSTER]),
+            ],
             Input::CreateService(creation) => creation.stages.clone(),
             Input::Rehearse { nodes, .. } => nodes.iter().map(|node| (StepKind::ServiceStart, vec![*node])).collect(),
             Input::DestroyCluster { nodes, .. } => {
@@ -340,12 +364,13 @@ impl App {
         Ok(task.id)
     }
 
-    /// Confirms the fingerprints and continues with the pairing.
+    /// Continues a task whose fingerprints or checks the user has seen.
     pub async fn confirm_task(&self, who: &Who, task: &str) -> Result<(), AppError> {
         if !self.repo.confirm_task(task).await? {
             return Err(AppError::Conflict("this task is not waiting for confirmation".into()));
         }
-        self.audit_task(who, "confirm-fingerprints", task).await?;
+        let is_checked = super::take_over::checked_at(&self.repo.steps(task).await?).is_some();
+        self.audit_task(who, if is_checked { "confirm-task" } else { "confirm-fingerprints" }, task).await?;
         self.woken.wake(task.to_owned());
         Ok(())
     }
@@ -443,6 +468,13 @@ impl App {
         Ok(self.audit(who, cluster.as_deref(), action, task, "", "done").await?)
     }
 
+    pub(crate) async fn remove_nodes(&self, nodes: Vec<NodeRow>) -> Result<(), RepoError> {
+        for node in nodes {
+            self.repo.remove_node(node).await?;
+        }
+        Ok(())
+    }
+
     /// Removes luci's own records of a canceled task.
     async fn clean_up(&self, task: &Task) -> Result<(), RepoError> {
         let Ok(input) = input(task) else { return Ok(()) };
@@ -452,6 +484,10 @@ impl App {
                 self.repo.remove_cluster(cluster).await
             }
             (Input::ImportCluster { node }, None) => self.repo.remove_node(node).await,
+            (Input::TakeOver { nodes, .. }, None) => self.remove_nodes(nodes).await,
+            (Input::HandBack { nodes }, None) => {
+                self.remove_nodes(nodes.into_iter().map(|(row, _)| row).collect()).await
+            }
             (Input::ProveFencing { .. }, _) => {
                 // Ends the standby that the fence test started.
                 if let Some(card) = self.repo.proof(&task.id).await?

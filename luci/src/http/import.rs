@@ -161,12 +161,17 @@ async fn submit(app: &App, mut page: ImportPage, fields: &Fields) -> Page {
     page.files = sent_files(fields, format);
     let mut read = preview(fields, &page.files).await;
     match fields.text("do") {
-        "create" => {
+        word @ ("create" | "take-over") => {
             let (who, imported) = (&page.shell.who, (format, &read.import));
-            let create =
-                async { app.create_from_import(who, &read.name, fields.node_entries()?, imported, read.rest).await };
-            let created = create.await;
-            match created {
+            let begin = async {
+                if word == "take-over" && format == Format::Pacemaker {
+                    let unchanged = import(&page.files, &[], &[], &read.answers).await;
+                    return app.take_over(who, fields.node_entries()?, (&unchanged, &read.answers)).await;
+                }
+                app.create_from_import(who, &read.name, fields.node_entries()?, imported, read.rest).await
+            };
+            let begun = begin.await;
+            match begun {
                 Ok(task) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
                 Err(error) => page.errors = form_errors(error)?,
             }

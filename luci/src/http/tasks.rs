@@ -102,3 +102,7 @@ pub(super) async fn give_up_task(State(app): State<App>, Path(id): Path<String>,
     app.give_up_task(&who, &id).await?;
     go(&app, &who, "/clusters", "warn", "Task canceled. Completed steps were not undone.").await
 }
+
+pub(super) async fn hand_back(State(app): State<App>, Path(id): Path<String>, Posted { who, .. }: Posted) -> Page {
+    Ok(Redirect::to(&format!("/tasks/{}", app.hand_back(&who, &id).await?)).into_response())
+}

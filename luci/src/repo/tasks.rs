@@ -41,6 +41,8 @@ pub enum TaskKind {
     Rehearse,
     Drill,
     Witness,
+    TakeOver,
+    HandBack,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
@@ -146,6 +148,21 @@ pub enum StepKind {
     WitnessConf,
     /// Wait until the node has the vote of the witness.
     WitnessVote,
+    /// Import the CIB, and compare both cluster managers. Changes nothing.
+    TakeOverCheck,
+    /// Write cluster.conf, set Pacemaker's maintenance mode, and check again.
+    TakeOverHold,
+    StopPacemaker,
+    StartRgmanager,
+    /// Wait until rgmanager has found the services, and add the cluster to luci.
+    TakeOverEnd,
+    /// Check that Pacemaker would know everything that runs. Changes nothing.
+    HandBackCheck,
+    /// All daemons exit, and the services keep running.
+    HandBackRelease,
+    StartPacemaker,
+    /// Let Pacemaker probe, and end its maintenance mode.
+    HandBackEnd,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]

@@ -7,6 +7,7 @@ mod servers;
 mod stream;
 mod support;
 mod survival;
+mod take_over;
 mod witness;
 
 use std::collections::HashMap;

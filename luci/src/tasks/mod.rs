@@ -11,10 +11,12 @@ mod maintenance;
 mod services;
 mod steps;
 mod storage;
+mod take_over;
 mod witness;
 
 use shared::sentence::Text;
 
+use crate::app::take_over::checked_at;
 use crate::app::tasks::{Input, input};
 use crate::app::{App, AppError, errors_of};
 use crate::repo::clusters::ClusterState;
@@ -49,10 +51,11 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
         let Some(stage) = steps.iter().filter(|step| step.state != StepState::Done).map(|step| step.stage).min() else {
             return finish(app, &task).await;
         };
+        let is_unseen = checked_at(&steps).is_some_and(|at| task.confirmed_at.is_none_or(|confirmed| confirmed < at));
         let now: Vec<Step> =
             steps.into_iter().filter(|step| step.stage == stage && step.state != StepState::Done).collect();
         // A user must confirm the fingerprints before luci sends credentials to a node.
-        if task.confirmed_at.is_none() && now.iter().any(|step| step.step == StepKind::Pair) {
+        if is_unseen || (task.confirmed_at.is_none() && now.iter().any(|step| step.step == StepKind::Pair)) {
             app.repo.set_task_state(id, TaskState::Confirm).await?;
             app.watchers.touch(task.cluster_id);
             return Ok(());
@@ -113,7 +116,10 @@ async fn finish(app: &App, task: &Task) -> Result<(), AppError> {
     if let (TaskKind::DeleteNode, Input::DeleteNode { node, .. }) = (task.kind, input(task)?) {
         app.repo.remove_node(node).await?;
     }
-    if let (TaskKind::DestroyCluster, Some(cluster)) = (task.kind, task.cluster_id) {
+    if let (Input::HandBack { nodes }, None) = (input(task)?, task.cluster_id) {
+        app.remove_nodes(nodes.into_iter().map(|(row, _)| row).collect()).await?;
+    }
+    if let (TaskKind::DestroyCluster | TaskKind::HandBack, Some(cluster)) = (task.kind, task.cluster_id) {
         app.watchers.stop(cluster);
         app.repo.remove_destroyed_cluster(cluster, &task.id).await?;
     }

@@ -10,7 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::Membership;
 
-use super::{drills, fence_tests, maintenance, services, storage, witness};
+use super::{drills, fence_tests, maintenance, services, storage, take_over, witness};
 use crate::app::tasks::{Input, WHOLE_CLUSTER, input};
 use crate::app::{App, AppError, conf};
 use crate::clock;
@@ -44,6 +44,9 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
     if step.step == StepKind::WitnessConf {
         return Box::pin(witness::configure(app, task)).await;
     }
+    if step.node == WHOLE_CLUSTER && matches!(task.kind, TaskKind::TakeOver | TaskKind::HandBack) {
+        return Box::pin(take_over::perform(app, task, step)).await;
+    }
     if step.node == WHOLE_CLUSTER {
         return cluster_conf(app, task).await;
     }
@@ -52,7 +55,7 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
     match step.step {
         StepKind::Contact => contact(app, &node).await,
         StepKind::Pair => pair(app, task, &node).await,
-        StepKind::Adopt => adopt(app, task, &node).await,
+        StepKind::Adopt => adopt(app, task, &node, &[]).await,
         StepKind::MakeKey => {
             app.clients.paired(&node)?.make_key().await?;
             Ok("cluster key installed".into())
@@ -87,6 +90,15 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         | StepKind::ServiceSave
         | StepKind::ServiceStart => Box::pin(services::perform(app, task, step)).await,
         StepKind::Storage | StepKind::StorageCompare => storage::perform(app, task, &node, step.stage).await,
+        StepKind::TakeOverCheck
+        | StepKind::TakeOverHold
+        | StepKind::StopPacemaker
+        | StepKind::StartRgmanager
+        | StepKind::TakeOverEnd
+        | StepKind::HandBackCheck
+        | StepKind::HandBackRelease
+        | StepKind::StartPacemaker
+        | StepKind::HandBackEnd => Box::pin(take_over::perform(app, task, step)).await,
     }
 }
 
@@ -294,8 +306,8 @@ async fn cluster_conf(app: &App, task: &Task) -> Result<Text, AppError> {
     })
 }
 
-/// Imports the cluster that a node belongs to.
-async fn adopt(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
+/// Imports the cluster that a node belongs to. `paired`: other nodes of it that luci already knows.
+pub(super) async fn adopt(app: &App, task: &Task, node: &Node, paired: &[Node]) -> Result<Text, AppError> {
     let ricci = app.clients.paired(node)?;
     let document = ricci.conf().await?;
     let report = ricci.wait_node_report().await?;
@@ -308,6 +320,9 @@ async fn adopt(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
     };
     let own = own_name(&report, node, &names);
     app.repo.set_node_cluster(node.id, id, &own).await?;
+    for other in paired {
+        app.repo.set_node_cluster(other.id, id, &other.name).await?;
+    }
     for name in names.iter().filter(|name| **name != own) {
         let other = NewNode { name: name.clone(), host: name.to_string(), port: management::api::PORT };
         // No effect if an earlier attempt added the node.
@@ -327,7 +342,7 @@ async fn adopt(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
     app.repo.set_task_cluster(&task.id, id).await?;
     app.watchers.start(id).await?;
     app.watchers.nudge(id);
-    let rest = names.len().saturating_sub(1);
+    let rest = names.len().saturating_sub(1 + paired.len());
     Ok(match rest {
         0 => sentence!("cluster {cluster_name} added", cluster_name).into(),
         _ => {

@@ -72,6 +72,8 @@ fn title(task: &Task, cluster: Option<&str>) -> Text {
         },
         TaskKind::Maintenance => sentence!("Rolling maintenance of {cluster}", cluster).into(),
         TaskKind::Witness => sentence!("Changing the witness of {cluster}", cluster).into(),
+        TaskKind::TakeOver => sentence!("Taking over {cluster} from Pacemaker", cluster).into(),
+        TaskKind::HandBack => sentence!("Handing {cluster} back to Pacemaker", cluster).into(),
         TaskKind::Drill => sentence!("Drill in {cluster}", cluster).into(),
         TaskKind::CreateService => {
             sentence!("Creating the service {name} in {cluster}", name = bare_service(task), cluster).into()
@@ -132,6 +134,14 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::ServiceSave => "Save the service",
         StepKind::ServiceStart => "Start and test the service",
         StepKind::StorageCompare => "Compare the nodes",
+        StepKind::TakeOverCheck | StepKind::HandBackCheck => "Check the cluster",
+        StepKind::TakeOverHold => "Set maintenance mode",
+        StepKind::StopPacemaker => "Stop Pacemaker",
+        StepKind::StartRgmanager => "Start rgmanager",
+        StepKind::TakeOverEnd => "Add the cluster to luci",
+        StepKind::HandBackRelease => "Stop rgmanager",
+        StepKind::StartPacemaker => "Start Pacemaker",
+        StepKind::HandBackEnd => "End maintenance mode",
     }
 }
 
@@ -179,6 +189,9 @@ pub struct TaskPanel {
     pub outcome: Text,
     /// An administrator has asked the task to stop.
     pub stopping: bool,
+    /// Its check has passed, and the next step changes the cluster manager.
+    pub is_checked: bool,
+    pub can_hand_back: bool,
 }
 
 impl TaskPanel {
@@ -213,6 +226,8 @@ impl TaskPanel {
             has_password: service_of(task).is_some_and(|(_, has_password)| has_password),
             outcome: outcome(steps),
             stopping: false,
+            is_checked: app::take_over::checked_at(steps).is_some(),
+            can_hand_back: app::take_over::can_hand_back(task, steps),
         }
     }
 
@@ -245,6 +260,10 @@ impl TaskPanel {
         self.kind == TaskKind::Maintenance
     }
 
+    pub fn is_take_over(&self) -> bool {
+        self.kind == TaskKind::TakeOver
+    }
+
     pub fn is_running(&self) -> bool {
         self.state == TaskState::Running
     }
@@ -262,7 +281,9 @@ fn outcome(steps: &[Step]) -> Text {
 
 fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> NodeProgress {
     let destroyed = match app::tasks::input(task) {
-        Ok(Input::DestroyCluster { nodes, .. }) => nodes.into_iter().find(|(known, _)| *known == row),
+        Ok(Input::DestroyCluster { nodes, .. } | Input::HandBack { nodes }) => {
+            nodes.into_iter().find(|(known, _)| *known == row)
+        }
         _ => None,
     };
     let node = nodes.iter().find(|node| node.id == row && destroyed.is_none());

@@ -1250,6 +1250,8 @@ async fn set_up(seat: Seat) {
 /// Forms that other tests submit: `logs` and `survival` here, and `support`, `survival` and `templates` on hosts.
 /// `replication` submits those of databases.
 const ELSEWHERE: &[&str] = &[
+    // `take_over` on hosts.
+    "/tasks/{task}/hand-back",
     // `placement`.
     "/clusters/{cluster}/rebalance",
     "/clusters/{cluster}/add-database",

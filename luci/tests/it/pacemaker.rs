@@ -19,9 +19,7 @@ async fn cib_is_explained_and_becomes_a_cluster_and_a_draft() {
     let mut browser = luci.login("anna", Role::Administrator).await;
     let checked = browser.submit(PAGE, PAGE, &[("cib", REPLICAS), ("do", "check")]).await;
     assert_eq!(checked.status, StatusCode::OK, "{}", checked.text());
-    for told in
-        ["promotable resources are not supported", "Differences from Pacemaker", "answer-watchdog", "value=\"left\""]
-    {
+    for told in ["time rules", "Differences from Pacemaker", "answer-watchdog", "value=\"left\""] {
         assert!(checked.body.contains(told), "{told} is missing: {}", checked.text());
     }
     let ports = [first.address.port().to_string(), second.address.port().to_string()];

@@ -54,7 +54,8 @@ impl Stage {
         Self::empty_and(LabOptions::hosts(hosts), Script::On).await
     }
 
-    async fn empty_and(hosts: LabOptions, script: Script) -> Result<Self> {
+    /// Like `empty`, on custom hosts.
+    pub async fn empty_and(hosts: LabOptions, script: Script) -> Result<Self> {
         let alone = ONE_AT_A_TIME.lock().await;
         let suite = Suite::with_options(hosts, 0)?;
         let screenshots = screenshots()?;

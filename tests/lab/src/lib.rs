@@ -26,6 +26,7 @@ pub mod inside;
 pub mod iscsi;
 mod netns;
 mod options;
+pub mod pacemaker;
 mod plan;
 mod probe;
 mod process;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{Path, State};
 use axum::response::Response;
 use imports::pacemaker::{Input, PacemakerFiles};
 use imports::{Answers, Import};
@@ -16,7 +16,8 @@ use super::heartbeat::{PreviewBody, SourceBody, entries};
 use super::{Answer, Body, LUCI, says};
 use crate::app::import::{Files, Format, translate_pacemaker};
 use crate::app::{App, Who};
-use crate::http::auth::{Route, post};
+use crate::http::auth::{Route, Rule, post};
+use crate::repo::users::Role;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -33,6 +34,15 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/import-pacemaker", LUCI, create).doc(
             says("Create a cluster from the files of Pacemaker; its services go into your draft", 202)
                 .takes_as::<ImportBody>("PacemakerCluster")
+                .gives_as::<Begun>("Task"),
+        ),
+        post("/api/v1/import-pacemaker/take-over", LUCI, take_over).doc(
+            says("Take a running cluster over from Pacemaker; confirm the task again after its check", 202)
+                .takes_as::<TakeOverBody>("PacemakerTakeOver")
+                .gives_as::<Begun>("Task"),
+        ),
+        post("/api/v1/tasks/{task}/hand-back", Rule::Task(Role::Administrator), hand_back).doc(
+            says("Undo the take-over of this task; confirm the new task after its check", 202)
                 .gives_as::<Begun>("Task"),
         ),
     ]
@@ -87,4 +97,26 @@ async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) 
     let entries = entries(body.nodes, &import)?;
     let imported = (Format::Pacemaker, &import);
     Ok(begun(app.create_from_import(&who, &body.name, entries, imported, body.ignore_errors).await?))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct TakeOverBody {
+    files: PacemakerFiles,
+    /// Answers to the questions of the preview, by the `key` of their controls.
+    #[serde(default)]
+    answers: BTreeMap<String, String>,
+    /// Address and credentials of each node of the preview.
+    nodes: Vec<NewNodeBody>,
+}
+
+async fn take_over(State(app): State<App>, who: Who, Body(body): Body<TakeOverBody>) -> Answer<Response> {
+    let (files, nodes, answers) = (body.files, body.nodes, Answers(body.answers));
+    let import = translate_pacemaker(Input { files, answers: answers.clone(), ..Input::default() }).await;
+    let entries = nodes.into_iter().map(NewNodeBody::entry).collect();
+    Ok(begun(app.take_over(&who, entries, (&import, &answers)).await?))
+}
+
+async fn hand_back(State(app): State<App>, who: Who, Path(id): Path<String>) -> Answer<Response> {
+    Ok(begun(app.hand_back(&who, &id).await?))
 }

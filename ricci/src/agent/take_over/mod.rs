@@ -4,6 +4,7 @@
 mod pacemaker;
 mod record;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +16,10 @@ use management::storage::StepDone;
 use node::files::{self, off_loop};
 use rgmanager::by_hand;
 use rgmanager::take_over::{Mark, corosync_obstacle};
+use serde::Serialize;
 use shared::adoption::{Adoption, AdoptionForecast};
 use shared::conf::model::Conf;
+use shared::socket::{Ask, Reply};
 
 use self::record::Record;
 use super::app::App;
@@ -101,7 +104,11 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
         }
         TakeOverStep::StopPacemaker => {
             record.require()?;
-            pacemaker::stop(is_active("pacemaker").await?).await?;
+            let is_running = is_active("pacemaker").await?;
+            if is_running {
+                write_json(&Mark::Attributes.path(&app.options.socket), &pacemaker::attributes().await?)?;
+            }
+            pacemaker::stop(is_running).await?;
             "Pacemaker is stopped"
         }
         TakeOverStep::StartRgmanager => {
@@ -117,12 +124,13 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
             if is_active("rgmanager").await? {
                 return Err(ApiError::refused("rgmanager is still running"));
             }
+            files::remove(&Mark::Attributes.path(&app.options.socket))?;
             record.restore()?;
             pacemaker::start(record.was_enabled()).await?;
             "Pacemaker is started"
         }
         TakeOverStep::Reprobe => {
-            pacemaker::reprobe().await?;
+            pacemaker::reprobe(&record.attributes()?).await?;
             "Pacemaker has probed all resources"
         }
         TakeOverStep::EndMaintenance => {
@@ -151,6 +159,11 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
     })
 }
 
+fn write_json(path: &Path, content: &impl Serialize) -> Result<(), ApiError> {
+    let bytes = serde_json::to_vec(content).map_err(|error| ApiError::refused(error.to_string()))?;
+    Ok(files::write_atomic(path, &bytes, 0o600)?)
+}
+
 /// Also true while the unit starts or stops.
 async fn is_active(unit: &str) -> Result<bool, ApiError> {
     Ok(!matches!(query("systemctl", &["is-active", unit]).await?.stdout.trim(), "inactive" | "failed"))
@@ -168,6 +181,9 @@ async fn start_rgmanager(app: &App) -> Result<(), ApiError> {
 async fn release_services(app: &App, record: &Record) -> Result<(), ApiError> {
     if is_active("rgmanager").await? {
         record.require()?;
+        if let Ok(Reply::Attributes { attributes }) = app.rgmanager.ask(&Ask::Attributes, RELEASE_LIMIT).await {
+            write_json(&record.attributes_path(), &attributes)?;
+        }
         files::write_atomic(&Mark::Release.path(&app.options.socket), b"", 0o600)?;
         run("systemctl", &["reload", "rgmanager"]).await?;
         let deadline = tokio::time::Instant::now() + RELEASE_LIMIT;

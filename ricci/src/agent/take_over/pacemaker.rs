@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use imports::take_over::{PacemakerForecast, PacemakerStatus};
+use imports::take_over::{PacemakerForecast, PacemakerStatus, agent_attributes};
 use node::files;
+use shared::attributes::{Attributes, Change};
 use tokio::time::{Instant, sleep};
 
 use crate::agent::problem::ApiError;
@@ -79,7 +80,40 @@ pub(super) async fn start(at_boot: bool) -> Result<(), ApiError> {
     run("systemctl", &["start", "pacemaker"]).await
 }
 
-pub(super) async fn reprobe() -> Result<(), ApiError> {
+/// What the agents have set on this node and for the cluster.
+pub(super) async fn attributes() -> Result<Vec<Change>, ApiError> {
+    let mut parts = Vec::new();
+    // The operation history and the resources are large, and not needed.
+    let node = output("crm_node", &["--name"]).await?.trim().to_owned();
+    for path in
+        ["/cib/configuration/crm_config".to_owned(), format!("//node_state[@uname='{node}']/transient_attributes")]
+    {
+        let found = query("cibadmin", &["--query", "--xpath", &path]).await?;
+        parts.push(if found.code == Some(0) { found.stdout } else { String::new() });
+    }
+    let cib = format!(
+        "<cib><configuration>{}</configuration><status><node_state uname=\"{node}\">{}</node_state></status></cib>",
+        parts[0], parts[1]
+    );
+    Ok(agent_attributes(&cib, &node))
+}
+
+/// Gives Pacemaker the attributes of the agents. Ours begin with `#`.
+async fn restore(Attributes { of_boots, kept }: &Attributes) -> Result<(), ApiError> {
+    let mut scopes = vec![(vec!["--type", "crm_config"], &kept.cluster)];
+    for (lifetime, nodes) in [("reboot", of_boots), ("forever", &kept.nodes)] {
+        scopes.extend(nodes.iter().map(|(node, all)| (vec!["--lifetime", lifetime, "--node", node.as_str()], all)));
+    }
+    for (scope, values) in scopes {
+        for (name, value) in values.iter().filter(|(name, _)| !name.starts_with('#')) {
+            let change = [format!("--name={name}"), format!("--update={value}")];
+            run("crm_attribute", &[&scope[..], &[&change[0], &change[1]]].concat()).await?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn reprobe(attributes: &Attributes) -> Result<(), ApiError> {
     let deadline = Instant::now() + START_LIMIT;
     while !status(None).await.is_ok_and(|status| status.nodes.values().all(|is_ready| *is_ready)) {
         if Instant::now() > deadline {
@@ -92,6 +126,7 @@ pub(super) async fn reprobe() -> Result<(), ApiError> {
         // corosync has loaded a file of rgmanager since the take-over.
         run("corosync-cfgtool", &["-R"]).await?;
     }
+    restore(attributes).await?;
     run("crm_resource", &["--refresh"]).await?;
     come_to_rest().await
 }

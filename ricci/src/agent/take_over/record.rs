@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use node::files::{self, FileError};
+use shared::attributes::Attributes;
 
 use crate::agent::app::App;
 use crate::agent::problem::ApiError;
@@ -37,6 +38,15 @@ impl Record {
 
     pub(super) fn require(&self) -> Result<(), ApiError> {
         self.text()?.map(drop).ok_or_else(|| ApiError::refused("no take-over has begun on this node"))
+    }
+
+    pub(super) fn attributes_path(&self) -> PathBuf {
+        self.folder.join("attributes.json")
+    }
+
+    /// What the agents had set when rgmanager released the services.
+    pub(super) fn attributes(&self) -> Result<Attributes, FileError> {
+        Ok(files::read(&self.attributes_path())?.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default())
     }
 
     pub(super) fn was_enabled(&self) -> bool {

@@ -12,35 +12,26 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::cib::{Cib, KNOWN_META, Primitive, Shape};
-use super::values::{Values, get, seconds, switch};
+use super::values::{Values, get, seconds};
 use crate::ledger::Ledger;
 use crate::report::short;
 use crate::specs::{attributes, resource};
 
-/// Agents that cannot work without `crm_attribute`, `attrd_updater` or a similar tool.
+/// Agents that work only if they are promoted, or that need more of Pacemaker than the stand-ins for its tools offer.
 const NEED_PACEMAKER: &[&str] = &[
     "ClusterMon",
-    "HealthCPU",
-    "HealthIOWait",
-    "HealthSMART",
     "NodeUtilization",
     "NovaCompute",
     "NovaEvacuate",
     "SAPHana",
     "SAPHanaController",
-    "SAPHanaFilesystem",
-    "SAPHanaTopology",
     "Stateful",
-    "SysInfo",
     "SystemHealth",
-    "attribute",
     "azure-events",
     "azure-events-az",
     "booth-site",
     "conntrackd",
-    "ethmonitor",
     "galera",
-    "ifspeed",
     "lxd-info",
     "machine-info",
     "mariadb",
@@ -57,6 +48,8 @@ const NEED_PACEMAKER: &[&str] = &[
     "sg_persist",
     "storage-mon",
 ];
+
+const TESTED_PROMOTABLE: [&str; 4] = ["Stateful", "galera", "pgsql", "redis"];
 
 /// Agents of the provider `heartbeat`, each with the type that runs it.
 const TYPES: [(&str, &str); 8] = [
@@ -96,7 +89,23 @@ fn count(primitive: &Primitive, name: &str) -> Option<usize> {
 
 /// Whether the primitive runs on several nodes. A clone with one instance is an ordinary resource.
 pub(super) fn has_copies(cib: &Cib, primitive: &Primitive) -> bool {
-    cib.units[primitive.unit].shape == Shape::Clone && count(primitive, "clone-max") != Some(1)
+    match cib.units[primitive.unit].shape {
+        Shape::Clone => count(primitive, "clone-max") != Some(1),
+        Shape::Promotable => count(primitive, "promoted-max").is_some_and(|count| count > 1),
+        Shape::Single | Shape::Bundle => false,
+    }
+}
+
+/// Whether the unit becomes `<drbd>`, which systemd keeps running outside of any service.
+pub(super) fn is_mirror(cib: &Cib, unit: usize) -> bool {
+    cib.units[unit].shape == Shape::Promotable
+        && matches!(cib.members(unit), [only] if only.agent == "drbd" && !has_copies(cib, only))
+}
+
+/// Whether the agent of a primitive can set attributes of nodes after the import.
+pub(super) fn sets_attributes(cib: &Cib, primitive: &Primitive) -> bool {
+    let is_promotable = cib.units[primitive.unit].shape == Shape::Promotable && !is_mirror(cib, primitive.unit);
+    primitive.class == "ocf" && (is_promotable || mapping::uses_crm_tools(&model(&generic(primitive))))
 }
 
 /// One part for each primitive.
@@ -186,10 +195,10 @@ fn checked(
     if is_cloned && !overlap::can_overlap(&model(&spec)) {
         return Err("an address, a volume or a local file system cannot run on several nodes".into());
     }
-    if !is_promotable {
-        spec.actions = actions(primitive, &cib.operation_defaults, ledger);
+    if spec.kind != "drbd" {
+        spec.actions = actions(primitive, is_promotable, &cib.operation_defaults, ledger);
     }
-    if !matches!(spec.kind.as_str(), "ip" | "systemd" | "script" | "drbd") {
+    if !matches!(spec.kind.as_str(), "ip" | "systemd" | "script" | "drbd" | "replicated") {
         spec.attributes.insert(INSTANCE.to_owned(), primitive.id.clone());
     }
     Ok(spec)
@@ -202,7 +211,6 @@ fn is_variable(name: &str) -> bool {
 
 fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
     let agent = primitive.agent.as_str();
-    let is_ers = agent == "SAPInstance" && switch(get(&primitive.parameters, "IS_ERS")) == Some(true);
     let reason = match cib.units[primitive.unit].shape {
         Shape::Bundle => "bundles are not supported",
         _ if agent == "remote" || primitive.meta.contains_key("remote-node") => {
@@ -216,11 +224,11 @@ fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
         _ if primitive.parameters.values().any(|value| value == "lrm://") => {
             "a parameter is stored with cibsecret; put its value into the CIB and import again"
         }
-        Shape::Promotable => return None,
-        Shape::Clone if count(primitive, "clone-node-max").is_some_and(|count| count > 1) => {
+        Shape::Clone | Shape::Promotable if count(primitive, "clone-node-max").is_some_and(|count| count > 1) => {
             "several instances on one node are not supported"
         }
-        _ if is_ers || (primitive.class == "ocf" && NEED_PACEMAKER.contains(&agent)) => {
+        Shape::Promotable => return None,
+        _ if primitive.class == "ocf" && NEED_PACEMAKER.contains(&agent) => {
             return Some(sentence!("the agent {agent} needs the tools of Pacemaker", agent).into());
         }
         _ => return None,
@@ -228,21 +236,34 @@ fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
     Some(reason.into())
 }
 
-/// Every promotable resource is decided here. Only DRBD with one primary has an equivalent.
+/// DRBD with one primary has a type of its own. Other promotable resources keep their agents.
 fn promotable(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Text> {
-    let has_one_primary = count(primitive, "promoted-max").is_none_or(|count| count == 1);
-    if primitive.agent != "drbd" || cib.members(primitive.unit).len() > 1 {
-        return Err(
-            sentence!("promotable resources are not supported ({agent})", agent = short(&primitive.agent)).into()
-        );
-    }
-    if !has_one_primary {
-        return Err("DRBD with several primaries is not supported".into());
+    if !is_mirror(cib, primitive.unit) {
+        return replicated(cib, primitive, ledger);
     }
     ledger.changed(primitive.item, "requires DRBD 8.4 with the fence-peer handler /usr/libexec/ricci/fence_drbd");
     report_unused(primitive.parameters.keys().filter(|name| *name != "drbd_resource"), primitive, ledger);
     let name = get(&primitive.parameters, "drbd_resource");
     Ok(resource("drbd", attributes([("name", primitive.id.as_str()), ("resource", name)])))
+}
+
+fn replicated(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Text> {
+    let copies = count(primitive, "clone-max").unwrap_or(cib.nodes.len());
+    let primaries = match count(primitive, "promoted-max").unwrap_or(1) {
+        _ if primitive.class != "ocf" => return Err("only OCF agents can be promoted".into()),
+        1 => "",
+        count if count >= copies.max(2) => "all",
+        _ => return Err("either one copy or all copies can be promoted".into()),
+    };
+    if primitive.agent == "drbd" {
+        ledger.changed(primitive.item, "requires DRBD 8.4 with the fence-peer handler /usr/libexec/ricci/fence_drbd");
+    } else if !TESTED_PROMOTABLE.contains(&primitive.agent.as_str()) {
+        ledger.changed(primitive.item, "this agent is untested with the stand-ins for Pacemaker's tools");
+    }
+    let provider = Some(primitive.provider.as_str()).filter(|name| !name.is_empty()).unwrap_or("heartbeat");
+    let agent = format!("ocf:{provider}:{}", primitive.agent);
+    let own = attributes([("name", primitive.id.as_str()), ("agent", &agent), ("primaries", primaries)]);
+    Ok(with_free_parameters("replicated", own, primitive))
 }
 
 fn plain(primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Text> {
@@ -256,6 +277,9 @@ fn plain(primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Tex
         "ocf" => {
             match primitive.provider.as_str() {
                 "" | "heartbeat" => {}
+                _ if agent.starts_with("SAPHana") => {
+                    ledger.changed(primitive.item, "this agent is untested with the stand-ins for Pacemaker's tools");
+                }
                 "pacemaker" => ledger.changed(primitive.item, "keep the package with Pacemaker's agents installed"),
                 _ => ledger.changed(primitive.item, "check that this agent does not call the tools of Pacemaker"),
             }
@@ -283,16 +307,19 @@ fn model(spec: &ResourceSpec) -> Resource {
 
 fn generic(primitive: &Primitive) -> ResourceSpec {
     let provider = if primitive.provider == "heartbeat" { "" } else { primitive.provider.as_str() };
-    let mut own =
-        attributes([("name", primitive.id.as_str()), ("provider", provider), ("type", primitive.agent.as_str())]);
+    let own = attributes([("name", primitive.id.as_str()), ("provider", provider), ("type", primitive.agent.as_str())]);
+    with_free_parameters("ocf", own, primitive)
+}
+
+fn with_free_parameters(kind: &str, mut own: Attributes, primitive: &Primitive) -> ResourceSpec {
     for (name, value) in &primitive.parameters {
-        let attribute = mapping::kind("ocf").and_then(|kind| mapping::attribute_for(kind, name));
+        let attribute = mapping::kind(kind).and_then(|kind| mapping::attribute_for(kind, name));
         // Old agents number their parameters, and no attribute can begin with a digit.
         let attribute =
             attribute.filter(|attribute| is_xml_name(attribute)).unwrap_or_else(|| format!("{RESKEY}{name}"));
         own.insert(attribute, value.clone());
     }
-    resource("ocf", own)
+    resource(kind, own)
 }
 
 /// The resource as one of the types of cluster.conf, if the agent then gets the same parameters.
@@ -349,7 +376,7 @@ pub(super) fn guest(primitive: &Primitive) -> Option<Attributes> {
 }
 
 /// `defaults` are those of `<op_defaults>`.
-fn actions(primitive: &Primitive, defaults: &Values, ledger: &mut Ledger) -> Vec<Attributes> {
+fn actions(primitive: &Primitive, is_promotable: bool, defaults: &Values, ledger: &mut Ledger) -> Vec<Attributes> {
     let mut time = |values: &Values, name: &str| {
         let text = values.get(name).or(defaults.get(name).filter(|_| name == "timeout"))?;
         let time = seconds(text);
@@ -362,18 +389,23 @@ fn actions(primitive: &Primitive, defaults: &Values, ledger: &mut Ledger) -> Vec
         time.filter(|time| *time > 0).map(|time| time.to_string())
     };
     let mut actions = Vec::new();
-    for name in ["start", "stop", "migrate_to", "migrate_from"] {
+    for name in ["start", "stop", "promote", "demote", "notify", "migrate_to", "migrate_from"] {
         let own = primitive.operations.iter().rev().find(|operation| get(operation, "name") == name);
-        let values = own.or(Some(defaults).filter(|_| !name.starts_with("migrate")));
+        let values = own.or(Some(defaults).filter(|_| matches!(name, "start" | "stop")));
         if let Some(timeout) = values.and_then(|values| time(values, "timeout")) {
             actions.push(attributes([("name", name), ("timeout", timeout.as_str())]));
         }
     }
-    let is_check = |operation: &&Values| {
-        matches!(get(operation, "name"), "monitor" | "status") && matches!(get(operation, "role"), "" | "Started")
+    // Both roles have one interval, and that of the primary counts.
+    let is_of_primary = |operation: &Values| matches!(get(operation, "role"), "Master" | "Promoted");
+    let checks = primitive.operations.iter().filter(|it| matches!(get(it, "name"), "monitor" | "status"));
+    let by_role = is_promotable && checks.clone().any(is_of_primary);
+    let is_check = |operation: &&Values| match get(operation, "role") {
+        _ if by_role => is_of_primary(operation),
+        role => matches!(role, "" | "Started") || (is_promotable && role != "Stopped"),
     };
     let before = actions.len();
-    for operation in primitive.operations.iter().filter(is_check) {
+    for operation in checks.filter(is_check) {
         let Some(interval) = time(operation, "interval") else { continue };
         let timeout = time(operation, "timeout").unwrap_or_default();
         let depth = get(operation, "OCF-CHECK-LEVEL").parse::<u32>().unwrap_or(0).to_string();

@@ -45,7 +45,7 @@ impl Connectivity {
                 Effect::Connectivity { attributes, counts_hosts } => {
                     *counts_hosts && attributes.iter().any(|name| name == attribute(ping))
                 }
-                Effect::Scores(_) => false,
+                Effect::Scores(_) | Effect::Condition { .. } => false,
             });
             let addresses = addresses(ping, answers, ledger);
             let target = |name: String, address: String| TargetSpec { name, address, port: None, arp: false };

@@ -75,11 +75,13 @@ struct Reader<'a> {
     pings: &'a [&'a str],
     ledger: &'a mut Ledger,
     read: Constraints,
+    /// Pairs of units: a promotable resource, and addresses that stop after its demotion.
+    late_addresses: Vec<(usize, usize)>,
 }
 
 /// `pings` are the attributes that ping resources set.
 pub(super) fn read(xml: &Xml, cib: &Cib, pings: &[&str], ledger: &mut Ledger) -> Constraints {
-    let mut reader = Reader { xml, cib, pings, ledger, read: Constraints::default() };
+    let mut reader = Reader { xml, cib, pings, ledger, read: Constraints::default(), late_addresses: Vec::new() };
     for element in xml.section("constraints") {
         let item = xml.item(element, reader.ledger);
         match xml.document.name(element) {
@@ -93,6 +95,7 @@ pub(super) fn read(xml: &Xml, cib: &Cib, pings: &[&str], ledger: &mut Ledger) ->
             _ => {}
         }
     }
+    reader.start_late_addresses_first();
     reader.read
 }
 
@@ -306,6 +309,22 @@ impl<'a> Reader<'a> {
         pairs
     }
 
+    fn are_addresses(&self, side: &Side<'_>) -> bool {
+        side.ends.iter().flat_map(|end| self.cib.members(end.unit)).all(|member| member.agent.starts_with("IPaddr"))
+    }
+
+    /// Resources stop in reverse order, so such an address cannot also start after the promotion.
+    fn start_late_addresses_first(&mut self) {
+        self.read.links.retain(|link| {
+            let is_reversed = matches!(link.bond, Bond::Order { is_symmetrical: false, .. })
+                && self.late_addresses.contains(&(link.base.unit, link.dependent.unit));
+            if is_reversed {
+                self.ledger.changed(link.item, "the address starts before the promotion, to stop after the demotion");
+            }
+            !is_reversed
+        });
+    }
+
     fn order(&mut self, element: ElementId, item: Item) {
         let xml = self.xml;
         let kind = xml.text(element, "kind").to_ascii_lowercase();
@@ -325,6 +344,12 @@ impl<'a> Reader<'a> {
                     self.refuse(item, &[first.ends, then.ends].concat(), "serialized starts are not supported");
                 }
                 (false, false) => self.link(item, Bond::Order { is_mandatory, is_symmetrical }, &then, &first),
+                // Standbys get the last changes of a primary through its address, and its shutdown waits for that.
+                (true, true) if first.verb == "demote" && !is_symmetrical && self.are_addresses(&then) => {
+                    let units = first.ends.iter().flat_map(|own| then.ends.iter().map(|other| (own.unit, other.unit)));
+                    self.late_addresses.extend(units);
+                    self.link(item, Bond::Order { is_mandatory: true, is_symmetrical: true }, &first, &then);
+                }
                 // What stops first starts last.
                 (true, true) => {
                     if !is_symmetrical {

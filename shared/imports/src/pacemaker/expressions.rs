@@ -3,11 +3,13 @@
 use std::cmp::Ordering;
 
 use shared::conf::ElementId;
+use shared::conf::placement::Condition;
 use shared::sentence;
 use shared::sentence::Text;
 
+use super::agents::sets_attributes;
 use super::cib::{Cib, Node};
-use super::values::score;
+use super::values::{INFINITY, score};
 use super::xml::Xml;
 use crate::report::short;
 
@@ -22,6 +24,8 @@ pub(super) enum Effect {
         /// Each responding host adds to the score. Otherwise one is enough.
         counts_hosts: bool,
     },
+    /// On an attribute that an agent sets. Without a score, other nodes are excluded.
+    Condition { condition: Condition, score: Option<i64> },
 }
 
 /// `pings` are the attributes that ping resources set. `Err`: why the rule cannot be translated.
@@ -47,6 +51,10 @@ pub(super) fn effect(xml: &Xml, rule: ElementId, cib: &Cib, pings: &[&str]) -> R
         return Ok(Effect::Connectivity { attributes, counts_hosts: !counted.is_empty() });
     }
     if let Some(name) = attributes.into_iter().find(|name| cib.nodes.iter().all(|node| value(node, name).is_none())) {
+        let has_setter = cib.primitives.iter().any(|primitive| sets_attributes(cib, primitive));
+        if let Some(effect) = condition(xml, rule, name).filter(|_| has_setter) {
+            return Ok(effect);
+        }
         return Err(sentence!(
             "the rule needs {name}, which is not a permanent attribute of any node",
             name = short(name)
@@ -55,6 +63,32 @@ pub(super) fn effect(xml: &Xml, rule: ElementId, cib: &Cib, pings: &[&str]) -> R
     }
     let score = score(xml.text(rule, "score")).ok_or("the score is invalid")?;
     Ok(Effect::Scores(cib.nodes.iter().map(|node| holds(xml, rule, node).then_some(score)).collect()))
+}
+
+/// The rules that `<require>` or `<prefer>` can express. Both treat a missing attribute as a mismatch.
+fn condition(xml: &Xml, rule: ElementId, name: &str) -> Option<Effect> {
+    let is_expression = |part: &ElementId| xml.text(*part, "attribute") == name;
+    let parts = Some(Vec::from_iter(xml.document.children(rule))).filter(|parts| parts.iter().all(is_expression))?;
+    let is_any = xml.any(rule, &["boolean-op", "boolean_op"]) == "or";
+    let (unset, compared): (Vec<_>, Vec<_>) =
+        parts.into_iter().partition(|part| xml.text(*part, "operation") == "not_defined");
+    let [compared] = compared[..] else { return None };
+    let (operation, value) = (xml.text(compared, "operation"), xml.text(compared, "value"));
+    let score = score(xml.text(rule, "score"))?;
+    let (excludes, excludes_unset) = (score <= -INFINITY && (unset.is_empty() || is_any), is_any && !unset.is_empty());
+    let number = || value.parse::<i64>().ok();
+    let (equals, at_least) = match operation {
+        "ne" if excludes => (Some(value.to_owned()), None),
+        "lt" if excludes && excludes_unset => (None, Some(number()?)),
+        "lte" if excludes && excludes_unset => (None, Some(number()?.checked_add(1)?)),
+        _ if score <= 0 || !unset.is_empty() => return None,
+        "eq" => (Some(value.to_owned()), None),
+        "gte" => (None, Some(number()?)),
+        "gt" => (None, Some(number()?.checked_add(1)?)),
+        _ => return None,
+    };
+    let condition = Condition { attribute: name.to_owned(), equals, at_least };
+    Some(Effect::Condition { condition, score: Some(score).filter(|_| !excludes) })
 }
 
 fn value<'n>(node: &'n Node, attribute: &str) -> Option<&'n str> {

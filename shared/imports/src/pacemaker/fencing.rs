@@ -37,6 +37,10 @@ const KNOWN_OPTIONS: [&str; 9] = [
 /// The parameters of `external/ipmi` and `external/sbd` that the import translates.
 const PLUGIN_PARAMETERS: [&str; 7] = ["hostlist", "hostname", "interface", "ipaddr", "passwd", "sbd_device", "userid"];
 
+/// Plugins that report success without fencing, or that need the failed node or a person to do it.
+const FOR_TESTS: [&str; 8] =
+    ["null", "dummy", "external/dummy", "fence_dummy", "suicide", "ssh", "external/ssh", "meatware"];
+
 struct Device<'c> {
     primitive: &'c Primitive,
     agent: &'c str,
@@ -53,6 +57,10 @@ pub(super) fn read(xml: &Xml, cib: &Cib, names: &[NodeName], ledger: &mut Ledger
         if primitive.agent == watchdog::AGENT {
             has_watchdog = true;
             ledger.changed(primitive.item, "rgmanager feeds the watchdog; disable sbd");
+            continue;
+        }
+        if FOR_TESTS.contains(&primitive.agent.as_str()) {
+            ledger.changed(primitive.item, "left out, because it cannot turn off a failed node");
             continue;
         }
         match device(cib, primitive) {
@@ -108,7 +116,7 @@ fn is_unused(primitive: &Primitive, name: &str) -> bool {
     primitive.agent.starts_with("external/") && !PLUGIN_PARAMETERS.contains(&name)
 }
 
-/// The agent and its arguments. Two plugins of cluster-glue have an agent with the same parameters.
+/// The agent and its arguments. Three plugins of cluster-glue have an agent with the same parameters.
 fn agent_and_arguments(primitive: &Primitive) -> Result<(&str, Attributes), Text> {
     let value = |name: &str| get(&primitive.parameters, name);
     Ok(match primitive.agent.as_str() {
@@ -117,6 +125,10 @@ fn agent_and_arguments(primitive: &Primitive) -> Result<(&str, Attributes), Text
             let lanplus = if value("interface") == "lanplus" { "1" } else { "" };
             let login = [("ip", value("ipaddr")), ("username", value("userid")), ("password", value("passwd"))];
             ("fence_ipmilan", attributes(login.into_iter().chain([("lanplus", lanplus)])))
+        }
+        "apcmastersnmp" => {
+            let arguments = [("ip", value("ipaddr")), ("ipport", value("port")), ("community", value("community"))];
+            ("fence_apc_snmp", attributes(arguments))
         }
         agent if agent.starts_with("fence_") && agent != "fence_legacy" => {
             let own = primitive.parameters.iter().filter(|(name, _)| !is_option(name));

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::agents::{Part, has_copies};
+use shared::conf::placement::Condition;
+use shared::sentence;
+
+use super::agents::{Part, has_copies, is_mirror};
 use super::cib::{Cib, Shape};
 use super::connectivity::Connectivity;
 use super::constraints::{Constraints, Role};
@@ -16,6 +19,8 @@ pub(super) struct Placement {
     pub(super) scores: Vec<Option<i64>>,
     /// The connectivity targets to follow.
     pub(super) targets: BTreeSet<String>,
+    /// On attributes that agents set: with a score it is preferred, and without one required.
+    pub(super) conditions: Vec<(Condition, Option<i64>)>,
 }
 
 impl Placement {
@@ -27,6 +32,7 @@ impl Placement {
                 *own = own.zip(*other).map(|(own, other)| add_scores(own, other));
             }
             merged.targets.extend(other.targets.iter().cloned());
+            merged.conditions.extend(other.conditions.iter().cloned());
         }
         merged
     }
@@ -54,7 +60,7 @@ pub(super) fn of_units(
     // In an opt-in cluster, a node needs a constraint before it may run a resource.
     let start = Some(0).filter(|_| switch(cib.property("symmetric-cluster")) != Some(false));
     let mut placements =
-        vec![Placement { scores: vec![start; cib.nodes.len()], targets: BTreeSet::new() }; cib.units.len()];
+        vec![Placement { scores: vec![start; cib.nodes.len()], ..Placement::default() }; cib.units.len()];
     for location in &constraints.locations {
         let (item, unit, placement) = (location.item, &cib.units[location.unit], &mut placements[location.unit]);
         let own = &parts[unit.members.clone()];
@@ -67,7 +73,7 @@ pub(super) fn of_units(
             continue;
         }
         if location.role == Role::Unpromoted {
-            ledger.changed(item, "no effect; DRBD runs on both nodes all the time");
+            ledger.changed(item, "no effect; the copies run on all nodes of the failover domain");
             continue;
         }
         match &location.effect {
@@ -75,7 +81,28 @@ pub(super) fn of_units(
                 for (sum, score) in placement.scores.iter_mut().zip(scores) {
                     *sum = score.map(|score| add_scores(sum.unwrap_or(0), score)).or(*sum);
                 }
-                ledger.translated(item, "part of the failover domain");
+                let is_replicated = unit.shape == Shape::Promotable && !is_mirror(cib, location.unit);
+                if is_replicated && location.role == Role::Promoted && scores.iter().flatten().any(|it| *it < 0) {
+                    ledger.changed(item, "a node that must not have the primary has no copy either");
+                } else if is_replicated && scores.iter().flatten().any(|score| *score > 0) {
+                    ledger.changed(item, "part of the failover domain; the promotion score counts first");
+                } else {
+                    ledger.translated(item, "part of the failover domain");
+                }
+            }
+            Effect::Condition { .. } if cib.members(location.unit).iter().any(|member| has_copies(cib, member)) => {
+                ledger.refused(item, "a clone cannot depend on an attribute that an agent sets");
+                constraints.refused.push((item, location.unit));
+            }
+            Effect::Condition { condition, score } => {
+                placement.conditions.push((condition.clone(), *score));
+                let condition = condition.text();
+                match score {
+                    None => ledger.translated(item, sentence!("the service requires {condition}", condition)),
+                    Some(_) => {
+                        ledger.changed(item, sentence!("the service prefers {condition} when it starts", condition))
+                    }
+                }
             }
             Effect::Connectivity { attributes, .. } => {
                 let targets: Option<Vec<_>> =

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::agents::Part;
+use super::agents::{Part, is_mirror};
 use super::cib::{Cib, Shape};
 use super::constraints::{Bond, Link, Role};
 use super::plan::{Home, Kind, Plan, is_binding};
@@ -109,6 +109,11 @@ impl Relations<'_> {
 
     /// Whether this end means every instance of a DRBD resource. They run all the time, outside of any service.
     fn is_whole_mirror(&self, unit: usize, role: Role) -> bool {
+        self.is_every_copy(unit, role) && is_mirror(self.cib, unit)
+    }
+
+    /// Whether this end means every instance of a promotable resource.
+    fn is_every_copy(&self, unit: usize, role: Role) -> bool {
         self.cib.units[unit].shape == Shape::Promotable
             && role != Role::Promoted
             && self.plan.homes[unit] != Home::Missing
@@ -192,9 +197,9 @@ impl Relations<'_> {
 
     fn separate(&mut self, link: &Link, own: usize, other: usize) -> Verdict {
         let (dependent, base) = (&self.plan.drafts[own], &self.plan.drafts[other]);
-        let is_mirror = self.is_whole_mirror(link.dependent.unit, link.roles[0])
-            || self.is_whole_mirror(link.base.unit, link.roles[1]);
-        if is_mirror || dependent.kind == Kind::Copies || base.kind == Kind::Copies {
+        let has_copies =
+            self.is_every_copy(link.dependent.unit, link.roles[0]) || self.is_every_copy(link.base.unit, link.roles[1]);
+        if has_copies || dependent.kind == Kind::Copies || base.kind == Kind::Copies {
             return Err("a clone cannot be kept apart from a resource".into());
         }
         if own == other || self.plan.together.iter().any(|guests| guests.contains(&own) && guests.contains(&other)) {
@@ -223,6 +228,8 @@ impl Relations<'_> {
     }
 
     fn order_between(&mut self, link: &Link, (own, other): (usize, usize), is_symmetrical: bool) -> Verdict {
+        let unit = link.dependent.unit;
+        let orders_copies = self.is_every_copy(unit, link.roles[0]) && !is_mirror(self.cib, unit);
         let (is_mandatory, drafts) = (self.is_mandatory(link), &mut self.plan.drafts);
         match (drafts[own].kind, drafts[other].kind) {
             (Kind::Copies, Kind::Copies) => return Err("the clones run on different nodes".into()),
@@ -231,6 +238,13 @@ impl Relations<'_> {
             _ => {}
         }
         let (name, base) = (drafts[own].name.clone(), drafts[other].name.clone());
+        if orders_copies && is_mandatory && drafts[other].kind == Kind::Copies {
+            drafts[own].needs.insert(other);
+            return Ok((
+                Outcome::Changed,
+                sentence!("{name} runs only where a copy of {base} runs", name, base).into(),
+            ));
+        }
         let draft = &mut drafts[own];
         let text = if is_mandatory {
             draft.depend.insert(other);
@@ -240,6 +254,9 @@ impl Relations<'_> {
             draft.after.insert(other);
             sentence!("{name} waits for {base} if both are starting", name, base)
         };
+        if orders_copies {
+            return Ok((Outcome::Changed, sentence!("only the promotion waits: {order}", order = text).into()));
+        }
         Ok((Outcome::Translated, text.into()))
     }
 }

@@ -11,7 +11,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::agents::{Part, guest, is_about_cib, report_unused};
+use super::agents::{Part, guest, is_about_cib, is_mirror, report_unused};
 use super::cib::{Cib, Primitive, Shape};
 use super::plan::{Draft, Kind, Plan};
 use super::values::{add_scores, get, score, switch};
@@ -33,6 +33,17 @@ pub(super) struct Builder<'a> {
 
 fn service_name(draft: &Draft) -> ServiceName {
     ServiceName::from(format!("{}:{}", if draft.kind == Kind::Guest { "vm" } else { "service" }, draft.name))
+}
+
+/// `<require>`, and `<prefer>` in the order of the scores.
+fn conditions(draft: &Draft) -> impl Iterator<Item = PlacementRule> {
+    let mut all = draft.placement.conditions.clone();
+    all.sort_by_key(|(_, score)| std::cmp::Reverse(*score));
+    all.dedup();
+    all.into_iter().map(|(condition, score)| match score {
+        None => PlacementRule::Require { service: service_name(draft), condition },
+        Some(_) => PlacementRule::Prefer { service: service_name(draft), condition },
+    })
 }
 
 impl<'a> Builder<'a> {
@@ -60,6 +71,7 @@ impl<'a> Builder<'a> {
             });
             edits.extend(domain.map(|domain| Edit::AddDomain { domain }));
             edits.push(Edit::AddService { service });
+            edits.extend(conditions(draft).map(|rule| Edit::AddRule { rule }));
         }
         let name = |index: &usize| service_name(&self.plan.drafts[*index]);
         let apart = self.plan.apart.iter();
@@ -183,7 +195,7 @@ impl<'a> Builder<'a> {
             let actions = resources.into_iter().flat_map(|spec| spec.actions).map(|action| resource("action", action));
             return ServiceSpec { name: service_name(draft), attributes, resources: actions.collect() };
         }
-        for spec in resources.iter_mut().skip(1).filter(|_| recovery.is_partial) {
+        for spec in resources.iter_mut().skip(1).filter(|spec| recovery.is_partial && spec.kind != "replicated") {
             spec.attributes.insert("__independent_subtree".to_owned(), "1".to_owned());
         }
         ServiceSpec { name: service_name(draft), attributes, resources: chain(resources, Vec::new()) }
@@ -221,16 +233,18 @@ impl<'a> Builder<'a> {
             }
             report_unused(primitive.parameters.keys().filter(|name| is_about_cib(name)), primitive, ledger);
         }
-        if self.cib.units[primitive.unit].shape == Shape::Promotable && nodes > 2 {
+        let is_promotable = self.cib.units[primitive.unit].shape == Shape::Promotable;
+        if is_promotable && primitive.agent == "drbd" && nodes > 2 {
             ledger.changed(item, "restrict its failover domain to the two nodes of the DRBD resource");
+        }
+        let has_copies = draft.kind == Kind::Copies || (is_promotable && !is_mirror(self.cib, primitive.unit));
+        if has_copies && get(&primitive.meta, "clone-max").parse().is_ok_and(|count: usize| count < nodes) {
+            ledger.changed(item, sentence!("clone-max is ignored; it runs on {nodes} nodes", nodes));
         }
         if draft.kind != Kind::Copies {
             return;
         }
         recovery::report_for_copies(self.cib, primitive, ledger);
-        if get(&primitive.meta, "clone-max").parse().is_ok_and(|count: usize| count < nodes) {
-            ledger.changed(item, sentence!("clone-max is ignored; it runs on {nodes} nodes", nodes));
-        }
         if !properties::capacity(self.cib, std::iter::once(&primitive.load)).is_empty() {
             ledger.changed(item, "the utilization of a clone is not counted");
         }

@@ -14,6 +14,9 @@ pub struct PacemakerStatus {
     pub nodes: BTreeMap<String, bool>,
     /// The nodes of each active primitive.
     pub running: BTreeMap<String, BTreeSet<String>>,
+    /// The nodes on which each primitive is promoted.
+    #[serde(default)]
+    pub promoted: BTreeMap<String, BTreeSet<String>>,
     /// Primitives that have failed, or are starting or stopping.
     pub unsettled: BTreeSet<String>,
 }
@@ -42,6 +45,9 @@ impl PacemakerStatus {
             }
             for node in document.children_named(resource, "node").filter(|_| is(resource, "active")) {
                 status.running.entry(id.to_owned()).or_default().insert(name(node));
+                if matches!(document.attribute(resource, "role"), Some("Promoted" | "Master")) {
+                    status.promoted.entry(id.to_owned()).or_default().insert(name(node));
+                }
             }
         }
         Some(status)
@@ -59,11 +65,11 @@ mod tests {
             <resources><group id="web"><resource id="ip" active="true" failed="true"><node name="a"/></resource>
             <resource id="site" active="false" pending="Starting"/></group>
             <clone id="c"><resource id="cache:0" active="true"><node name="a"/></resource>
-            <resource id="cache:1" active="true"><node name="b"/></resource></clone></resources></pacemaker-result>"#;
+            <resource id="cache:1" role="Promoted" active="true"><node name="b"/></resource></clone></resources></pacemaker-result>"#;
         let status = PacemakerStatus::parse(text).unwrap();
         assert_eq!(
             format!("{status:?}"),
-            r#"PacemakerStatus { is_in_maintenance: true, nodes: {"a": true, "b": false}, running: {"cache": {"a", "b"}, "ip": {"a"}}, unsettled: {"ip", "site"} }"#
+            r#"PacemakerStatus { is_in_maintenance: true, nodes: {"a": true, "b": false}, running: {"cache": {"a", "b"}, "ip": {"a"}}, promoted: {"cache": {"b"}}, unsettled: {"ip", "site"} }"#
         );
         assert_eq!(PacemakerStatus::parse("<pacemaker-result><status code='102'/></pacemaker-result>"), None);
     }

@@ -1,9 +1,11 @@
 //! Taking running services over from Pacemaker or keepalived, and handing them back: what ricci reports and does on a
-//! node, and the checks before anything changes. `ccs` orders the steps.
+//! node, and the checks before anything changes. `ccs` and luci order the steps.
 //!
 //! Every step can be repeated, and the facts of the nodes show where an interrupted run continues.
 
+mod attributes;
 mod crm_mon;
+mod readiness;
 mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +15,9 @@ use serde::{Deserialize, Serialize};
 use shared::ids::ResourceName;
 use shared::sentence::Text;
 
+pub use attributes::agent_attributes;
 pub use crm_mon::PacemakerStatus;
+pub use readiness::{devices_to_query, hand_back_obstacles, has_adopted, has_all_members, silent_device};
 pub use review::{Review, Row};
 
 /// The state of a node, with regard to one cluster.conf.

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shared::adoption::{AdoptionForecast, Placement};
 use shared::conf::model::{Conf, Service};
+use shared::conf::replicated::{copy_name, is_part};
 use shared::ids::{NodeName, ResourceName, ServiceName};
+use shared::sentence;
+use shared::sentence::Text;
 use shared::tree::start_order;
 
 use super::{PacemakerForecast, PacemakerStatus, TakeOverFacts};
@@ -29,60 +32,94 @@ pub struct Row {
     pub rgmanager: BTreeSet<NodeName>,
 }
 
+impl Row {
+    /// `None` if both managers agree.
+    pub fn difference(&self) -> Option<Text> {
+        let (lost, service) = (self.lost.as_ref().filter(|_| self.pacemaker != self.rgmanager)?, self.service.bare());
+        let (ours, theirs) = (list(&self.rgmanager), list(&self.pacemaker));
+        Some(
+            sentence!("without {lost}, {service} would run on {ours} instead of {theirs}", lost, service, ours, theirs)
+                .into(),
+        )
+    }
+}
+
 impl Review<'_> {
     /// Why the services cannot change their manager now, in either direction.
-    pub fn disagreements(&self) -> Vec<String> {
+    pub fn disagreements(&self) -> Vec<Text> {
         let PacemakerForecast { now, planned, .. } = self.pacemaker;
         let mut found = Vec::new();
         for (node, _) in now.nodes.iter().filter(|(_, is_ready)| !**is_ready) {
-            found.push(format!("{node} is offline or in standby; bring it online"));
+            found.push(sentence!("{node} is offline or in standby; bring it online", node));
         }
         for id in &now.unsettled {
-            found.push(format!("{id} has failed, or is starting or stopping; wait, or run: crm_resource --cleanup"));
+            found.push(sentence!(
+                "{id} has failed, or is starting or stopping; wait, or run: crm_resource --cleanup",
+                id
+            ));
         }
         for (node, facts) in self.facts {
             for (resource, error) in &facts.uncertain {
-                found.push(format!("the state of {resource} on {node} is unknown: {error}"));
+                found.push(sentence!("the state of {resource} on {node} is unknown: {error}", resource, node, error));
             }
         }
         let resources: BTreeSet<&ResourceName> = self.conf.services.iter().flat_map(resources_of).collect();
         for resource in resources {
-            let (theirs, ours) = (self.nodes_in(now, resource), self.nodes_probed(resource));
+            let [theirs, planned] = [now, planned].map(|status| self.nodes_in(status, resource));
+            let ours = self.nodes_probed(resource);
             if theirs != ours {
                 let (theirs, ours) = (list(&theirs), list(&ours));
-                found.push(format!("Pacemaker has {resource} on {theirs}, but its agent reports it on {ours}"));
-            } else if theirs != self.nodes_in(planned, resource) {
-                let planned = list(&self.nodes_in(planned, resource));
-                found.push(format!("Pacemaker plans to have {resource} on {planned} instead of {}", list(&theirs)));
+                found.push(sentence!(
+                    "Pacemaker has {resource} on {theirs}, but its agent reports it on {ours}",
+                    resource,
+                    theirs,
+                    ours
+                ));
+            } else if theirs != planned {
+                let (theirs, planned) = (list(&theirs), list(&planned));
+                found.push(sentence!(
+                    "Pacemaker plans to have {resource} on {planned} instead of {theirs}",
+                    resource,
+                    planned,
+                    theirs
+                ));
             }
         }
-        found
+        found.into_iter().map(Text::from).collect()
     }
 
-    /// What else forbids a take-over.
-    pub fn losses(&self, forecast: &AdoptionForecast) -> Vec<String> {
-        let mut found: Vec<String> =
-            self.facts.values().flat_map(|facts| &facts.obstacles).map(ToString::to_string).collect();
+    /// Everything that forbids a take-over, except for fencing. `has_begun`: maintenance mode is our own.
+    pub fn objections(&self, forecast: &AdoptionForecast, has_begun: bool) -> Vec<Text> {
+        let mut found = Vec::new();
         let is_configured = |name: &ResourceName| self.conf.services.iter().flat_map(resources_of).any(|it| it == name);
         for id in self.pacemaker.now.running.keys() {
             if !self.successors.get(id).is_some_and(|successor| successor.as_ref().is_none_or(is_configured)) {
-                found.push(format!("{id} is running, but is not translated or cannot be taken over; stop it first"));
+                found.push(sentence!(
+                    "{id} is running, but is not translated or cannot be taken over; stop it first",
+                    id
+                ));
             }
         }
         for service in &self.conf.services {
             let (name, nodes) = (service.name.bare(), self.nodes_of(&self.pacemaker.now, service));
             if !service.autostart && !nodes.is_empty() {
-                found.push(format!(
-                    "{name} is running, but is unmanaged or partly translated; complete it in a file, and set autostart=1"
+                found.push(sentence!(
+                    "{name} is running, but is unmanaged or partly translated; complete it in a file, and set autostart=1",
+                    name
                 ));
             } else if forecast.touched.contains(&service.name) {
                 let (now, then) = (list(&nodes), list(&of(&forecast.placement, service)));
-                found.push(format!(
-                    "{name} would be started or moved (now on {now}, then on {then}); move it first, or change its rules in a file"
+                found.push(sentence!(
+                    "{name} would be started or moved (now on {now}, then on {then}); move it first, or change its rules in a file",
+                    name, now, then
                 ));
             }
         }
-        found
+        if self.pacemaker.now.is_in_maintenance && !has_begun {
+            found.push(sentence!("Pacemaker is in maintenance mode; end it first"));
+        }
+        let obstacles = self.facts.values().flat_map(|facts| &facts.obstacles).cloned();
+        self.disagreements().into_iter().chain(obstacles).chain(found.into_iter().map(Text::from)).collect()
     }
 
     /// Every service now, and after the loss of each node.
@@ -108,8 +145,12 @@ impl Review<'_> {
     }
 
     fn nodes_in(&self, status: &PacemakerStatus, resource: &ResourceName) -> BTreeSet<NodeName> {
-        let ids = self.successors.iter().filter(|(_, successor)| successor.as_ref() == Some(resource));
-        ids.filter_map(|(id, _)| status.running.get(id)).flatten().map(|node| NodeName::from(node.as_str())).collect()
+        let nodes = self.successors.iter().filter_map(|(id, successor)| match successor.as_ref()? {
+            promotion if is_part(promotion) && promotion == resource => status.promoted.get(id),
+            promotion if is_part(promotion) && copy_name(promotion) == *resource => status.running.get(id),
+            other => status.running.get(id).filter(|_| other == resource),
+        });
+        nodes.flatten().map(|node| NodeName::from(node.as_str())).collect()
     }
 
     /// The nodes that have all resources of the service.
@@ -127,11 +168,11 @@ fn of(placement: &Placement, service: &Service) -> BTreeSet<NodeName> {
     placement.get(&service.name).cloned().unwrap_or_default()
 }
 
-fn list(nodes: &BTreeSet<NodeName>) -> String {
+fn list(nodes: &BTreeSet<NodeName>) -> Text {
     if nodes.is_empty() {
-        "no node".to_owned()
+        sentence!("no node").into()
     } else {
-        nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ")
+        nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ").into()
     }
 }
 
@@ -156,7 +197,7 @@ mod tests {
         change(&mut text, &mut facts, &mut pacemaker, &mut forecast);
         let (conf, facts) = (shared::conf::load_view(&text).unwrap(), BTreeMap::from([("n1".into(), facts)]));
         let review = Review { conf: &conf, successors: &successors, facts: &facts, pacemaker: &pacemaker };
-        [review.disagreements(), review.losses(&forecast)].concat()
+        review.objections(&forecast, false).iter().map(ToString::to_string).collect()
     }
 
     #[test]

@@ -140,12 +140,27 @@ fn guests_keep_their_migration_capacity_and_shared_file_system() {
 fn service_with_an_untranslated_part_does_not_start() {
     let replicas = import(REPLICAS);
     assert_values(&replicas, &[("rm/service/drbd/fs/ip", "address", &["192.0.2.90"])]);
-    assert_eq!(not_started(&replicas), ["pg-ip", "shop", "batch", "site", "old"]);
-    assert_line(&replicas, "primitive pg", NotTranslated, "promotable");
+    assert_eq!(not_started(&replicas), ["batch", "site", "old"]);
     assert_line(&replicas, "rsc_location", NotTranslated, "time rules");
     assert_line(&replicas, "rsc_ticket", NotTranslated, "tickets");
     assert_line(&replicas, "alert mail", Changed, "luci");
-    assert!(replicas.report.mistakes.iter().any(|mistake| mistake.text == "shop does not start: it relies on pg-ip"));
+    let broken = import(&REPLICAS.replace("\"left right\"", "\"lrm://\""));
+    assert_line(&broken, "primitive pg", NotTranslated, "cibsecret");
+    assert!(broken.report.mistakes.iter().any(|mistake| mistake.text == "shop does not start: it relies on pg-ip"));
+}
+
+#[test]
+fn promotable_resource_keeps_its_agent_and_the_address_follows_its_primary() {
+    assert_values(
+        &import(REPLICAS),
+        &[
+            ("rm/service/replicated", "agent", &["ocf:heartbeat:pgsql"]),
+            ("rm/service/replicated", "node_list", &["left right"]),
+            ("rm/service/replicated/action", "name", &["start", "stop", "promote", "demote", "notify", "status"]),
+            ("rm/service/replicated/action", "interval", &["", "", "", "", "", "29"]),
+            ("rm/service/replicated/ip", "address", &["192.0.2.91"]),
+        ],
+    );
 }
 
 #[test]
@@ -323,4 +338,19 @@ fn values_that_are_dropped_are_named() {
     ] {
         assert_line(&import, line, Changed, reason);
     }
+}
+
+#[test]
+fn address_that_stops_after_the_demotion_contains_the_promotable_resource() {
+    let order = |id: &str, first: &str, then: &str| {
+        format!(
+            "<rsc_order id='{id}' first='pg-clone' first-action='{first}' then='pg-ip' then-action='{then}' \
+             symmetrical='false'/>\n"
+        )
+    };
+    let orders = order("up", "promote", "start") + &order("down", "demote", "stop") + "</constraints>";
+    let imported = import(&REPLICAS.replace("</constraints>", &orders));
+    assert_values(&imported, &[("rm/service/ip/replicated", "name", &["pg"])]);
+    assert_line(&imported, "rsc_order up", Changed, "before the promotion");
+    assert_eq!(not_started(&imported), ["batch", "site", "old"]);
 }

@@ -13,6 +13,7 @@ mod quorum_device;
 mod story;
 mod support;
 mod survival;
+mod take_over;
 mod templates;
 mod tour;
 mod troubles;

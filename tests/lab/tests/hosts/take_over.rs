@@ -7,7 +7,8 @@ use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{BMC_PASSWORD, BMC_USER, HttpPoller, Lab, LabOptions, Place, bmc_address, host_name, longest_gap, wait_for};
+use lab::pacemaker::device;
+use lab::{BMC_PASSWORD, HttpPoller, Lab, LabOptions, Place, host_name, longest_gap, wait_for};
 
 const SOON: Duration = Duration::from_secs(240);
 const PASSWORD: &str = "take-over";
@@ -60,7 +61,9 @@ impl Site {
 
     /// Runs `work`, during which no request may fail and no server may restart.
     fn unnoticed(&self, page: &str, work: impl FnOnce()) {
-        let servers = || self.on_all("cat /run/apache2/apache2.pid 2>/dev/null || true; pidof redis-server corosync");
+        // Stateful writes its file whenever its role changes.
+        let files = "cat /run/apache2/apache2.pid || true; find /run -name 'Stateful*' -printf '%T@' -exec cat {} ';'";
+        let servers = || self.on_all(&format!("exec 2>/dev/null; {files} || true; pidof redis-server corosync"));
         let (client, before) = (self.client(page), servers());
         work();
         client.wait_page(SystemTime::now(), SOON, |found| found == page).unwrap();
@@ -74,50 +77,18 @@ impl Site {
     }
 }
 
-fn device(host: usize) -> String {
-    format!("ip={} username={BMC_USER} password={BMC_PASSWORD} lanplus=1 cipher=3", bmc_address(host))
-}
-
-fn pacemaker_cluster() -> Site {
-    let site = Site::boot(LabOptions::hosts(3).with_pacemaker().unwrap());
-    site.on_all(&format!("echo hacluster:{PASSWORD} | chpasswd; systemctl start pcsd"));
-    site.wait(1, &format!("pcs host auth node1 node2 node3 -u hacluster -p {PASSWORD}"));
-    site.run(1, "pcs cluster setup shop node1 node2 node3 --force --start --enable --wait=180");
-    site.on_all("systemctl stop pcsd pcsd-ruby");
-    let devices = (1..=3)
-        .map(|host| format!("p stonith create bmc{host} fence_ipmilan {} pcmk_host_list=node{host}\n", device(host)));
-    site.run(
-        1,
-        &format!(
-            "pcs cluster cib cib.xml; p() {{ pcs -f cib.xml \"$@\"; }}
-            {}
-            p property set load-threshold=0%
-            p resource defaults update resource-stickiness=100
-            p resource create address IPaddr2 ip={SERVICE_ADDRESS} cidr_netmask=24 --group web
-            p resource create site apache configfile=/etc/apache2/apache2.conf --group web
-            p resource create state ocf:heartbeat:Dummy --group web
-            p resource create cache systemd:redis-server clone interleave=true
-            p constraint colocation add web with cache-clone
-            p constraint order cache-clone then web
-            p constraint location web prefers node2=50 node3=20
-            pcs cluster cib-push cib.xml --config --wait=120",
-            String::from_iter(devices)
-        ),
-    );
-    site
-}
-
 #[test]
 #[ignore = "`cargo xtask test --all` runs it"]
 fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
-    let site = pacemaker_cluster();
+    let site = Site::boot(LabOptions::hosts(3).with_pacemaker().unwrap());
+    lab::pacemaker::set_up(&site.lab).unwrap();
     let watch = site.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     let corosync_conf = site.on_all("cat /etc/corosync/corosync.conf");
     let take_over = format!("ccs -h node1 -p {PASSWORD} --take-over pacemaker");
     site.unnoticed("node2", || {
-        site.run(1, "pcs resource create role ocf:pacemaker:Stateful promotable --wait=60");
-        site.refusal(&take_over, "role is running, but is not translated");
-        site.run(1, "pcs resource delete role; crm_resource --wait");
+        site.run(1, "pcs resource create mon ocf:pacemaker:ClusterMon --wait=60");
+        site.refusal(&take_over, "mon is running, but is not translated");
+        site.run(1, "pcs resource delete mon; crm_resource --wait");
         site.run(1, "ccs --import-pacemaker /var/lib/pacemaker/cib/cib.xml /etc/corosync/corosync.conf -f new.conf");
         site.run(
             1,
@@ -149,6 +120,7 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
     client.wait_page(cut, SOON, |page| page == "node3").unwrap();
     site.wait(1, "clustat -m node2 | grep -q 'Online.*rgmanager'");
     site.wait(2, "pidof redis-server && ! pidof pacemakerd");
+    site.wait(2, "crm_resource --locate -r role | xargs | grep -v 'Master.*Master' | grep Master | grep -q node2");
     let fencings = site.fencings();
 
     site.unnoticed("node3", || {

@@ -7,7 +7,7 @@ mod pacemaker;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use imports::take_over::{TakeOverFacts, TakeOverStep};
+use imports::take_over::{TakeOverFacts, TakeOverStep, devices_to_query, has_all_members, silent_device};
 use management::api::{CheckConf, FenceTest, FenceTestAction, FenceTested, PORT, ProblemCode, path};
 use management::health::telling_line;
 use management::storage::StepDone;
@@ -15,7 +15,8 @@ use reqwest::Method;
 use shared::conf::model::{Conf, FenceInstance};
 use shared::conf::{Severity, load};
 use shared::ids::NodeName;
-use shared::status::{ClusterStatus, Membership};
+use shared::sentence::Text;
+use shared::status::ClusterStatus;
 
 use super::fault::Fault;
 use super::home::Home;
@@ -98,19 +99,14 @@ impl Nodes {
     }
 
     /// The nodes that no other node could fence now.
-    fn fencing_problems(&self) -> Vec<String> {
+    fn fencing_problems(&self) -> Vec<Text> {
         let mut problems = Vec::new();
         for node in &self.conf.nodes {
             let Some((_, other)) = self.remotes.iter().find(|(name, _)| *name != node.name) else { continue };
-            if node.methods.is_empty() {
-                problems.push(format!("{} has no fence method; add a fence device or the watchdog", node.name));
-            }
-            for device in node.methods.iter().filter(|method| !method.is_watchdog()).flat_map(|method| &method.devices)
-            {
-                if let Err(Fault { text, .. }) = query(other, device) {
-                    problems
-                        .push(format!("the fence device {} of {} does not answer: {text}", device.device, node.name));
-                }
+            let ask = |device| query(other, device).err().map(|it| silent_device(device, &node.name, it.text.into()));
+            match devices_to_query(node) {
+                Ok(devices) => problems.extend(devices.into_iter().filter_map(ask)),
+                Err(problem) => problems.push(problem),
             }
         }
         problems
@@ -124,11 +120,8 @@ impl Nodes {
         is_done: impl Fn(&ClusterStatus) -> bool,
     ) -> Result<ClusterStatus, Fault> {
         let begun = Instant::now();
-        let has_all = |status: &ClusterStatus| {
-            self.conf.nodes.iter().all(|node| status.node(&node.name).is_some_and(|it| it.member == Membership::Member))
-        };
         while begun.elapsed() < SETTLE_LIMIT {
-            if let Some(status) = status(host).filter(|status| has_all(status) && is_done(status)) {
+            if let Some(status) = status(host).filter(|status| has_all_members(&self.conf, status) && is_done(status)) {
                 return Ok(status);
             }
             std::thread::sleep(POLL);
@@ -155,8 +148,9 @@ fn query(remote: &Remote, device: &FenceInstance) -> Result<(), Fault> {
     if tested.succeeded { Ok(()) } else { Err(Fault::new(telling_line(&tested.output))) }
 }
 
-fn refuse(title: &str, problems: &[String]) -> Result<(), Fault> {
-    if problems.is_empty() { Ok(()) } else { Err(Fault::new(format!("{title}:\n- {}", problems.join("\n- ")))) }
+fn refuse(title: &str, problems: &[impl ToString]) -> Result<(), Fault> {
+    let lines = Vec::from_iter(problems.iter().map(ToString::to_string));
+    if lines.is_empty() { Ok(()) } else { Err(Fault::new(format!("{title}:\n- {}", lines.join("\n- ")))) }
 }
 
 fn with_advice(advice: &str) -> impl Fn(Fault) -> Fault {

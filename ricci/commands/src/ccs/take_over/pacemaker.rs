@@ -5,15 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use imports::pacemaker::{Input, PacemakerFiles, import, successors};
-use imports::take_over::{PacemakerForecast, Review, Row, TakeOverFacts, TakeOverRecord, TakeOverStep};
+use imports::take_over::{
+    PacemakerForecast, Review, Row, TakeOverFacts, TakeOverRecord, TakeOverStep, hand_back_obstacles, has_adopted,
+};
 use management::api::path;
 use reqwest::Method;
 use shared::adoption::{Adoption, AdoptionForecast};
-use shared::conf::delta::Delta;
-use shared::conf::{load_view, watchdog};
+use shared::conf::load_view;
 use shared::ids::NodeName;
-use shared::status::{ClusterStatus, ServiceStatus};
-use shared::text::ServiceState;
+use shared::sentence::Text;
+use shared::status::ClusterStatus;
 
 use super::{Nodes, perform, refuse, status, with_advice};
 use crate::ccs::fault::Fault;
@@ -89,17 +90,13 @@ fn review(
     host: &Remote,
     facts: &BTreeMap<NodeName, TakeOverFacts>,
     has_begun: bool,
-) -> Result<(String, Vec<String>), Fault> {
+) -> Result<(String, Vec<Text>), Fault> {
     let (successors, pacemaker) = (successors(&files(host)?), ask_pacemaker(host)?);
     let running = facts.iter().map(|(node, facts)| (node.clone(), facts.running.clone())).collect();
     let adoption = Adoption { text: nodes.text.clone(), running };
     let forecast: AdoptionForecast = host.fetch(Method::POST, path::TAKE_OVER_FORECAST, Some(&adoption), STORE)?;
     let review = Review { conf: &nodes.conf, successors: &successors, facts, pacemaker: &pacemaker };
-    let mut problems = [review.disagreements(), review.losses(&forecast)].concat();
-    if pacemaker.now.is_in_maintenance && !has_begun {
-        problems.push("Pacemaker is in maintenance mode; end it first".to_owned());
-    }
-    Ok((render(&review.rows(&forecast)), problems))
+    Ok((render(&review.rows(&forecast)), review.objections(&forecast, has_begun)))
 }
 
 fn ask_pacemaker(host: &Remote) -> Result<PacemakerForecast, Fault> {
@@ -116,20 +113,13 @@ fn hold(nodes: &Nodes, host: &Remote) -> Result<(), Fault> {
 fn switch(nodes: &Nodes, host: &Remote) -> Result<ClusterStatus, Fault> {
     nodes.on_all(&TakeOverStep::StopPacemaker)?;
     nodes.on_all(&TakeOverStep::StartRgmanager)?;
-    let has_copies = |service: &ServiceStatus| {
-        !service.copies || service.state != ServiceState::Started || !service.running_on().is_empty()
-    };
-    nodes.wait(host, "the cluster to form", |status| status.services.iter().all(|it| is_settled(it) && has_copies(it)))
-}
-
-fn is_settled(service: &ServiceStatus) -> bool {
-    matches!(service.state, ServiceState::Started | ServiceState::Stopped | ServiceState::Disabled)
+    nodes.wait(host, "the cluster to form", has_adopted)
 }
 
 pub(super) fn hand_back(options: &Options, host: &Remote) -> Result<String, Fault> {
     let none = || Fault::new(format!("{} was not taken over from Pacemaker", host.host));
     let nodes = Nodes::open(options, &host.address, recorded(host)?.ok_or_else(none)?)?;
-    refuse("nothing was changed", &obstacles(&nodes, host)?)?;
+    refuse("nothing was changed", &obstacles(&nodes)?)?;
     if let Err(fault) = nodes.on_all(&TakeOverStep::ReleaseServices) {
         // The daemons that are left would fence the other nodes. The first error is the one to report.
         let _ = nodes.on_all(&TakeOverStep::StartRgmanager);
@@ -140,32 +130,13 @@ pub(super) fn hand_back(options: &Options, host: &Remote) -> Result<String, Faul
     Ok("Pacemaker manages the cluster.\n".to_owned())
 }
 
-/// What Pacemaker would not know, or what would reset a node.
-fn obstacles(nodes: &Nodes, host: &Remote) -> Result<Vec<String>, Fault> {
-    let (Some(status), Some(conf)) = (status(host), host_conf(host)?.and_then(|it| load_view(&it.text))) else {
+fn obstacles(nodes: &Nodes) -> Result<Vec<Text>, Fault> {
+    // No daemon runs if an earlier hand-back has released the services.
+    let Some((host, status)) = nodes.remotes.iter().find_map(|(_, remote)| Some((remote, status(remote)?))) else {
         return Ok(Vec::new());
     };
-    let mut found = Vec::new();
-    if watchdog::is_used(&conf) || conf.rm.watchdog.is_some() {
-        found.push("the watchdog would reset the nodes; remove it first with --rmwatchdog".to_owned());
-    }
-    if !conf.nodes.iter().map(|node| (node.id, &node.name)).eq(nodes
-        .conf
-        .nodes
-        .iter()
-        .map(|node| (node.id, &node.name)))
-        || conf.qdevice.is_some() != nodes.conf.qdevice.is_some()
-    {
-        found.push("the nodes or the witness have changed since the take-over; undo that first".to_owned());
-    }
-    let changed = Delta::between(&nodes.conf, &conf).services;
-    for service in changed.iter().filter(|it| !it.tree.start.is_empty() || !it.tree.stop.is_empty()) {
-        found.push(format!("the resources of {} differ from those of Pacemaker; undo that first", service.name));
-    }
-    for service in status.services.iter().filter(|service| !is_settled(service)) {
-        found.push(format!("{} is {}; wait, or repair it", service.name, service.state.name()));
-    }
-    Ok(found)
+    let conf = host_conf(host)?.and_then(|it| load_view(&it.text));
+    Ok(conf.map(|conf| hand_back_obstacles(&nodes.conf, &conf, &status)).unwrap_or_default())
 }
 
 fn return_to_pacemaker(nodes: &Nodes, host: &Remote) -> Result<(), Fault> {

@@ -1,0 +1,60 @@
+//! What rgmanager's side must be like before it takes services over or hands them back.
+
+use shared::conf::delta::Delta;
+use shared::conf::model::{Conf, FenceInstance, Node};
+use shared::conf::watchdog;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::Text;
+use shared::status::{ClusterStatus, Membership, ServiceStatus};
+use shared::text::ServiceState;
+
+/// The devices that must report the node as on. `Err`: it has no fence method.
+pub fn devices_to_query(node: &Node) -> Result<Vec<&FenceInstance>, Text> {
+    if node.methods.is_empty() {
+        return Err(
+            sentence!("{node} has no fence method; add a fence device or the watchdog", node = node.name).into()
+        );
+    }
+    Ok(node.methods.iter().filter(|method| !method.is_watchdog()).flat_map(|method| &method.devices).collect())
+}
+
+pub fn silent_device(device: &FenceInstance, node: &NodeName, why: Text) -> Text {
+    sentence!("the fence device {device} of {node} does not answer: {why}", device = device.device, node, why).into()
+}
+
+pub fn has_all_members(conf: &Conf, status: &ClusterStatus) -> bool {
+    conf.nodes.iter().all(|node| status.node(&node.name).is_some_and(|it| it.member == Membership::Member))
+}
+
+/// Whether rgmanager has found all services.
+pub fn has_adopted(status: &ClusterStatus) -> bool {
+    let has_copies = |service: &ServiceStatus| {
+        !service.copies || service.state != ServiceState::Started || !service.running_on().is_empty()
+    };
+    status.services.iter().all(|service| is_settled(service) && has_copies(service))
+}
+
+fn is_settled(service: &ServiceStatus) -> bool {
+    matches!(service.state, ServiceState::Started | ServiceState::Stopped | ServiceState::Disabled)
+}
+
+/// What Pacemaker would not know, or what would reset a node. `then` is the configuration of the take-over.
+pub fn hand_back_obstacles(then: &Conf, now: &Conf, status: &ClusterStatus) -> Vec<Text> {
+    let mut found = Vec::new();
+    if watchdog::is_used(now) || now.rm.watchdog.is_some() {
+        found.push(sentence!("the watchdog would reset the nodes; remove it first with ccs --rmwatchdog"));
+    }
+    let nodes = |conf: &Conf| Vec::from_iter(conf.nodes.iter().map(|node| (node.id, node.name.clone())));
+    if nodes(now) != nodes(then) || now.qdevice.is_some() != then.qdevice.is_some() {
+        found.push(sentence!("the nodes or the witness have changed since the take-over; undo that first"));
+    }
+    let changed = Delta::between(then, now).services;
+    for name in changed.iter().filter(|it| !it.tree.start.is_empty() || !it.tree.stop.is_empty()).map(|it| &it.name) {
+        found.push(sentence!("the resources of {name} differ from those of Pacemaker; undo that first", name));
+    }
+    for name in status.services.iter().filter(|service| !is_settled(service)).map(|service| &service.name) {
+        found.push(sentence!("{name} has failed, or is starting or stopping; wait, or repair it", name));
+    }
+    found.into_iter().map(Text::from).collect()
+}

@@ -1,0 +1,91 @@
+//! A running Pacemaker cluster is taken over and handed back in the console, while a client requests a page.
+
+use std::time::SystemTime;
+
+use anyhow::{Result, ensure};
+use browser::chromium::Script;
+use browser::person::{test, until};
+use browser::stage::{FAILOVER, PASSWORD, Stage, USER, tell};
+use browser::suite::{RICCI_PASSWORD, Suite};
+use lab::{LabOptions, Place};
+
+/// Waits until the task needs the user, and expects this marker.
+async fn reach(stage: &Stage, marker: &str) -> Result<()> {
+    let window = &stage.browser;
+    let any = ["confirm-fingerprints", "confirm-switch", "task-done", "task-failed"].map(test).join(", ");
+    until(marker, FAILOVER, async || window.has(&any).await.then_some(())).await?;
+    ensure!(window.has(&test(marker)).await, "{}", window.page_text().await);
+    Ok(())
+}
+
+/// From the import page to the last confirmation.
+async fn begin(stage: &Stage) -> Result<()> {
+    let window = &stage.browser;
+    window.visit(&format!("{}/import-pacemaker", Suite::inner_url())).await?;
+    window.fill("#host", "node1").await?;
+    window.go(&test("connect")).await?;
+    window.fill("#source-secret", RICCI_PASSWORD).await?;
+    window.go(&test("read-files")).await?;
+    for row in 0..3 {
+        window.fill(&format!("#node-{row}-secret"), RICCI_PASSWORD).await?;
+    }
+    window.pictures("take-over-form").await?;
+    window.go(&test("submit-take-over")).await?;
+    reach(stage, "confirm-fingerprints").await?;
+    window.go(&test("confirm-pairing")).await?;
+    reach(stage, "confirm-switch").await?;
+    window.pictures("take-over-checked").await
+}
+
+async fn hand_back(stage: &Stage) -> Result<()> {
+    stage.browser.go(&test("hand-back")).await?;
+    reach(stage, "confirm-switch").await?;
+    stage.browser.go(&test("continue-task")).await?;
+    reach(stage, "task-done").await?;
+    let is_back = "! pidof rgmanager && ! crm_attribute -n maintenance-mode -G -q | grep true && pidof pacemakerd";
+    (1..=3).try_for_each(|host| stage.suite.lab.sh_ok(Place::Host(host), is_back).map(drop))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask test --all` runs it"]
+async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Result<()> {
+    tell(Stage::empty_and(LabOptions::hosts(3).with_pacemaker()?, Script::On), async |stage| {
+        let (lab, window) = (&stage.suite.lab, &stage.browser);
+        lab::pacemaker::set_up(lab)?;
+        stage.console()?.set_up(stage.suite.setup_token(), USER, PASSWORD).await?;
+        stage.log_in().await?;
+        let (watch, client) = (stage.watch_address(), stage.poll_service()?);
+        client.wait_page(SystemTime::UNIX_EPOCH, FAILOVER, |page| page == "node2")?;
+        let servers = || lab.sh_ok(Place::Host(2), "cat /run/apache2/apache2.pid; pidof redis-server corosync").ok();
+        let before = servers();
+
+        lab.sh_ok(Place::Host(3), "systemctl mask --runtime rgmanager")?;
+        begin(stage).await?;
+        lab.sh_ok(Place::Host(1), "test ! -e /etc/cluster/cluster.conf")?;
+        window.go(&test("continue-task")).await?;
+        reach(stage, "task-failed").await?;
+        window.pictures("take-over-failed").await?;
+        lab.sh_ok(Place::Host(3), "systemctl unmask --runtime rgmanager")?;
+        hand_back(stage).await?;
+
+        begin(stage).await?;
+        window.go(&test("continue-task")).await?;
+        reach(stage, "task-done").await?;
+        window.pictures("take-over-done").await?;
+        let task = window.path().await?;
+        window.go(&test("task-cluster")).await?;
+        stage.wait_matrix("web on node2", |told| told.owner == "node2").await?;
+        window.visit(&format!("{}/clusters/shop/services/service:role", Suite::inner_url())).await?;
+        window.pictures("service-replicated").await?;
+        lab.sh_ok(Place::Host(3), "! pidof pacemakerd")?;
+        window.visit(&format!("{}{task}", Suite::inner_url())).await?;
+        hand_back(stage).await?;
+
+        client.wait_page(SystemTime::now(), FAILOVER, |page| page == "node2")?;
+        ensure!(servers() == before, "a server was restarted");
+        ensure!(watch.history().len() == 1, "the address has moved: {:?}", watch.history());
+        ensure!(!lab.events()?.contains("bmc: set power"), "a host was fenced");
+        Ok(())
+    })
+    .await
+}
