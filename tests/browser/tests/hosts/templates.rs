@@ -138,7 +138,8 @@ impl Drop for Disk {
 }
 
 fn owner(stage: &Stage, asked: usize) -> Result<usize> {
-    let status = stage.suite.lab.sh_ok(Place::Host(asked), "clustat -x -s shop")?;
+    // On a busy emulated host, clustat can reach its time limit.
+    let status = wait_for("clustat", SOON, || stage.suite.lab.sh_ok(Place::Host(asked), "clustat -x -s shop").ok())?;
     let group = status.split_once("name=\"service:shop\"").context("no service")?.1;
     host_of(group.split_once(" owner=\"").and_then(|(_, rest)| rest.split('"').next()).context("no owner")?)
 }
