@@ -1,9 +1,12 @@
 //! Starts the tasks that take a running cluster over from Pacemaker, and hand it back.
 
+use imports::pacemaker::{self, PacemakerFiles};
 use imports::{Answers, Import};
-use shared::ids::NodeName;
+use shared::conf::{Document, digest, sealed};
+use shared::ids::{ConfDigest, NodeName};
 
 use super::clusters::{NodeEntry, check_entries};
+use super::import::translate_pacemaker;
 use super::tasks::{Input, Plan, input};
 use super::{App, AppError, Who};
 use crate::repo::tasks::{Step, StepKind, StepState, Task, TaskKind, TaskState};
@@ -21,16 +24,35 @@ pub fn can_hand_back(task: &Task, steps: &[Step]) -> bool {
         && steps.iter().any(|step| step.step == StepKind::TakeOverHold && step.state != StepState::Waiting)
 }
 
+/// The import of a cluster that keeps running.
+pub(crate) async fn translate_running(files: PacemakerFiles, answers: Answers) -> Import {
+    translate_pacemaker(pacemaker::Input { files, answers, keeps_node_ids: true, ..pacemaker::Input::default() }).await
+}
+
+/// Identifies the result of an import. It does not depend on the passwords, so it can be stored.
+pub(crate) fn preview_digest(document: &Document) -> ConfDigest {
+    let mut document = document.clone();
+    sealed::extract(&mut document, || 0);
+    digest(&document.print())
+}
+
 impl App {
-    /// Returns the task ID. `import` is the preview, without renamed or added nodes.
+    /// Returns the task ID. The task refuses if the running cluster differs from `files`.
     pub async fn take_over(
         &self,
         who: &Who,
+        name: Option<&str>,
         entries: Vec<NodeEntry>,
-        (import, answers): (&Import, &Answers),
+        (files, answers): (PacemakerFiles, &Answers),
     ) -> Result<String, AppError> {
+        let import = translate_running(files, answers.clone()).await;
         if let Some(mistake) = import.blocker() {
             return Err(AppError::field("form", &mistake.text));
+        }
+        let document = import.document.as_ref().filter(|_| !import.report.has_errors());
+        let document = document.ok_or_else(|| AppError::field("form", "a take-over requires files without errors"))?;
+        if name.is_some_and(|name| document.root().and_then(|root| document.attribute(root, "name")) != Some(name)) {
+            return Err(AppError::field("name", "a take-over cannot rename the cluster"));
         }
         let wrong = check_entries(&entries);
         if !wrong.is_empty() {
@@ -45,7 +67,8 @@ impl App {
         }
         let names = import.nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
         self.audit(who, None, "take-over", &names, "", "begun").await?;
-        let input = Input::TakeOver { nodes: rows.iter().map(|(row, _)| *row).collect(), answers: answers.0.clone() };
+        let nodes = rows.iter().map(|(row, _)| *row).collect();
+        let input = Input::TakeOver { nodes, answers: answers.0.clone(), previewed: preview_digest(document) };
         self.begin(who, Plan { kind: TaskKind::TakeOver, cluster: None, input }, rows).await
     }
 

@@ -8,7 +8,7 @@ use management::api::PairRequest;
 use management::storage;
 use serde::{Deserialize, Serialize};
 use shared::conf::Edit;
-use shared::ids::{NodeName, ServiceName};
+use shared::ids::{ConfDigest, NodeName, ServiceName};
 use shared::sentence;
 use tokio::sync::Notify;
 
@@ -130,6 +130,8 @@ pub enum Input {
     TakeOver {
         nodes: Vec<NodeRow>,
         answers: BTreeMap<String, String>,
+        /// See `take_over::preview_digest`.
+        previewed: ConfDigest,
     },
     /// The names outlive the cluster's records.
     HandBack {
@@ -199,6 +201,7 @@ impl Plan {
                 (Contact, nodes.clone()),
                 (Pair, nodes.clone()),
                 (StepKind::TakeOverCheck, vec![WHOLE_CLUSTER]),
+                (StepKind::TakeOverRecheck, vec![WHOLE_CLUSTER]),
                 (StepKind::TakeOverHold, vec![WHOLE_CLUSTER]),
                 (StepKind::StopPacemaker, nodes.clone()),
                 (StepKind::StartRgmanager, nodes.clone()),

@@ -164,9 +164,9 @@ async fn submit(app: &App, mut page: ImportPage, fields: &Fields) -> Page {
         word @ ("create" | "take-over") => {
             let (who, imported) = (&page.shell.who, (format, &read.import));
             let begin = async {
-                if word == "take-over" && format == Format::Pacemaker {
-                    let unchanged = import(&page.files, &[], &[], &read.answers).await;
-                    return app.take_over(who, fields.node_entries()?, (&unchanged, &read.answers)).await;
+                if let ("take-over", Files::Pacemaker(files)) = (word, &page.files) {
+                    let previewed = (files.clone(), &read.answers);
+                    return app.take_over(who, Some(&read.name), fields.node_entries()?, previewed).await;
                 }
                 app.create_from_import(who, &read.name, fields.node_entries()?, imported, read.rest).await
             };

@@ -150,6 +150,8 @@ pub enum StepKind {
     WitnessVote,
     /// Import the CIB, and compare both cluster managers. Changes nothing.
     TakeOverCheck,
+    /// The confirmation can come long after the check. Changes nothing.
+    TakeOverRecheck,
     /// Write cluster.conf, set Pacemaker's maintenance mode, and check again.
     TakeOverHold,
     StopPacemaker,

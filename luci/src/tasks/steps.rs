@@ -91,6 +91,7 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
         | StepKind::ServiceStart => Box::pin(services::perform(app, task, step)).await,
         StepKind::Storage | StepKind::StorageCompare => storage::perform(app, task, &node, step.stage).await,
         StepKind::TakeOverCheck
+        | StepKind::TakeOverRecheck
         | StepKind::TakeOverHold
         | StepKind::StopPacemaker
         | StepKind::StartRgmanager

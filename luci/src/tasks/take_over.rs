@@ -5,22 +5,23 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use imports::Answers;
-use imports::pacemaker::{self, successors};
+use imports::pacemaker::successors;
 use imports::take_over::{
     Review, Row, TakeOverFacts, TakeOverStep, devices_to_query, hand_back_obstacles, has_adopted, has_all_members,
-    silent_device,
+    services_down, silent_device,
 };
-use management::api::{FenceTest, FenceTestAction};
+use management::api::{FenceTest, FenceTestAction, Secret};
 use management::health::telling_line;
 use shared::adoption::Adoption;
 use shared::conf::model::{Conf, FenceInstance};
-use shared::conf::{load, load_view};
-use shared::ids::NodeName;
+use shared::conf::{Document, load, load_view, sealed};
+use shared::ids::{ConfDigest, NodeName};
 use shared::sentence;
 use shared::sentence::Text;
+use shared::status::ClusterStatus;
 
 use super::steps::adopt;
-use crate::app::import::translate_pacemaker;
+use crate::app::take_over::{preview_digest, translate_running};
 use crate::app::tasks::{Input, input};
 use crate::app::{App, AppError};
 use crate::repo::nodes::Node;
@@ -39,9 +40,9 @@ struct Nodes {
 }
 
 pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text, AppError> {
-    let (rows, answers) = match input(task)? {
-        Input::TakeOver { nodes, answers } => (nodes, answers),
-        Input::HandBack { nodes } => (nodes.into_iter().map(|(row, _)| row).collect(), BTreeMap::new()),
+    let (rows, preview) = match input(task)? {
+        Input::TakeOver { nodes, answers, previewed } => (nodes, Some((Answers(answers), previewed))),
+        Input::HandBack { nodes } => (nodes.into_iter().map(|(row, _)| row).collect(), None),
         _ => return Err(AppError::Internal("this task has no such step".into())),
     };
     let removed = || AppError::Conflict("this node was removed from luci".into());
@@ -53,15 +54,17 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
     let own = all.iter().find(|(node, _)| node.id == step.node).or(all.first());
     let nodes = Nodes { first: own.ok_or_else(removed)?.1.clone(), all };
     match step.step {
-        StepKind::TakeOverCheck => nodes.check(app, &nodes.conf_text(answers).await?).await,
-        StepKind::TakeOverHold => nodes.hold(&nodes.conf_text(answers).await?).await,
+        StepKind::TakeOverCheck | StepKind::TakeOverRecheck => nodes.check(app, &nodes.conf_text(preview).await?).await,
+        StepKind::TakeOverHold => nodes.hold(&nodes.conf_text(preview).await?).await,
         StepKind::StopPacemaker => nodes.on_first(TakeOverStep::StopPacemaker).await,
         StepKind::StartRgmanager => nodes.on_first(TakeOverStep::StartRgmanager).await,
         StepKind::TakeOverEnd => {
-            nodes.await_adoption().await?;
+            let down = services_down(&nodes.await_adoption().await?);
             let rows: Vec<Node> = nodes.all.into_iter().map(|(node, _)| node).collect();
             let (first, others) = rows.split_first().ok_or_else(removed)?;
-            adopt(app, task, first, others).await
+            // The cluster is added in any case, so that its services can be repaired in luci.
+            let added = adopt(app, task, first, others).await?;
+            refuse(down).map(|()| added)
         }
         StepKind::HandBackCheck => nodes.check_hand_back().await,
         StepKind::HandBackRelease => nodes.release().await,
@@ -73,6 +76,10 @@ pub(super) async fn perform(app: &App, task: &Task, step: &Step) -> Result<Text,
 
 fn refuse(problems: Vec<Text>) -> Result<(), AppError> {
     if problems.is_empty() { Ok(()) } else { Err(AppError::Conflict(Text::clauses(problems))) }
+}
+
+fn not_taken_over() -> AppError {
+    AppError::Conflict("this task has not taken over a cluster".into())
 }
 
 fn accept(text: &str) -> Result<Conf, AppError> {
@@ -96,16 +103,15 @@ impl Nodes {
     }
 
     /// The cluster.conf of a take-over that has begun, or else the translation of the CIB.
-    async fn conf_text(&self, answers: BTreeMap<String, String>) -> Result<String, AppError> {
+    async fn conf_text(&self, preview: Option<(Answers, ConfDigest)>) -> Result<String, AppError> {
         if let Some(text) = self.first.take_over_record().await? {
             return Ok(text);
         }
-        let (files, answers) = (self.first.pacemaker_files().await?, Answers(answers));
-        let input = pacemaker::Input { files, answers, keeps_node_ids: true, ..pacemaker::Input::default() };
-        let import = translate_pacemaker(input).await;
-        let document = import.document.filter(|_| !import.report.has_errors());
-        let has_errors = || AppError::Conflict("the import has errors; see Import from Pacemaker".into());
-        document.map(|document| document.print()).ok_or_else(has_errors)
+        let (answers, previewed) = preview.ok_or_else(|| AppError::Internal("this task has no such step".into()))?;
+        let import = translate_running(self.first.pacemaker_files().await?, answers).await;
+        let document = import.document.filter(|it| !import.report.has_errors() && preview_digest(it) == previewed);
+        let differs = "the running cluster differs from the preview; cancel this task, and read the files from a node";
+        document.map(|document| document.print()).ok_or_else(|| AppError::Conflict(differs.into()))
     }
 
     /// What forbids the take-over, and the placements side by side.
@@ -152,21 +158,29 @@ impl Nodes {
         problems
     }
 
-    /// After this, Pacemaker changes nothing, and the review still holds.
+    /// After this, Pacemaker changes nothing, and the review still holds. Passwords go to the nodes, and cluster.conf
+    /// gets references.
     async fn hold(&self, text: &str) -> Result<Text, AppError> {
-        // The confirmation can come long after the check.
-        let conf = accept(text)?;
-        refuse([self.review(text, &conf).await?.0, self.fencing_problems(&conf).await].concat())?;
-        self.on_all(TakeOverStep::Prepare { text: text.to_owned() }).await?;
+        let mut document = Document::parse(text).0;
+        for (name, value) in sealed::extract(&mut document, || uuid::Uuid::new_v4().as_fields().0) {
+            let secret = Secret { value };
+            try_join_all(self.all.iter().map(|(_, ricci)| ricci.put_secret(&name, &secret))).await?;
+        }
+        let text = document.print();
+        let conf = accept(&text)?;
+        self.on_all(TakeOverStep::Prepare { text: text.clone() }).await?;
         let done = self.on_first(TakeOverStep::BeginMaintenance).await?;
-        refuse(self.review(text, &conf).await?.0).map(|()| done)
+        refuse([self.review(&text, &conf).await?.0, self.fencing_problems(&conf).await].concat()).map(|()| done)
     }
 
-    async fn await_adoption(&self) -> Result<(), AppError> {
-        let conf = accept(&self.recorded().await?)?;
+    async fn await_adoption(&self) -> Result<ClusterStatus, AppError> {
+        let conf = accept(&self.first.take_over_record().await?.ok_or_else(not_taken_over)?)?;
         let formed = async {
-            while !self.first.status().await.is_ok_and(|it| has_all_members(&conf, &it) && has_adopted(&it)) {
-                tokio::time::sleep(POLL).await;
+            loop {
+                match self.first.status().await {
+                    Ok(status) if has_all_members(&conf, &status) && has_adopted(&status) => return status,
+                    _ => tokio::time::sleep(POLL).await,
+                }
             }
         };
         let late =
@@ -174,20 +188,14 @@ impl Nodes {
         tokio::time::timeout(FORMING_LIMIT, formed).await.map_err(|_| late())
     }
 
-    async fn recorded(&self) -> Result<String, AppError> {
-        let none = || AppError::Conflict("this task has not taken over a cluster".into());
-        self.first.take_over_record().await?.ok_or_else(none)
-    }
-
-    /// No daemon runs if the take-over has failed early.
+    /// If the take-over has failed early, a node has no daemon, and perhaps no record.
     async fn check_hand_back(&self) -> Result<Text, AppError> {
-        let then = accept(&self.recorded().await?)?;
         for (_, ricci) in &self.all {
-            ricci.take_over_record().await?;
+            let record = ricci.take_over_record().await?;
             if let Ok(status) = ricci.status().await
                 && let Some(now) = load_view(&ricci.conf().await?.text)
             {
-                refuse(hand_back_obstacles(&then, &now, &status))?;
+                refuse(hand_back_obstacles(&accept(&record.ok_or_else(not_taken_over)?)?, &now, &status))?;
             }
         }
         Ok("Pacemaker knows all resources".into())

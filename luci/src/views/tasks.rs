@@ -135,6 +135,7 @@ fn step_title(step: StepKind) -> &'static str {
         StepKind::ServiceStart => "Start and test the service",
         StepKind::StorageCompare => "Compare the nodes",
         StepKind::TakeOverCheck | StepKind::HandBackCheck => "Check the cluster",
+        StepKind::TakeOverRecheck => "Check the cluster again",
         StepKind::TakeOverHold => "Set maintenance mode",
         StepKind::StopPacemaker => "Stop Pacemaker",
         StepKind::StartRgmanager => "Start rgmanager",

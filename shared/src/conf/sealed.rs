@@ -94,6 +94,17 @@ pub fn replace(document: &mut Document, found: &Found, name: &str) {
     document.set_attribute(found.element, &found.attribute, &reference(name));
 }
 
+/// Replaces all secrets that their names reveal. Returns the new names with their values. `random` ends each name.
+pub fn extract(document: &mut Document, mut random: impl FnMut() -> u32) -> Vec<(String, String)> {
+    let all = plain(document, |_, _, _| false);
+    let one = |found: Found| {
+        let name = format!("{}.{:08x}", stem(document, &found), random());
+        replace(document, &found, &name);
+        (name, found.value)
+    };
+    all.into_iter().map(one).collect()
+}
+
 /// The prefix of a new secret's name, which identifies its owner in a file listing: `bmc1.passwd`.
 pub fn stem(document: &Document, found: &Found) -> String {
     let own = ["name", "ref", "address", "mountpoint"];

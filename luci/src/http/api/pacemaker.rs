@@ -111,10 +111,8 @@ struct TakeOverBody {
 }
 
 async fn take_over(State(app): State<App>, who: Who, Body(body): Body<TakeOverBody>) -> Answer<Response> {
-    let (files, nodes, answers) = (body.files, body.nodes, Answers(body.answers));
-    let import = translate_pacemaker(Input { files, answers: answers.clone(), ..Input::default() }).await;
-    let entries = nodes.into_iter().map(NewNodeBody::entry).collect();
-    Ok(begun(app.take_over(&who, entries, (&import, &answers)).await?))
+    let entries = body.nodes.into_iter().map(NewNodeBody::entry).collect();
+    Ok(begun(app.take_over(&who, None, entries, (body.files, &Answers(body.answers))).await?))
 }
 
 async fn hand_back(State(app): State<App>, who: Who, Path(id): Path<String>) -> Answer<Response> {

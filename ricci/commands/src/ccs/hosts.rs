@@ -65,12 +65,10 @@ impl Hosts<'_> {
     pub(super) fn move_secrets(&self, from: &Remote) -> Result<usize, Fault> {
         let conf = host_conf(from)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", from.host)))?;
         let mut document = Document::parse(&conf.text).0;
-        let plain = sealed::plain(&document, |_, _, _| false);
-        if plain.is_empty() {
+        let secrets = extract_secrets(&mut document);
+        if secrets.is_empty() {
             return Ok(0);
         }
-        let name = |found| format!("{}.{:08x}", sealed::stem(&document, found), uuid::Uuid::new_v4().as_fields().0);
-        let names: Vec<String> = plain.iter().map(name).collect();
         each(&self.nodes(&conf.text, Some(&from.address)), |host| {
             let opened;
             let remote = if host == &from.address {
@@ -79,20 +77,12 @@ impl Hosts<'_> {
                 opened = self.open(host)?;
                 &opened
             };
-            for (found, name) in plain.iter().zip(&names) {
-                let secret = Secret { value: found.value.clone() };
-                let path = path::SECRET.replace("{name}", name);
-                let _: Option<()> = remote.fetch(Method::PUT, &path, Some(&secret), QUICK)?;
-            }
-            Ok(())
+            store_secrets(remote, &secrets)
         })?;
-        for (found, name) in plain.iter().zip(&names) {
-            sealed::replace(&mut document, found, name);
-        }
         let next = Edit::SetVersion { version: ConfVersion(conf.version.0 + 1) };
         apply(&mut document, &next).map_err(|error| Fault::new(error.to_string()))?;
         put_to_host(from, &document.print(), self.despite_agents)?;
-        Ok(plain.len())
+        Ok(secrets.len())
     }
 
     /// Copies the secrets that a host lacks from the source host.
@@ -171,6 +161,19 @@ impl Hosts<'_> {
         crate::console::print(&said);
         Err(Fault::new(faults.join("\n")))
     }
+}
+
+/// Replaces the passwords with references. Returns their names and values.
+pub(super) fn extract_secrets(document: &mut Document) -> Vec<(String, String)> {
+    sealed::extract(document, || uuid::Uuid::new_v4().as_fields().0)
+}
+
+pub(super) fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Result<(), Fault> {
+    for (name, value) in secrets {
+        let (path, secret) = (path::SECRET.replace("{name}", name), Secret { value: value.clone() });
+        let _: Option<()> = remote.fetch(Method::PUT, &path, Some(&secret), QUICK)?;
+    }
+    Ok(())
 }
 
 /// The fence agents of a host, or the metadata of one.

@@ -17,7 +17,9 @@ use shared::sentence::Text;
 
 pub use attributes::agent_attributes;
 pub use crm_mon::PacemakerStatus;
-pub use readiness::{devices_to_query, hand_back_obstacles, has_adopted, has_all_members, silent_device};
+pub use readiness::{
+    devices_to_query, hand_back_obstacles, has_adopted, has_all_members, services_down, silent_device,
+};
 pub use review::{Review, Row};
 
 /// The state of a node, with regard to one cluster.conf.

@@ -32,7 +32,17 @@ pub fn has_adopted(status: &ClusterStatus) -> bool {
     let has_copies = |service: &ServiceStatus| {
         !service.copies || service.state != ServiceState::Started || !service.running_on().is_empty()
     };
-    status.services.iter().all(|service| is_settled(service) && has_copies(service))
+    status.services.iter().all(|it| (is_settled(it) || it.state == ServiceState::Failed) && has_copies(it))
+}
+
+/// The services that rgmanager has found running or tried to start, and that are down now.
+pub fn services_down(status: &ClusterStatus) -> Vec<Text> {
+    let is_down = |it: &&ServiceStatus| {
+        matches!(it.state, ServiceState::Stopped | ServiceState::Failed)
+            && (it.last_owner.is_some() || it.failure.is_some())
+    };
+    let names = status.services.iter().filter(is_down).map(|service| service.name.bare());
+    names.map(|name| sentence!("{name} is down; find the cause with: clustat --why {name}", name).into()).collect()
 }
 
 fn is_settled(service: &ServiceStatus) -> bool {

@@ -18,8 +18,7 @@ async fn reach(stage: &Stage, marker: &str) -> Result<()> {
     Ok(())
 }
 
-/// From the import page to the last confirmation.
-async fn begin(stage: &Stage) -> Result<()> {
+async fn fill_form(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
     window.visit(&format!("{}/import-pacemaker", Suite::inner_url())).await?;
     window.fill("#host", "node1").await?;
@@ -29,12 +28,26 @@ async fn begin(stage: &Stage) -> Result<()> {
     for row in 0..3 {
         window.fill(&format!("#node-{row}-secret"), RICCI_PASSWORD).await?;
     }
-    window.pictures("take-over-form").await?;
+    window.pictures("take-over-form").await
+}
+
+/// From the filled form to the last confirmation.
+async fn begin(stage: &Stage) -> Result<()> {
+    let window = &stage.browser;
     window.go(&test("submit-take-over")).await?;
     reach(stage, "confirm-fingerprints").await?;
     window.go(&test("confirm-pairing")).await?;
     reach(stage, "confirm-switch").await?;
     window.pictures("take-over-checked").await
+}
+
+/// Continues the task, and expects it to fail with this text.
+async fn expect_refusal(stage: &Stage, button: &str, text: &str) -> Result<()> {
+    stage.browser.go(&test(button)).await?;
+    reach(stage, "task-failed").await?;
+    let page = stage.browser.page_text().await;
+    ensure!(page.contains(text), "{page}");
+    Ok(())
 }
 
 async fn hand_back(stage: &Stage) -> Result<()> {
@@ -59,15 +72,31 @@ async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Resul
         let servers = || lab.sh_ok(Place::Host(2), "cat /run/apache2/apache2.pid; pidof redis-server corosync").ok();
         let before = servers();
 
-        lab.sh_ok(Place::Host(3), "systemctl mask --runtime rgmanager")?;
+        fill_form(stage).await?;
+        window.fill("#name", "other").await?;
+        window.go(&test("submit-take-over")).await?;
+        ensure!(window.page_text().await.contains("cannot rename the cluster"), "the name is ignored");
+
+        fill_form(stage).await?;
         begin(stage).await?;
-        lab.sh_ok(Place::Host(1), "test ! -e /etc/cluster/cluster.conf")?;
-        window.go(&test("continue-task")).await?;
-        reach(stage, "task-failed").await?;
+        lab.sh_ok(Place::Host(1), "pcs resource create late ocf:heartbeat:Dummy --disabled")?;
+        expect_refusal(stage, "continue-task", "differs from the preview").await?;
+        ensure!(!window.has(&test("hand-back")).await, "a hand-back is offered, but nothing has changed");
+        lab.sh_ok(Place::Host(1), "test ! -e /etc/cluster/cluster.conf && pcs resource delete late")?;
+        lab.sh_ok(Place::Host(1), "crm_resource --wait && mkdir -p /etc/cluster && touch /etc/cluster/cluster.conf")?;
+        expect_refusal(stage, "retry", "already exists").await?;
+        hand_back(stage).await?;
+        lab.sh_ok(Place::Host(1), "rm /etc/cluster/cluster.conf")?;
+
+        lab.sh_ok(Place::Host(3), "systemctl mask --runtime rgmanager")?;
+        fill_form(stage).await?;
+        begin(stage).await?;
+        expect_refusal(stage, "continue-task", "masked").await?;
         window.pictures("take-over-failed").await?;
         lab.sh_ok(Place::Host(3), "systemctl unmask --runtime rgmanager")?;
         hand_back(stage).await?;
 
+        fill_form(stage).await?;
         begin(stage).await?;
         window.go(&test("continue-task")).await?;
         reach(stage, "task-done").await?;
@@ -77,7 +106,8 @@ async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Resul
         stage.wait_matrix("web on node2", |told| told.owner == "node2").await?;
         window.visit(&format!("{}/clusters/shop/services/service:role", Suite::inner_url())).await?;
         window.pictures("service-replicated").await?;
-        lab.sh_ok(Place::Host(3), "! pidof pacemakerd")?;
+        lab.sh_ok(Place::Host(3), "! pidof pacemakerd && fence_check")?;
+        lab.sh_ok(Place::Host(3), "grep -c 'password=\"secret:' /etc/cluster/cluster.conf | grep -qx 3")?;
         window.visit(&format!("{}{task}", Suite::inner_url())).await?;
         hand_back(stage).await?;
 

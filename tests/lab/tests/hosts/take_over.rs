@@ -108,7 +108,7 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
         assert!(!site.try_run(1, "timeout 20 sh -c 'until clustat -s web; do sleep 1; done'").0);
         site.run(2, "systemctl unmask --runtime rgmanager");
         println!("{}", site.run(1, &take_over));
-        site.on_all("! pidof pacemakerd");
+        site.on_all(&format!("! pidof pacemakerd && ! grep -q '\"{BMC_PASSWORD}\"' /etc/cluster/cluster.conf"));
         // Makes rgmanager replace corosync.conf.
         site.run(1, "ccs --settotem token=4000");
         site.wait(1, "corosync-cmapctl -g totem.token | grep -q 4000");

@@ -7,17 +7,19 @@ use std::fmt::Write as _;
 use imports::pacemaker::{Input, PacemakerFiles, import, successors};
 use imports::take_over::{
     PacemakerForecast, Review, Row, TakeOverFacts, TakeOverRecord, TakeOverStep, hand_back_obstacles, has_adopted,
+    services_down,
 };
 use management::api::path;
 use reqwest::Method;
 use shared::adoption::{Adoption, AdoptionForecast};
-use shared::conf::load_view;
+use shared::conf::{Document, load_view};
 use shared::ids::NodeName;
 use shared::sentence::Text;
 use shared::status::ClusterStatus;
 
 use super::{Nodes, perform, refuse, status, with_advice};
 use crate::ccs::fault::Fault;
+use crate::ccs::hosts::{extract_secrets, store_secrets};
 use crate::ccs::import::{checked_report, split_answers};
 use crate::ccs::options::Options;
 use crate::ccs::remote::{QUICK, Remote, STORE};
@@ -34,7 +36,7 @@ pub(super) fn take_over(options: &Options, host: &Remote, words: &[String]) -> R
         (None, Some(text)) => text.clone(),
         (None, None) => translate(host, words)?,
     };
-    let nodes = Nodes::open(options, &host.address, text)?;
+    let mut nodes = Nodes::open(options, &host.address, text)?;
     let facts = nodes.inspect()?;
     if facts.values().all(|facts| facts.runs_pacemaker) {
         let (table, mut problems) = review(&nodes, host, &facts, begun.is_some())?;
@@ -43,6 +45,13 @@ pub(super) fn take_over(options: &Options, host: &Remote, words: &[String]) -> R
         refuse("nothing was changed", &problems)?;
         if options.dry_run {
             return Ok("The cluster can be taken over. Nothing was changed.\n".to_owned());
+        }
+        // A password that is moved later restarts its resource.
+        if options.file.is_none() {
+            let mut document = Document::parse(&nodes.text).0;
+            let secrets = extract_secrets(&mut document);
+            nodes.each(|remote| store_secrets(remote, &secrets))?;
+            nodes.text = document.print();
         }
         hold(&nodes, host).map_err(with_advice(UNFINISHED))?;
     } else if begun.as_ref() != Some(&nodes.text) || options.dry_run {
@@ -53,6 +62,7 @@ pub(super) fn take_over(options: &Options, host: &Remote, words: &[String]) -> R
         )?;
     }
     let status = switch(&nodes, host).map_err(with_advice(UNFINISHED))?;
+    refuse("rgmanager manages the cluster, but not all services run", &services_down(&status))?;
     let lines =
         status.services.iter().map(|it| format!("{}: {} {}\n", it.name, it.state.name(), list(it.running_on())));
     Ok(format!(
@@ -76,8 +86,9 @@ fn translate(host: &Remote, words: &[String]) -> Result<String, Fault> {
     if let Some(word) = others.first() {
         return Err(Fault::usage(format!("unexpected argument '{word}'; running nodes cannot be renamed")));
     }
-    let imported =
+    let mut imported =
         import(&Input { files: files(host)?, answers: answers.clone(), keeps_node_ids: true, ..Input::default() });
+    imported.report.mistakes.retain(|mistake| mistake.rule != "passwords");
     let (report, errors) = checked_report(&imported.report, Some(answers));
     print(&format!("{report}\n"));
     let document = imported.document.filter(|_| errors == 0);
