@@ -231,3 +231,27 @@ async fn api_creates_a_service_and_a_rehearsal_resumes_at_the_node_that_failed()
     assert!(done.contains(&format!("a client got an answer from 10.0.0.6:3306 on {other}")), "{done}");
     assert_eq!(owner(&stage), first);
 }
+
+#[tokio::test]
+async fn address_in_a_cloud_gets_its_agent() {
+    let aws = [("a-ip-cloud", "aws"), ("a-ip-route-table", "rtb-1"), ("a-ip-interface", "ens5")];
+    let azure = [("a-ip-cloud", "azure"), ("a-ip-probe-port", "61000")];
+    let cases = [
+        (&aws[..], &["fs:shop", "ocf:shop", "systemd:shop"][..]),
+        (&azure, &["fs:shop", "ip:10.0.0.6/24", "systemd:shop", "ocf:shop"]),
+    ];
+    for (entries, order) in cases {
+        let mut stage = cluster().await;
+        let lacking = stage.review(&[&REDIS[..], &entries[..1]].concat()).await.text();
+        assert!(lacking.contains("is required"), "{lacking}");
+        let surplus = stage.review(&[&REDIS[..], &entries[1..]].concat()).await.text();
+        assert!(surplus.contains("belongs to another cloud"), "{surplus}");
+        let task = stage.create_from_template(&[&REDIS[..], entries].concat()).await;
+        let done = stage.browser.wait_for(&task, "data-test=\"task-done\"").await.text();
+        assert!(done.contains("A client got an answer from 10.0.0.6:6379"), "{done}");
+        let conf = shared::conf::load_view(&stage.conf("node1")).unwrap();
+        let resources = shared::tree::start_order(conf.service(&"service:shop".into()).unwrap());
+        assert_eq!(Vec::from_iter(resources.iter().map(|it| it.name.0.as_str())), order);
+        assert_eq!(resources.into_iter().filter_map(shared::agents::footprint::cloud_address).count(), 1);
+    }
+}

@@ -170,7 +170,7 @@ fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Findin
         return wanted.template.server().map(|_| warning(text, remedy)).into_iter().collect();
     };
     let mut findings = Vec::new();
-    if let Some(nodes) = those(hosts, |facts| facts.network.is_none()) {
+    if let Some(nodes) = those(hosts, |facts| facts.network.is_none() && wanted.interface.is_none()) {
         let text = sentence!("{address} is in no network of {nodes}", address, nodes);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
     }

@@ -1,6 +1,7 @@
 //! Service templates: checks every node, and starts the task that prepares the nodes and creates the service. Also
 //! starts rehearsals. `tasks` runs both. A generated password is stored only on the nodes.
 
+mod cloud;
 pub(crate) mod findings;
 mod programs;
 mod review;
@@ -31,6 +32,7 @@ use crate::repo::nodes::Node;
 use crate::repo::tasks::TaskKind;
 use crate::ricci_client::RicciError;
 
+pub use cloud::Cloud;
 pub use findings::Finding;
 pub use review::{Creation, Review};
 pub use wanted::{ServiceTemplate, Wanted};
@@ -85,6 +87,7 @@ fn faults(resources: &[ResourceSpec]) -> Vec<FieldError> {
 
 fn check_entries(wanted: &Wanted, service: &ServiceSpec) -> Result<(), AppError> {
     let mut fields = faults(&service.resources);
+    fields.extend(cloud::faults(wanted));
     if wanted.template == ServiceTemplate::Nfs {
         let needed = [("device", &wanted.device), ("address", &wanted.address)];
         let missing = needed.into_iter().filter(|(_, value)| value.is_none());

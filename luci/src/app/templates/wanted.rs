@@ -11,6 +11,8 @@ use shared::conf::edit::{Attributes, ResourceSpec, ServiceSpec};
 use shared::conf::sealed;
 use shared::ids::{NodeName, ServiceName};
 
+use super::cloud::{Cloud, with_address};
+
 /// A common type of service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -100,6 +102,14 @@ pub struct Wanted {
     pub domain: Option<String>,
     /// The floating IP address, optionally with a prefix length.
     pub address: Option<String>,
+    /// The interface for the address. Required in AWS and Google Cloud.
+    pub interface: Option<String>,
+    /// The cloud that must learn where the address is.
+    pub cloud: Option<Cloud>,
+    /// For `aws`: the IDs of the route tables, separated by commas.
+    pub route_table: Option<String>,
+    /// For `azure` and `google`: the port of the load balancer's health probe.
+    pub probe_port: Option<u16>,
     /// A disk that all nodes reach: a block device, `LABEL=…` or `UUID=…`.
     pub device: Option<String>,
     /// Default: where the server keeps its data, or /srv/NAME.
@@ -139,7 +149,7 @@ fn attributes(pairs: &[(&str, &str)]) -> Attributes {
     given.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-fn resource(kind: &str, pairs: &[(&str, &str)], children: Vec<ResourceSpec>) -> ResourceSpec {
+pub(super) fn resource(kind: &str, pairs: &[(&str, &str)], children: Vec<ResourceSpec>) -> ResourceSpec {
     ResourceSpec {
         kind: kind.to_owned(),
         reference: None,
@@ -153,8 +163,22 @@ impl Wanted {
     /// Without blanks around the values, and without empty ones.
     pub(super) fn trimmed(mut self) -> Self {
         self.name = self.name.trim().to_owned();
-        let Self { domain, address, device, mountpoint, unit, file, target, options, xmlfile, .. } = &mut self;
-        for field in [domain, address, device, mountpoint, unit, file, target, options, xmlfile] {
+        let Self {
+            domain,
+            address,
+            device,
+            mountpoint,
+            unit,
+            file,
+            target,
+            options,
+            xmlfile,
+            interface,
+            route_table,
+            ..
+        } = &mut self;
+        for field in [domain, address, device, mountpoint, unit, file, target, options, xmlfile, interface, route_table]
+        {
             *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         }
         self
@@ -204,14 +228,14 @@ impl Wanted {
             ];
             resources.push(resource("fs", &mount, self.export(found)));
         }
-        resources.extend(self.address.as_deref().map(|address| resource("ip", &[("address", address)], Vec::new())));
-        resources.extend(match self.template {
+        let program = match self.template {
             ServiceTemplate::Nfs => None,
             ServiceTemplate::Script => {
                 Some(resource("script", &[("name", name), ("file", &given(&self.file))], Vec::new()))
             }
             _ => Some(resource("systemd", &[("name", name), ("unit", &found.unit)], Vec::new())),
-        });
+        };
+        resources.extend(with_address(self, program));
         resources.extend(self.client_check(found));
         ServiceSpec { name: ServiceName::from(format!("service:{name}")), attributes: own, resources }
     }
@@ -227,10 +251,12 @@ impl Wanted {
     }
 
     fn client_check(&self, found: &Resolved) -> Option<ResourceSpec> {
-        let (_, port) = self.ip().zip(found.port)?;
+        let (address, port) = self.ip().zip(found.port)?;
         let kind = self.template.check(port);
         let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };
-        let mut check = resource(client_check::ELEMENT, &[("type", kind.name()), ("port", &port)], Vec::new());
+        let address = if self.cloud == Some(Cloud::Aws) { address.to_string() } else { String::new() };
+        let own = [("type", kind.name()), ("address", &address), ("port", &port)];
+        let mut check = resource(client_check::ELEMENT, &own, Vec::new());
         if let Some(Account { user, secret }) = found.account.as_ref().filter(|_| kind.has("password")) {
             // The password of Redis belongs to its default user.
             let user = if kind == CheckKind::Redis { "" } else { user.as_str() };

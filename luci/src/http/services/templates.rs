@@ -8,7 +8,7 @@ use shared::sentence::Text;
 
 use super::form::check_service_name;
 use super::service_address;
-use crate::app::templates::{Created, Review, ServiceTemplate, Submitted, Wanted};
+use crate::app::templates::{Cloud, Created, Review, ServiceTemplate, Submitted, Wanted};
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{changed, frame, known};
 use crate::http::error::PageError;
@@ -74,11 +74,16 @@ fn refuse_unknown_entries(fields: &Fields) -> Result<(), AppError> {
 fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError> {
     check_service_name(fields.text("name"))?;
     refuse_unknown_entries(fields)?;
+    let unknown_cloud = || AppError::field("cloud", "unknown cloud");
     Ok(Wanted {
         template,
         name: fields.text("name").to_owned(),
         domain: fields.optional("domain"),
         address: fields.optional("a-ip-address"),
+        interface: fields.optional("a-ip-interface"),
+        cloud: fields.optional("a-ip-cloud").map(|id| Cloud::parse(&id).ok_or_else(unknown_cloud)).transpose()?,
+        route_table: fields.optional("a-ip-route-table"),
+        probe_port: fields.number("a-ip-probe-port", "the port")?,
         device: fields.optional("a-fs-device"),
         mountpoint: fields.optional("a-fs-mountpoint"),
         source: fields.optional("source").map(NodeName::from),

@@ -19,6 +19,10 @@ use crate::views::resources::fields::resource_field;
 /// form has the label.
 pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("address", "ip-address", "ip"),
+    ("interface", "ip-interface", ""),
+    ("cloud", "ip-cloud", ""),
+    ("route_table", "ip-route-table", ""),
+    ("probe_port", "ip-probe-port", ""),
     ("device", "fs-device", "fs"),
     ("mountpoint", "fs-mountpoint", "fs"),
     ("unit", "program-unit", "systemd"),
@@ -28,6 +32,10 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("options", "client-options", "nfsclient"),
     ("xmlfile", "vm-xmlfile", "vm"),
 ];
+
+/// Under *Advanced* in every template with an address.
+const CLOUD_ENTRIES: [&str; 4] = ["cloud", "interface", "route_table", "probe_port"];
+const CLOUDS: &[(&str, &str)] = &[("", "none"), ("aws", "AWS"), ("azure", "Azure"), ("google", "Google Cloud")];
 
 /// The entries that a template shows at once, and those under *Advanced*.
 fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
@@ -51,7 +59,16 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
     };
     let mut field = match mapping::kind(kind).and_then(|kind| kind.attribute(key)) {
         Some(row) => resource_field(row, &Attributes::new(), required),
-        None => Field { label: "Port".into(), widget: Widget::Number, ..Field::default() },
+        None => {
+            let (label, widget) = match key {
+                "cloud" => ("Cloud", Widget::Choice(CLOUDS)),
+                "interface" => ("Network interface", Widget::Text),
+                "route_table" => ("Route table", Widget::Text),
+                "probe_port" => ("Probe port", Widget::Number),
+                _ => ("Port", Widget::Number),
+            };
+            Field { label: label.into(), widget, ..Field::default() }
+        }
     };
     let (help, example) = match key {
         "device" => {
@@ -61,6 +78,10 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
         "unit" if is_server => ("Default: the unit of the distribution.", ""),
         "port" => ("The TCP port that clients use. The client check connects to it.", ""),
+        "cloud" => ("A cloud must be told which node has the address. Not tested in a cloud.", ""),
+        "interface" => ("Required in AWS and Google Cloud.", "eth0"),
+        "route_table" => ("AWS only: the route table of the overlay address.", "rtb-0123456789abcdef0"),
+        "probe_port" => ("Azure and Google Cloud only: the port of the load balancer's health probe.", "61000"),
         "target" => ("Default: all machines in the network of the address.", "10.0.0.0/24"),
         _ => return Field { name: name.into(), hides_name: true, value, ..field },
     };
@@ -69,7 +90,9 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
 
 /// The main and the advanced fields of a template. `value` reads a field of the submitted form.
 pub fn template_fields(template: ServiceTemplate, value: impl Fn(&str) -> String) -> [Vec<Field>; 2] {
-    entries(template).map(|keys| {
+    let [main, more] = entries(template);
+    let cloud = if main.contains(&"address") { &CLOUD_ENTRIES[..] } else { &[] };
+    [main.to_vec(), [more, cloud].concat()].map(|keys| {
         let rows = keys.iter().filter_map(|key| ENTRIES.iter().find(|(own, ..)| own == key));
         rows.map(|row| entry(template, *row, value(&format!("a-{}", row.1)))).collect()
     })
