@@ -65,7 +65,7 @@ pub const PARSERS: [Parser; 17] = [
         check: pacemaker::check,
         samples: pacemaker::samples,
         large: pacemaker::large,
-        sources: &["shared/imports/src/pacemaker", "shared/imports/src/take_over/crm_mon.rs"],
+        sources: &["shared/imports/src/pacemaker", "shared/imports/src/take_over"],
     },
     Parser {
         name: "keepalived",

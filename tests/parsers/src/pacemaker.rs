@@ -2,7 +2,7 @@
 
 use imports::Import;
 use imports::pacemaker::{Input, PacemakerFiles, RESOURCES_MAX, import};
-use imports::take_over::PacemakerStatus;
+use imports::take_over::{PacemakerStatus, agent_attributes};
 use shared::conf::Document;
 
 const SEPARATOR: &str = "\u{1c}";
@@ -20,11 +20,15 @@ const STATUS: &str = r#"<pacemaker-result><summary><cluster_options maintenance-
 <nodes><node name="a" online="true"/></nodes><resources><clone id="c"><resource id="q:0" active="true" failed="true">
 <node name="a"/></resource></clone></resources></pacemaker-result>"#;
 
+/// The attributes of agents in the output of `cibadmin`.
+const ATTRIBUTES: &str = r#"<cib><status><node_state uname="a"><transient_attributes><instance_attributes>
+<nvpair name="master-q" value="10"/></instance_attributes></transient_attributes></node_state></status></cib>"#;
+
 pub(crate) fn samples() -> Vec<String> {
     let with_corosync = [SMALL, &crate::files(FOLDER, "corosync.conf").concat()].join(SEPARATOR);
     crate::files(FOLDER, "replicas.xml")
         .into_iter()
-        .chain([SMALL.to_owned(), STATUS.to_owned(), with_corosync])
+        .chain([SMALL.to_owned(), STATUS.to_owned(), ATTRIBUTES.to_owned(), with_corosync])
         .collect()
 }
 
@@ -33,6 +37,7 @@ pub(crate) fn check(text: &str) {
     if let Some(status) = PacemakerStatus::parse(cib) {
         assert!(status.running.values().all(|nodes| !nodes.is_empty()), "a resource runs on no node");
     }
+    assert!(agent_attributes(cib, "a").iter().all(|change| change.check().is_ok()), "an attribute would be refused");
     let files = PacemakerFiles { cib_xml: cib.to_owned(), corosync_conf: corosync.to_owned() };
     check_result(&import(&Input { files, keeps_node_ids: true, ..Input::default() }));
 }
