@@ -103,7 +103,11 @@ impl Replicated {
                 Some(match self.members.keys().any(|node| copies.runs_on(*node)) {
                     true => (done, text),
                     false if failure.is_some() => (ResultCode::Failure, text),
-                    false => (ResultCode::Failure, "no node of its failover domain is available".to_owned()),
+                    false => match self.why_no_copy(conf, name) {
+                        missing @ Reason::DependencyMissing { .. } => (ResultCode::Dependency, missing.text()),
+                        excluded @ Reason::Excluded { .. } => (ResultCode::Failure, excluded.text()),
+                        _ => (ResultCode::Failure, "no node of its failover domain is available".to_owned()),
+                    },
                 })
             }
             _ => None,

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shared::conf::model::Conf;
 use shared::ids::{ServiceName, Time};
 
+use crate::state::dependency::reachable;
 use crate::state::replicated::Replicated;
 
 /// The services to examine next.
@@ -16,6 +17,8 @@ pub(crate) struct Agenda {
     changed: BTreeSet<ServiceName>,
     /// Their next step depends on where others run, so they are examined after every change.
     waiting: BTreeSet<ServiceName>,
+    /// Their start or move waits until the decisions about other services have been delivered.
+    held: BTreeSet<ServiceName>,
     /// Their next step is due at this time.
     due: BTreeMap<ServiceName, Time>,
 }
@@ -31,7 +34,12 @@ impl Agenda {
             return;
         }
         self.changed.insert(service.clone());
-        self.changed.extend(conf.dependents(service).iter().cloned());
+        if !conf.dependents(service).is_empty() {
+            // A copy stops only after its users, so its record does not change before they have been examined.
+            let passes_on = |name: &ServiceName| name == service || conf.services_with_copies().contains(name);
+            let users = |name| if passes_on(name) { conf.dependents(name) } else { &[] };
+            self.changed.extend(reachable(service, users).into_iter().cloned());
+        }
         if conf.has_rules(service) {
             self.changed.extend(conf.apart_from(service, true).chain(conf.apart_from(service, false)).cloned());
             self.changed.extend(conf.partners(service).map(|other| other.name.clone()));
@@ -48,6 +56,16 @@ impl Agenda {
     /// Examine it again when any service has changed.
     pub(crate) fn wait(&mut self, service: &ServiceName) {
         self.waiting.insert(service.clone());
+    }
+
+    /// Examine it again after `release`, or earlier if it changes.
+    pub(crate) fn hold(&mut self, service: &ServiceName) {
+        self.held.insert(service.clone());
+    }
+
+    /// All decisions about services have been delivered.
+    pub(crate) fn release(&mut self) {
+        self.changed.append(&mut self.held);
     }
 
     /// Examine it again at this time, or earlier if it changes.

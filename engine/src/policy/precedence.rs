@@ -66,7 +66,7 @@ impl Queue<'_, '_> {
             if record.frozen || !self.is_on_its_way(service, record) {
                 return false;
             }
-            let missing = service.depend.iter().filter(|other| !dependency::is_started(self.state, other));
+            let missing = service.depend.iter().filter(|other| !dependency::is_started(self.state, self.conf, other));
             left.extend(missing.filter(|other| record.owner.is_none() && seen.insert(*other)));
         }
         true

@@ -1,6 +1,6 @@
 //! What happens next to each service: start, stop, migrate or settle, and on which node.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use shared::conf::model::{Conf, Service};
@@ -37,6 +37,12 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
     if founding {
         plan.wake(patience);
     }
+    // Starts that were decided but not delivered are not in the state yet, and one of them may conflict with an
+    // exclusive service or a placement rule.
+    let is_undecided = local.pending_decisions.concern_services();
+    if !is_undecided {
+        agenda.release();
+    }
     let mut names = agenda.take(state, local.now);
     // Exclusive services are placed first, the lowest number first; then services with a lower `priority`, if it
     // applies; then those that others give way to.
@@ -45,9 +51,7 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
         let priority = service.filter(|_| conf.rm.central_processing).map_or(0, |service| service.priority);
         (service.map_or(0, |service| service.exclusive).wrapping_sub(1), priority, conf.precedence(name))
     });
-    // Starts that were decided but not delivered are not in the state yet, and one of them may conflict with an
-    // exclusive service or a placement rule.
-    let (has_exclusive, undecided) = (!conf.exclusive_services().is_empty(), OnceCell::new());
+    let has_exclusive = !conf.exclusive_services().is_empty();
     let mut planned = BTreeSet::new();
     for name in &names {
         let Some(record) = state.services.get(name) else { continue };
@@ -79,19 +83,17 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
         };
         let has_rules = conf.has_rules(name);
         let competes = has_exclusive || has_rules;
-        let postponed = competes
-            && starts.or(relocates).is_some()
-            && *undecided.get_or_init(|| local.pending_decisions.concern_services());
         let asked = load.take_asked() && pending.as_ref() != Some(&own);
-        if postponed || asked {
+        if competes && is_undecided && starts.or(relocates).is_some() {
+            agenda.hold(name);
+            continue;
+        }
+        if asked {
             agenda.wait(name);
         }
         // `load` includes the starts of this plan, but will lack them next time unless they have been delivered.
         if asked && !planned.is_empty() && competes {
             agenda.postpone(name);
-        }
-        if postponed {
-            continue;
         }
         if let Some(node) = starts.or(relocates.filter(|_| has_rules)) {
             load.add(node, name);
@@ -204,8 +206,8 @@ impl ServiceView<'_> {
             let comes_back = matches!(after, AfterStop::Relocate { .. } | AfterStop::Restart { .. });
             return if comes_back && !self.state.lost.is_empty() { None } else { self.stop(after, reason) };
         }
-        if let Some(needs) = dependency::missing(self.state, self.conf, self.name).filter(|_| service.depend_hard) {
-            return self.stop(AfterStop::Wait, Reason::DependencyMissing { service: needs });
+        if let Some(needs) = dependency::lost(self.state, self.conf, service) {
+            return self.stop(AfterStop::Wait, Reason::DependencyMissing { service: needs.clone() });
         }
         if let Some(rival) = rivals::runs_elsewhere(self.state, self.conf, self.name, owner) {
             return self.stop(AfterStop::Wait, Reason::ExclusiveConflict { rival: Some(rival.clone()) });

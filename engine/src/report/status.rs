@@ -20,8 +20,8 @@ use crate::policy::obstacles::{no_place, obstacle};
 use crate::policy::plan::Local;
 use crate::policy::precedence::Queue;
 use crate::runner::assignment::QuorumHere;
-use crate::state::copies::CopyState;
-use crate::state::copy_tasks::is_in_domain;
+use crate::state::copies::{CopyState, is_in_domain};
+use crate::state::dependency;
 use crate::state::losses::{Lost, device_names};
 use crate::state::placement::{Load, eligible_nodes};
 use crate::state::record::Record;
@@ -256,7 +256,8 @@ impl Engine {
     /// On which other nodes resources of the service are ready, and why not on the others. Empty if the service does
     /// not run.
     fn readiness(&self, state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record) -> Vec<NodeReadiness> {
-        let has_copies = conf.services_with_copies().contains(name) || conf.always_ready_services().contains(name);
+        let is_everywhere = conf.services_with_copies().contains(name);
+        let has_copies = is_everywhere || conf.always_ready_services().contains(name);
         let has_replicas = || conf.service(name).is_some_and(|it| it.promotes() && record.wants_replicas(it));
         if !has_copies || !(record.is_in_use() || has_replicas()) || !state.supports(Feature::ReadyCopies) {
             return Vec::new();
@@ -270,6 +271,7 @@ impl Engine {
                 _ if state.copy_task(conf, name, node.id).is_none() => return None,
                 Some(CopyState::Running) => (ReadyState::Ready, None),
                 Some(CopyState::Failed(failure)) => (ReadyState::Failed, Some(failure.clone())),
+                _ if is_everywhere && !state.is_copy_pending(conf, name, node.id) => return None,
                 _ => (ReadyState::Starting, None),
             };
             Some(NodeReadiness { node: node.name.clone(), state, failure })
@@ -298,8 +300,12 @@ impl Engine {
             let is_pending = state.members.keys().any(|node| state.is_copy_pending(conf, name, *node));
             let no_quorum = (self.quorum_here() == QuorumHere::No).then_some(Reason::NotQuorate);
             let obstacle = obstacle(state, conf, name, record).filter(|it| !matches!(it, Reason::ClaimedBy { .. }));
-            let has_node = state.members.keys().any(|node| state.wants_copy(conf, name, *node));
-            let no_node = (record.state == ServiceState::Started && !has_node).then_some(Reason::NoNodeAllowed);
+            let has_copy = |node: &NodeId| match record.copies.nodes.get(node) {
+                Some(CopyState::Failed(_)) if dependency::missing(state, conf, name).is_some() => false,
+                copy => copy.is_some() && state.wants_copy(conf, name, *node),
+            };
+            let has_node = is_pending || state.members.keys().any(has_copy);
+            let no_node = (record.state == ServiceState::Started && !has_node).then(|| state.why_no_copy(conf, name));
             return no_quorum.or(obstacle).filter(|_| is_pending).or(no_node);
         }
         let wants_start = match record.state {
@@ -345,7 +351,7 @@ impl Engine {
 fn copies_state(state: &Replicated, conf: &Conf, name: &ServiceName, record: &Record) -> ServiceState {
     let copies = &record.copies.nodes;
     match record.state {
-        ServiceState::Started if copies.values().any(|copy| *copy == CopyState::Running) => ServiceState::Started,
+        ServiceState::Started if record.copies.runs_anywhere() => ServiceState::Started,
         ServiceState::Started if state.members.keys().any(|node| state.is_copy_pending(conf, name, *node)) => {
             ServiceState::Starting
         }

@@ -14,8 +14,7 @@ use crate::engine::Engine;
 use crate::policy::precedence::Queue;
 use crate::policy::services::{ServiceView, choose_node};
 use crate::runner::assignment::QuorumHere;
-use crate::state::copies::CopyState;
-use crate::state::copy_tasks::is_in_domain;
+use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::dependency;
 use crate::state::placement::{Load, eligible_nodes, situation};
 use crate::state::record::{Record, restarts_used};
@@ -138,7 +137,7 @@ fn service_tests(state: &Replicated, conf: &Conf, name: &ServiceName, record: &R
     let database = state.database(conf, name).filter(|_| record.owner.is_none() && state.lost.is_empty());
     tests.extend(database.and_then(|database| database.waits_for()).map(|why| Test::Database { why }));
     for on in service.into_iter().flat_map(|service| &service.depend) {
-        tests.push(Test::Dependency { on: on.clone(), started: dependency::is_started(state, on) });
+        tests.push(Test::Dependency { on: on.clone(), started: dependency::is_started(state, conf, on) });
     }
     tests.extend(
         service
@@ -227,9 +226,9 @@ impl Surroundings<'_> {
         NodeExplanation { node: node_name(self.conf, id), verdict, tests, targets: self.targets(id) }
     }
 
-    /// For `copies="all"`: every node that runs a copy counts as an owner. Only membership and domain matter.
+    /// For `copies="all"`: every node that runs a copy counts as an owner. Load and ratings do not matter.
     fn explain_copy(&self, id: NodeId, mut node: NodeExplanation) -> NodeExplanation {
-        node.tests.retain(|test| matches!(test, Test::Member { .. }));
+        node.tests.retain(|test| matches!(test, Test::Member { .. } | Test::Dependency { .. } | Test::Rule { .. }));
         node.targets = None;
         if !is_in_domain(self.conf, &self.service.name, id) {
             node.tests.push(Test::Domain { judgement: Judgement { level: Level::Illegal, why: Why::Outside } });

@@ -41,6 +41,7 @@ use crate::runner::ready::Ready;
 use crate::runner::sequence::{Agents, Runs, Sequence, run_agent, statuses};
 use crate::runner::service::{LocalService, Work};
 use crate::runner::timetable::Timetable;
+use crate::state::dependency::reachable;
 use crate::state::migration::can_migrate;
 use crate::state::replicated::Replicated;
 use crate::types::Claim;
@@ -192,9 +193,16 @@ impl Runner {
         for name in others {
             self.follow(now, name, grants, actions, reports);
         }
-        for name in copies {
-            self.note_need(name);
-            self.follow(now, name, grants, actions, reports);
+        let mut open = copies.clone();
+        while !open.is_empty() {
+            for name in open {
+                let is_needed = self.is_needed(name);
+                self.services.get_mut(name).into_iter().for_each(|entry| entry.local.is_needed = is_needed);
+                self.follow(now, name, grants, actions, reports);
+            }
+            // A copy that has just stopped may have been the last user of an earlier one.
+            let was_needed = |name: &ServiceName| self.services.get(name).is_some_and(|entry| entry.local.is_needed);
+            open = copies.iter().copied().filter(|name| was_needed(name) && !self.is_needed(name)).collect();
         }
         let kept = self.keep_started(&names);
         // Returned before the starts that it records.
@@ -207,20 +215,19 @@ impl Runner {
         }
     }
 
-    /// Notes whether a service that needs this copy still runs here. A failed stop does not count: it could block the
-    /// node forever.
-    fn note_need(&mut self, name: &ServiceName) {
-        let is_needed = self.services.values().any(|entry| {
+    /// Whether a service that needs this copy still runs here. A failed stop does not count: it could block the node
+    /// forever.
+    fn is_needed(&self, name: &ServiceName) -> bool {
+        // Copies from different versions of cluster.conf can need each other.
+        let below = reachable(name, |it| self.services.get(it).into_iter().flat_map(|it| &it.local.service.needs));
+        self.services.iter().filter(|(user, _)| !below.contains(user)).any(|(_, entry)| {
             let has_ended = match entry.work {
                 Work::Stopped { .. } => true,
                 Work::StopFailed { .. } => entry.local.stop_failure.is_some(),
                 _ => false,
             };
             !has_ended && entry.local.service.needs.contains(name)
-        });
-        if let Some(entry) = self.services.get_mut(name) {
-            entry.local.is_needed = is_needed;
-        }
+        })
     }
 
     /// The services that have changed, in the state or on this node, or have something due.
@@ -233,10 +240,9 @@ impl Runner {
                 names.extend(self.timetable.due(now).cloned());
                 // Always-ready resources stop for an exclusive service, and follow the copies that they need.
                 if let Some((_, conf)) = grants.state
-                    && conf
-                        .exclusive_services()
-                        .iter()
-                        .chain(conf.services_with_copies())
+                    && let supports = conf.services_with_copies().iter().filter_map(|it| conf.service(it))
+                    && (conf.exclusive_services().iter().chain(conf.services_with_copies()))
+                        .chain(supports.flat_map(|it| &it.depend))
                         .any(|service| changed.contains(service))
                 {
                     names.extend(conf.always_ready_services().iter().cloned());

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-use shared::ids::NodeId;
+use shared::conf::model::Conf;
+use shared::ids::{NodeId, ServiceName};
 use shared::status::Failure;
 
 /// The copies of one service.
@@ -73,6 +74,15 @@ impl Copies {
         self.nodes.get(&node) == Some(&CopyState::Running)
     }
 
+    pub(crate) fn runs_anywhere(&self) -> bool {
+        self.nodes.values().any(|copy| *copy == CopyState::Running)
+    }
+
+    /// Whether the copy on the node is starting, running or stopping.
+    pub(crate) fn is_active_on(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|copy| !matches!(copy, CopyState::Failed(_)))
+    }
+
     /// A node whose copy is being stopped.
     pub(crate) fn stopping_on(&self) -> Option<NodeId> {
         self.nodes.iter().find(|(_, copy)| **copy == CopyState::Stopping).map(|(&node, _)| node)
@@ -85,4 +95,11 @@ impl Copies {
             _ => None,
         })
     }
+}
+
+/// Whether the failover domain of the service contains the node, restricted or not.
+pub(crate) fn is_in_domain(conf: &Conf, service: &ServiceName, node: NodeId) -> bool {
+    let domain = conf.service(service).and_then(|service| service.domain.as_ref()).and_then(|name| conf.domain(name));
+    let is_it = |name| conf.node(name).is_some_and(|it| it.id == node);
+    domain.is_none_or(|domain| domain.nodes.iter().any(|(name, _)| is_it(name)))
 }

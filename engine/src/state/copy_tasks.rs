@@ -1,13 +1,19 @@
 //! Which nodes run a copy of a service (`state::copies`), and when a copy must stay or go.
 
-use shared::conf::model::Conf;
+use std::collections::BTreeSet;
+
+use shared::conf::model::{Conf, Service};
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName};
+use shared::placement::constraints::{Breach, unmet_requirement};
+use shared::status::Reason;
 use shared::text::ServiceState;
 
-use crate::state::copies::CopyState;
+use crate::state::copies::{CopyState, is_in_domain};
+use crate::state::dependency;
+use crate::state::placement::Load;
 use crate::state::record::Record;
-use crate::state::replicated::Replicated;
+use crate::state::replicated::{Replicated, node_name};
 
 /// What a node does with its copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +43,9 @@ impl Replicated {
         let promoting = conf.service(name).filter(|service| service.promotes());
         let is_due = if promoting.is_some() { self.lost.is_empty() } else { record.state == ServiceState::Started };
         let may_start = is_due && !record.frozen && !self.locked && member.clean && !member.restarting;
+        let needs = conf.service(name).map(|service| service.needs.as_slice()).unwrap_or_default();
+        let has_copy = |needed| self.services.get(needed).is_some_and(|it| it.copies.runs_on(node));
+        let may_start = may_start && needs.iter().all(has_copy);
         let task = |may_start| Some(if may_start { CopyTask::Start } else { CopyTask::Keep });
         if !is_everywhere {
             let exclusive = conf.exclusive_services().iter().any(|other| self.services.on(node).contains(other));
@@ -45,15 +54,12 @@ impl Replicated {
                 None => record.is_in_use(),
             };
             let is_wanted = record.owner != Some(node) && is_in_use && self.is_copy_node(conf, name, node);
-            let needs = conf.service(name).map(|service| service.needs.as_slice()).unwrap_or_default();
-            let has_copy = |needed| self.services.get(needed).is_some_and(|it| it.copies.runs_on(node));
-            let may_start = may_start && needs.iter().all(has_copy);
             let is_wanted = is_wanted && !needs.iter().any(|needed| self.is_copy_going(conf, needed, node));
             return task(may_start).filter(|_| is_wanted && !exclusive && self.supports(Feature::ReadyCopies));
         }
         if self.wants_copy(conf, name, node) {
             // Law 2: nothing starts while a lost node is not fenced.
-            return task(may_start && self.lost.is_empty());
+            return task(may_start && self.lost.is_empty() && dependency::missing(self, conf, name).is_none());
         }
         let stays = (record.frozen && !member.leaving) || self.is_copy_needed(conf, name, node);
         task(false).filter(|_| stays && record.owner.is_none())
@@ -61,11 +67,57 @@ impl Replicated {
 
     /// For `copies="all"`: whether the node should run a copy.
     pub(crate) fn wants_copy(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
-        self.services.get(name).is_some_and(Record::wants_copies) && self.is_copy_node(conf, name, node)
+        self.services.get(name).is_some_and(Record::wants_copies)
+            && self.is_copy_node(conf, name, node)
+            && !self.lacks_support(conf, name, node)
+    }
+
+    pub(super) fn is_frozen(&self, name: &ServiceName) -> bool {
+        self.services.get(name).is_some_and(|record| record.frozen)
+    }
+
+    /// A service with copies and those that it needs, directly or through others. A frozen one follows none.
+    fn with_needed<'a>(&self, conf: &'a Conf, name: &'a ServiceName) -> BTreeSet<&'a ServiceName> {
+        let needs = |name| conf.service(name).filter(|_| !self.is_frozen(name)).into_iter().flat_map(|it| &it.needs);
+        dependency::reachable(name, needs)
+    }
+
+    /// Whether a copy must stop because of a `needs`, `depend` or `<require>`, of its own or of a copy that it needs.
+    fn lacks_support(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+        let is_free = |it: &Service| it.needs.is_empty() && it.depend.is_empty() && it.rules.require.is_empty();
+        let breaks_rule =
+            |it: &Service| dependency::lost(self, conf, it).is_some() || !self.meets_requirements(conf, it, node);
+        conf.service(name).is_some_and(|service| !is_free(service))
+            && self.with_needed(conf, name).into_iter().any(|it| {
+                (it != name && self.has_copy_ended(conf, it, node))
+                    || (!self.is_frozen(it) && conf.service(it).is_some_and(breaks_rule))
+            })
+    }
+
+    /// The agents of a joining node set their attributes before it is clean.
+    pub(super) fn meets_requirements(&self, conf: &Conf, service: &Service, node: NodeId) -> bool {
+        service.rules.require.is_empty()
+            || self.members.get(&node).is_some_and(|member| !member.clean)
+            || unmet_requirement(conf, service, node, &Load::of(self, conf)).is_none()
+    }
+
+    /// Why a started service with `copies="all"` has no copy.
+    pub(crate) fn why_no_copy(&self, conf: &Conf, name: &ServiceName) -> Reason {
+        let mut needs = conf.service(name).into_iter().flat_map(|service| &service.needs);
+        let needed = needs.find(|needed| !dependency::is_started(self, conf, needed)).cloned();
+        if let Some(service) = dependency::missing(self, conf, name).or(needed) {
+            return Reason::DependencyMissing { service };
+        }
+        let unmet = |node: &NodeId| {
+            let condition = unmet_requirement(conf, conf.service(name)?, *node, &Load::of(self, conf))?;
+            Some(Reason::Excluded { why: Breach::Unmet(condition).sentence(&node_name(conf, *node)).into() })
+        };
+        let mut nodes = self.members.keys().filter(|node| self.is_copy_node(conf, name, **node));
+        nodes.find_map(unmet).unwrap_or(Reason::NoNodeAllowed)
     }
 
     /// A member in the failover domain that is not leaving and not in standby.
-    fn is_copy_node(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+    pub(super) fn is_copy_node(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let stays = self.members.get(&node).is_some_and(|member| !member.leaving && !member.goodbye);
         stays && !self.standby.contains(&node) && is_in_domain(conf, name, node)
     }
@@ -73,17 +125,30 @@ impl Replicated {
     /// Whether the node runs a service that needs its copy. A service that failed to stop does not count: it could
     /// block the node forever.
     fn is_copy_needed(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
-        self.services.on(node).iter().any(|other| {
-            let has_failed = |record: &Record| record.state == ServiceState::Failed || record.is_stuck();
-            conf.service(other).is_some_and(|other| other.needs.contains(name))
-                && !self.services.get(other).is_some_and(has_failed)
+        let mut users = conf.dependents(name).iter().filter_map(|other| conf.service(other));
+        users.any(|user| {
+            let is_there = |record: &Record| match record.owner {
+                None if user.copies => record.copies.is_active_on(node),
+                _ => {
+                    self.services.on(node).contains(&user.name)
+                        && record.state != ServiceState::Failed
+                        && !record.is_stuck()
+                }
+            };
+            user.needs.contains(name) && self.services.get(&user.name).is_some_and(is_there)
         })
     }
 
-    /// For `copies="all"`: whether the node should run a copy, and has neither started it nor failed to.
+    /// For `copies="all"`: whether the node starts its copy, or will when the copies that it needs have started.
     pub(crate) fn is_copy_pending(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let copy = self.services.get(name).and_then(|record| record.copies.nodes.get(&node));
-        self.wants_copy(conf, name, node) && !matches!(copy, Some(CopyState::Running | CopyState::Failed(_)))
+        let can_start = |it: &ServiceName| {
+            self.services.get(it).is_some_and(|record| record.copies.is_active_on(node))
+                || (dependency::missing(self, conf, it).is_none() && (it == name || !self.is_frozen(it)))
+        };
+        !matches!(copy, Some(CopyState::Running | CopyState::Failed(_)))
+            && self.wants_copy(conf, name, node)
+            && self.with_needed(conf, name).into_iter().all(can_start)
     }
 
     /// For `<replicated>`: whether the node is starting its copy.
@@ -98,15 +163,12 @@ impl Replicated {
         if let Some(database) = self.database(conf, name) {
             return database.is_copy_going(node);
         }
+        self.has_copy_ended(conf, name, node) || self.lacks_support(conf, name, node)
+    }
+
+    fn has_copy_ended(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let Some(record) = self.services.get(name) else { return true };
         let has_ended = matches!(record.copies.nodes.get(&node), Some(CopyState::Failed(_) | CopyState::Stopping));
         has_ended || !record.wants_copies() || !is_in_domain(conf, name, node)
     }
-}
-
-/// Whether the failover domain of the service contains the node, restricted or not.
-pub(crate) fn is_in_domain(conf: &Conf, service: &ServiceName, node: NodeId) -> bool {
-    let domain = conf.service(service).and_then(|service| service.domain.as_ref()).and_then(|name| conf.domain(name));
-    let is_it = |name| conf.node(name).is_some_and(|it| it.id == node);
-    domain.is_none_or(|domain| domain.nodes.iter().any(|(name, _)| is_it(name)))
 }

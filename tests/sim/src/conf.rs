@@ -11,6 +11,8 @@ use crate::rng::Rng;
 
 /// The service that has copies.
 pub const STORE: &str = "store";
+/// The service with copies that `STORE` needs.
+pub const BASE: &str = "base";
 
 /// The model from which a cluster.conf is generated.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -211,6 +213,18 @@ impl Spec {
         self.services.push(ServiceSpec { copies: true, machine: false, exclusive: 0, resources: 1, ..drawn });
     }
 
+    /// After `add_store`: adds `BASE`. The two can depend on the first service, and a later one on them.
+    pub fn stack_copies(&mut self, rng: &mut Rng) {
+        let drawn = ServiceSpec::draw(BASE, self.domains.len(), &[], rng);
+        self.services.push(ServiceSpec { copies: true, machine: false, exclusive: 0, resources: 1, ..drawn });
+        let Some((first, others)) = self.services.split_first_mut() else { return };
+        first.needs_store = false;
+        for service in others {
+            let on = if service.copies { first.full_name() } else { ServiceName::parse([STORE, BASE][rng.index(2)]) };
+            service.depend = rng.chance(400).then(|| on.to_string()).or(service.depend.take());
+        }
+    }
+
     /// Adds placement rules, and services for them to apply to. Many are guests, which migrate.
     pub fn add_rules(&mut self, rng: &mut Rng) {
         while self.services.len() < 4 {
@@ -340,11 +354,15 @@ impl Spec {
         for (index, service) in self.services.iter().enumerate() {
             let targets = [" targets=\"gateway\"", " targets=\"none\"", "", ""][index % 4];
             let mut more = String::from(if self.targets { targets } else { "" });
-            if service.needs_store && self.services.iter().any(|other| other.copies) {
-                let _ = write!(more, " needs=\"{STORE}\"");
-            }
             if service.copies {
                 more = " copies=\"all\"".to_owned();
+            }
+            let needed = if service.name == STORE { Some(BASE) } else { service.needs_store.then_some(STORE) };
+            let has_copies = |name: &&str| self.services.iter().any(|other| other.copies && other.name == *name);
+            if let Some(needed) = needed.filter(has_copies) {
+                let _ = write!(more, " needs=\"{needed}\"");
+            }
+            if service.copies {
                 render_service(&mut text, index, &ServiceSpec { resources: 1, ..service.clone() }, &more);
             } else {
                 render_service(&mut text, index, service, &more);

@@ -1,11 +1,13 @@
 //! What must hold for services with `copies="all"` and for those that need them: at every start and stop of an agent,
 //! and in the end.
 
-use engine::{Record, Replicated, Run};
+use engine::{CopyState, Record, Replicated, Run};
 use shared::conf::model::{Conf, Service};
+use shared::conf::placement::Condition;
 use shared::ids::{NodeId, ServiceName};
 use shared::text::ServiceState;
 
+use crate::goal::waits_for_dependency;
 use crate::sim::Sim;
 
 impl Sim {
@@ -42,8 +44,13 @@ impl Sim {
         }
     }
 
-    /// In the end, an enabled service runs on exactly the nodes of its domain.
-    pub(crate) fn unmet_by_copies(&self, conf: &Conf, service: &Service, record: &Record) -> Option<String> {
+    /// In the end, an enabled service runs on exactly the nodes of its domain that have what it needs.
+    pub(crate) fn unmet_by_copies(
+        &self,
+        (state, conf): (&Replicated, &Conf),
+        service: &Service,
+        record: &Record,
+    ) -> Option<String> {
         let name = &service.name;
         let is_settled = matches!(record.state, ServiceState::Started | ServiceState::Disabled);
         if record.is_stuck() {
@@ -53,9 +60,17 @@ impl Sim {
             return Some(format!("{name} is {}, and its owner is {:?}", record.state.name(), record.owner));
         }
         self.nodes.keys().find_map(|&id| {
-            let should = record.state == ServiceState::Started && is_in_domain(conf, service, id);
             let (runs, is_known) = (self.is_busy(id, name), record.copies.nodes.get(&id));
-            (runs != should || is_known != should.then_some(&engine::CopyState::Running))
+            // It tries again when the other service has started.
+            let is_last_failure = |it: &&CopyState| matches!(it, CopyState::Failed(_)) && !service.depend_hard;
+            let is_known = is_known.filter(|it| !(is_last_failure(it) && waits_for_dependency(state, service)));
+            let is_met = |it: &Condition| conf.node_by_id(id).is_some_and(|node| it.is_met_by(node));
+            let should = record.state == ServiceState::Started
+                && is_in_domain(conf, service, id)
+                && service.rules.require.iter().all(is_met)
+                && self.has_needed_copies(state, service, id)
+                && (!waits_for_dependency(state, service) || (runs && !service.depend_hard));
+            (runs != should || is_known != should.then_some(&CopyState::Running))
                 .then(|| format!("the copy of {name} on n{id} is {is_known:?}; runs: {runs}, should run: {should}"))
         })
     }
@@ -63,7 +78,9 @@ impl Sim {
     /// Whether every copy that the service needs really runs on the node.
     pub(crate) fn has_needed_copies(&self, state: &Replicated, service: &Service, id: NodeId) -> bool {
         let is_started = |name| state.services.get(name).is_some_and(|record| record.state == ServiceState::Started);
-        service.needs.iter().all(|needed| is_started(needed) && (self.is_busy(id, needed) || self.runs_database(id)))
+        let is_database = |name| self.confs.values().any(|it| it.services_with_database().contains(name));
+        let runs = |name| self.is_busy(id, name) || (is_database(name) && self.runs_database(id));
+        service.needs.iter().all(|needed| is_started(needed) && runs(needed))
     }
 }
 

@@ -68,7 +68,7 @@ impl Sim {
         let name = &service.name;
         let Some(record) = state.services.get(name) else { return Some(format!("{name} is not in the state")) };
         if service.copies {
-            return self.unmet_by_copies(conf, service, record);
+            return self.unmet_by_copies((state, conf), service, record);
         }
         let online: Vec<NodeId> = state.members.iter().filter(|(_, member)| member.clean).map(|(&id, _)| id).collect();
         match record.state {
@@ -117,13 +117,7 @@ impl Sim {
                 let situation = Situation { online: &online, owner: Some(owner), running: true };
                 let best = online.iter().map(|&id| level(conf, service, id, situation)).max()?;
                 let here = level(conf, service, owner, situation);
-                // After a move, the service could not start while its dependency is down.
-                let runs = |other: &ServiceName| {
-                    state.services.get(other).is_some_and(|record| record.state == ServiceState::Started)
-                };
-                let alone = service.depend.iter().any(|needs| !runs(needs));
-                let kept_by_rule = alone
-                    || service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
+                let kept_by_rule = service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
                     || service.exclusive > 0
                     // Placement rules come before the failover domain.
                     || conf.has_rules(name)
@@ -227,11 +221,16 @@ pub(crate) fn keeps_ready(state: &Replicated, conf: &Conf, service: &ServiceName
         && !conf.exclusive_services().iter().any(runs_there)
 }
 
-fn waits_for_dependency(state: &Replicated, service: &shared::conf::model::Service) -> bool {
-    service
-        .depend
-        .iter()
-        .any(|needs| state.services.get(needs).is_none_or(|other| other.state != ServiceState::Started))
+/// Started, with an owner or a copy.
+pub(crate) fn is_up(state: &Replicated, service: &ServiceName) -> bool {
+    state.services.get(service).is_some_and(|record| {
+        let has_copy = record.copies.nodes.values().any(|copy| *copy == CopyState::Running);
+        record.state == ServiceState::Started && (record.owner.is_some() || has_copy)
+    })
+}
+
+pub(crate) fn waits_for_dependency(state: &Replicated, service: &shared::conf::model::Service) -> bool {
+    service.depend.iter().any(|needs| !is_up(state, needs))
 }
 
 fn placed_by_policy(reason: &Reason) -> bool {

@@ -46,6 +46,8 @@ pub struct Options {
     pub moves: bool,
     /// One service runs on every node of its domain, and others need it.
     pub copies: bool,
+    /// With `copies`: they need other copies, and depend on a service.
+    pub stacked: bool,
     /// With `copies`: the world expects that the others need it, but cluster.conf does not say so.
     pub hides_needs: bool,
     /// One service has a replicated database, to which clients write.
@@ -74,6 +76,7 @@ impl Default for Options {
             targets: false,
             moves: false,
             copies: false,
+            stacked: false,
             hides_needs: false,
             databases: false,
             shortcut: None,
@@ -116,6 +119,9 @@ fn live(seed: u64, options: Options, prepare: impl FnOnce(&mut Sim), look: impl 
     }
     if options.copies {
         spec.add_store(&mut rng);
+    }
+    if options.stacked {
+        spec.stack_copies(&mut rng);
     }
     spec.services.iter_mut().for_each(|service| service.needs_store &= !options.hides_needs);
     let mut params = Params::draw(spec.nodes == 2, &mut rng);

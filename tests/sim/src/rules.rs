@@ -13,7 +13,7 @@ use shared::status::Command;
 use shared::text::ServiceState;
 use shared::why::Assumption;
 
-use crate::conf::{ServiceSpec, Spec};
+use crate::conf::{BASE, STORE, ServiceSpec, Spec};
 use crate::rng::Rng;
 use crate::sim::Sim;
 
@@ -37,7 +37,11 @@ pub(crate) fn add(text: &mut String, spec: &Spec, seed: u64) {
         *text = text.replace(&format!("nodeid=\"{node}\">"), &format!("nodeid=\"{node}\"{limits}>{attributes}"));
     }
     // The service `STORE` can gain and lose its copies.
-    let owned: Vec<&ServiceSpec> = spec.services.iter().filter(|it| it.name != crate::conf::STORE).collect();
+    let owned: Vec<&ServiceSpec> = spec.services.iter().filter(|it| ![STORE, BASE].contains(&&*it.name)).collect();
+    let base = format!("<script name=\"{BASE}\"");
+    if text.contains(&base) && rng.clone().chance(500) {
+        *text = text.replace(&base, &format!("<require attribute=\"site\" equals=\"east\"/>{base}"));
+    }
     for (index, service) in owned.iter().enumerate() {
         add_to_service(text, service, &owned[..index], rng);
     }
@@ -185,7 +189,7 @@ impl Judge<'_> {
             let has_node = self.nodes().any(|node| is_allowed(self.conf, service, node));
             return has_node.then(|| format!("{name} is {}: {}", record.state.name(), record.reason.text()));
         }
-        let is_started = |other| self.state.services.get(other).is_some_and(|it| it.state == ServiceState::Started);
+        let is_started = |other| crate::goal::is_up(self.state, other);
         // Other modes of the simulator check these.
         let is_plain = service.needs.is_empty() && service.database.is_none() && record.round.tried.is_empty();
         let is_crowded = |node: NodeId| {

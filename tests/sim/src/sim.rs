@@ -265,7 +265,7 @@ pub struct Sim {
     /// Failover domains that have changed; running services stay where the old definition placed them.
     pub changed_domains: BTreeSet<String>,
     pub(crate) target_moves: TargetMoves,
-    confs: BTreeMap<ConfDigest, Arc<Conf>>,
+    pub(crate) confs: BTreeMap<ConfDigest, Arc<Conf>>,
     /// Nodes were demoted or founded a new history, so accepted requests may be lost.
     pub histories_lost: bool,
     /// A daemon of an older release has run.

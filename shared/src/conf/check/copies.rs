@@ -29,12 +29,8 @@ fn check_copies(ctx: &mut Context<'_>) {
             let text = sentence!("copies=\"{value}\" is not possible for {name}", value, name);
             ctx.error("copies-invalid", place("copies"), text, sentence!("use one, or all for a service"));
         }
-        let others = [
-            ("exclusive", service.exclusive > 0),
-            ("depend", !service.depend.is_empty()),
-            ("needs", !service.needs.is_empty()),
-        ];
-        for (attribute, _) in others.into_iter().filter(|(_, is_set)| *is_set && service.copies) {
+        if service.copies && service.exclusive > 0 {
+            let attribute = "exclusive";
             let text = sentence!("{name} runs on every node and cannot have {attribute}", name, attribute);
             ctx.error("copies-invalid", place(attribute), text, sentence!("remove copies or {attribute}", attribute));
         }
@@ -71,6 +67,16 @@ fn check_needs(ctx: &mut Context<'_>) {
             let hint = sentence!("correct the name, or use depend for a service that runs on one node");
             ctx.error("unknown-reference", place, text, hint);
         }
+        let is_database = |needed: &&ServiceName| conf.services_with_database().contains(*needed);
+        for needed in service.needs.iter().filter(is_database).filter(|_| service.copies) {
+            let text = sentence!(
+                "{name} runs on every node and cannot need the database {needed}",
+                name = service.name,
+                needed
+            );
+            let place = ctx.document.attribute_place(element, "needs");
+            ctx.error("copies-invalid", place, text, sentence!("use depend instead"));
+        }
     }
 }
 
@@ -89,7 +95,8 @@ mod tests {
     fn only_what_can_run_everywhere_has_copies_and_only_copies_are_needed() {
         assert_eq!(
             errors(
-                "<service name='a' copies='All'/><service name='b' copies='all'/><vm name='c' needs='a, service:b'/>"
+                "<service name='a' copies='All'/><service name='b' copies='all' needs='a' depend='d'/>\
+                 <vm name='c' needs='a, service:b'/><service name='d'/>"
             ),
             [""; 0]
         );
@@ -100,6 +107,7 @@ mod tests {
                 "<service name='a' copies='all' exclusive='1'/>",
                 "service:a runs on every node and cannot have exclusive",
             ),
+            ("<service name='a' copies='all' needs='a'/>", "service:a depends on itself"),
             ("<service name='a' copies='all'><ip address='10.0.0.1'/></service>", "ip:10.0.0.1 cannot run on several"),
             (
                 "<service name='a'/><service name='b' needs='a'/>",

@@ -96,8 +96,9 @@ fn check_services(ctx: &mut Context<'_>) {
         let name = &service.name;
         report_unknown(ctx, conf, &service.rules.after, || document.attribute_place(element, "after"));
         let fences = service.recovery == Recovery::Fence;
-        if service.copies && (fences || conf.has_rules(name)) {
-            let text = sentence!("{name} runs on every node and cannot have placement rules", name);
+        if service.copies && (fences || is_placed_by_rules(conf, service)) {
+            let text =
+                sentence!("{name} runs on every node and cannot have placement rules other than <require>", name);
             let hint = sentence!("remove copies, or use a failover domain instead of the rules");
             ctx.error("copies-invalid", document.attribute_place(element, "copies"), text, hint);
         } else if let Some(node) = unfenced.filter(|_| fences) {
@@ -109,12 +110,22 @@ fn check_services(ctx: &mut Context<'_>) {
     }
 }
 
+/// Whether the service has a rule that only makes sense for one owner.
+fn is_placed_by_rules(conf: &Conf, service: &Service) -> bool {
+    let (name, rules) = (&service.name, &service.rules);
+    let mut others = conf.apart_from(name, true).chain(conf.apart_from(name, false));
+    !(rules.after.is_empty() && rules.prefer.is_empty() && rules.demand.is_empty())
+        || others.next().is_some()
+        || conf.partners(name).next().is_some()
+}
+
 /// The services that wait for themselves through others.
 pub(super) fn in_loops(conf: &Conf, with_after: bool) -> BTreeSet<&ServiceName> {
     let positions: BTreeMap<&ServiceName, usize> = conf.services.iter().map(|it| &it.name).zip(0..).collect();
     let mut edges: Vec<Edge> = Vec::new();
     for (at, service) in conf.services.iter().enumerate() {
-        let earlier = service.depend.iter().chain(service.rules.after.iter().filter(|_| with_after));
+        let after = service.rules.after.iter().filter(|_| with_after);
+        let earlier = service.depend.iter().chain(&service.needs).chain(after);
         edges.extend(earlier.filter_map(|name| Some((*positions.get(name)?, at))));
     }
     let reversed: Vec<Edge> = edges.iter().map(|(first, second)| (*second, *first)).collect();

@@ -50,6 +50,9 @@ struct Arguments {
     /// One service runs on every node of its domain, and others need it.
     #[arg(long)]
     copies: bool,
+    /// With --copies: they need other copies, and depend on a service.
+    #[arg(long, requires = "copies")]
+    stacked: bool,
     /// One service has a replicated database, to which clients write.
     #[arg(long)]
     databases: bool,
@@ -89,6 +92,7 @@ fn main() -> anyhow::Result<ExitCode> {
         targets: arguments.targets,
         moves: arguments.moves,
         copies: arguments.copies,
+        stacked: arguments.stacked,
         databases: arguments.databases || arguments.shortcut.is_some(),
         shortcut: arguments.shortcut,
         watchdogs: arguments.watchdogs,

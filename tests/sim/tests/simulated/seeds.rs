@@ -150,6 +150,13 @@ fn cluster_survives_random_faults_with_copies_on_every_node() {
 }
 
 #[test]
+fn cluster_survives_random_faults_with_copies_that_need_copies() {
+    if let Some(verdict) = first_violation(0..100, Options { copies: true, stacked: true, ..Options::default() }) {
+        panic!("{}; with --copies --stacked", describe(&verdict));
+    }
+}
+
+#[test]
 fn copy_that_stops_before_its_users_is_detected() {
     let found = first_violation(0..200, Options { copies: true, hides_needs: true, ..Options::default() });
     let violation = found.and_then(|verdict| verdict.violation).unwrap_or_default();
