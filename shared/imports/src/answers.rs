@@ -11,6 +11,10 @@ use crate::report::{Place, short};
 pub(crate) const WATCHDOG: &str = "watchdog";
 /// The key of the answer that names the host of a quorum device.
 pub(crate) const QUORUM_DEVICE: &str = "quorum-device";
+/// The key of the answer that lists the disks of SBD.
+pub(crate) const SBD_DISKS: &str = "sbd-disks";
+/// The key of the answer that lists the ping hosts which the CIB lacks.
+pub(crate) const PING_HOSTS: &str = "ping-hosts";
 /// The prefix of the answers that give the address of a host name.
 pub(crate) const ADDRESS_OF: &str = "address-of-";
 
@@ -21,7 +25,7 @@ pub struct Answers(pub BTreeMap<String, String>);
 impl Answers {
     /// Whether a word on the command line is the key of an answer, not the name of a node.
     pub fn is_key(word: &str) -> bool {
-        [WATCHDOG, QUORUM_DEVICE].contains(&word) || word.starts_with(ADDRESS_OF)
+        [WATCHDOG, QUORUM_DEVICE, SBD_DISKS, PING_HOSTS].contains(&word) || word.starts_with(ADDRESS_OF)
     }
 
     /// The answer without the blanks and quotes around it.

@@ -137,6 +137,14 @@ fn english<S: Serializer>(text: &Text, serializer: S) -> Result<S::Ok, S::Error>
 const SHOWN_MAX: usize = 200;
 
 impl Report {
+    /// Adds a question, unless an earlier one has the same controls.
+    pub(crate) fn ask_once(&mut self, question: Question) {
+        let keys = |it: &Question| Vec::from_iter(it.controls.iter().map(|control| control.key.clone()));
+        if self.questions.iter().all(|earlier| keys(earlier) != keys(&question)) {
+            self.questions.push(question);
+        }
+    }
+
     /// Whether a part of the old files is missing in the result.
     pub fn has_errors(&self) -> bool {
         self.mistakes.iter().any(|mistake| mistake.severity == Severity::Error)

@@ -12,7 +12,7 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::cib::{Cib, KNOWN_META, Primitive, Shape};
-use super::values::{Values, get, seconds};
+use super::values::{Values, get, seconds, switch};
 use crate::ledger::Ledger;
 use crate::report::short;
 use crate::specs::{attributes, resource};
@@ -162,6 +162,9 @@ fn needless(cib: &Cib, primitive: &Primitive) -> Option<&'static str> {
         "LVM-activate" if is_shared(primitive) && is_mounted(primitive) => {
             Some("not needed; the GFS2 resource activates its volume")
         }
+        "controld" if get(&primitive.parameters, "daemon").starts_with("gfs_controld") => {
+            Some("not needed; current versions of GFS2 use dlm directly")
+        }
         "o2cb" => Some("not needed; current versions of OCFS2 use dlm directly"),
         _ => None,
     }
@@ -179,7 +182,15 @@ fn checked(
     if let Some(reason) = obstacle(cib, primitive) {
         return Err(reason);
     }
-    let mut spec = if is_promotable { promotable(cib, primitive, ledger)? } else { plain(primitive, ledger)? };
+    let mut spec = match clustered_group(cib, primitive) {
+        Some(spec) => {
+            ledger
+                .changed(primitive.item, "LVM-activate runs it; where clvmd is missing, convert the group to lvmlockd");
+            spec
+        }
+        None if is_promotable => promotable(cib, primitive, ledger)?,
+        None => plain(primitive, ledger)?,
+    };
     let mut take = |spec: &ResourceSpec| {
         let rows = mapping::kind(&spec.kind).into_iter().flat_map(|kind| kind.attributes).filter(|row| row.unique);
         let value = |name: &str| Some(format!("{} {name} {}", spec.kind, spec.attributes.get(name)?));
@@ -202,6 +213,18 @@ fn checked(
         spec.attributes.insert(INSTANCE.to_owned(), primitive.id.clone());
     }
     Ok(spec)
+}
+
+/// A volume group that the old agent `LVM` activates on all nodes, under the locks of clvmd.
+fn clustered_group(cib: &Cib, primitive: &Primitive) -> Option<ResourceSpec> {
+    let is_shared = primitive.agent == "LVM"
+        && cib.units[primitive.unit].shape == Shape::Clone
+        && has_copies(cib, primitive)
+        && primitive.parameters.iter().all(|(name, value)| name == "volgrpname" || switch(value) == Some(false))
+        && cib.primitives.iter().any(|other| matches!(other.agent.as_str(), "clvm" | "clvmd"));
+    let own = [("name", primitive.id.as_str()), ("vgname", get(&primitive.parameters, "volgrpname"))];
+    let modes = [("type", "LVM-activate"), ("vg_access_mode", "clvmd"), ("activation_mode", "shared")];
+    is_shared.then(|| resource("ocf", attributes(own.into_iter().chain(modes))))
 }
 
 /// Parameters become environment variables.

@@ -14,12 +14,15 @@ use super::constraints::Location;
 use super::expressions::Effect;
 use super::values::get;
 use crate::Answers;
-use crate::answers::ADDRESS_OF;
+use crate::answers::{ADDRESS_OF, PING_HOSTS};
 use crate::ledger::Ledger;
-use crate::report::{Control, Question, short};
+use crate::report::{Control, Place, Question, short};
 
 /// One more than the cluster can have as targets, so that too many are noticed.
 const HOSTS_MAX: usize = TARGETS_MAX + 1;
+
+/// The default name of the attribute.
+const PINGD: &str = "pingd";
 
 #[derive(Debug, Default)]
 pub(super) struct Connectivity {
@@ -29,12 +32,23 @@ pub(super) struct Connectivity {
 }
 
 fn attribute(ping: &Primitive) -> &str {
-    Some(get(&ping.parameters, "name")).filter(|name| !name.is_empty()).unwrap_or("pingd")
+    Some(get(&ping.parameters, "name")).filter(|name| !name.is_empty()).unwrap_or(PINGD)
 }
 
-/// The node attributes that ping resources set.
+/// The node attributes that ping resources set. Under Heartbeat, `ha.cf` could start pingd instead.
 pub(super) fn attributes(cib: &Cib) -> Vec<&str> {
-    cib.primitives.iter().filter(|primitive| is_ping(primitive)).map(attribute).collect()
+    let own: Vec<&str> = cib.primitives.iter().filter(|primitive| is_ping(primitive)).map(attribute).collect();
+    if own.is_empty() { vec![PINGD] } else { own }
+}
+
+/// The addresses of the hosts that only `ha.cf` lists.
+fn hosts_of_heartbeat(place: Place, answers: &Answers, ledger: &mut Ledger) -> Vec<String> {
+    let label = "IP addresses, separated by commas".into();
+    let controls = vec![Control { key: PING_HOSTS.to_owned(), label, is_switch: false }];
+    let text = "Which hosts does pingd ping? See the ping lines of ha.cf.".into();
+    let default = "the rules on pingd are not translated".into();
+    ledger.report.ask_once(Question { rule: "ping-hosts", place, text, default, controls });
+    split(answers.text(PING_HOSTS).unwrap_or_default()).take(HOSTS_MAX).map(str::to_owned).collect()
 }
 
 impl Connectivity {
@@ -74,6 +88,14 @@ impl Connectivity {
                 read.targets.extend(targets);
             }
         }
+        let rule = locations.iter().find(|location| matches!(location.effect, Effect::Connectivity { .. }));
+        if let Some(rule) = rule.filter(|_| !cib.primitives.iter().any(is_ping)) {
+            let address = hosts_of_heartbeat(ledger.place(rule.item), answers, ledger).join(",");
+            if !address.is_empty() {
+                read.targets.push(TargetSpec { name: PINGD.to_owned(), address, port: None, arp: false });
+                read.by_attribute.insert(PINGD.to_owned(), vec![PINGD.to_owned()]);
+            }
+        }
         read
     }
 
@@ -99,11 +121,18 @@ fn report_differences(ping: &Primitive, ledger: &mut Ledger) {
 }
 
 fn hosts(ping: &Primitive) -> impl Iterator<Item = &str> {
-    get(&ping.parameters, "host_list").split([' ', '\t', ',']).filter(|host| !host.is_empty())
+    split(get(&ping.parameters, "host_list"))
+}
+
+fn split(hosts: &str) -> impl Iterator<Item = &str> {
+    hosts.split([' ', '\t', ',']).filter(|host| !host.is_empty())
 }
 
 /// Targets are IP addresses, so each host name becomes a question.
 fn addresses(ping: &Primitive, answers: &Answers, ledger: &mut Ledger) -> Vec<String> {
+    if hosts(ping).next().is_none() {
+        return hosts_of_heartbeat(ledger.place(ping.item), answers, ledger);
+    }
     let mut addresses = Vec::new();
     for host in hosts(ping).take(HOSTS_MAX) {
         if host.parse::<IpAddr>().is_ok() {
@@ -115,19 +144,10 @@ fn addresses(ping: &Primitive, answers: &Answers, ledger: &mut Ledger) -> Vec<St
             Some(address) => addresses.push(address.to_owned()),
             None => ledger.changed(ping.item, sentence!("{host} is left out until its IP address is known", host)),
         }
-        let place = ledger.place(ping.item);
-        let questions = &mut ledger.report.questions;
-        if questions.iter().flat_map(|question| &question.controls).all(|control| control.key != key) {
-            let controls = vec![Control { key, label: "IP address".into(), is_switch: false }];
-            let text = sentence!("What is the IP address of the ping host {host}?", host).into();
-            questions.push(Question {
-                rule: "ping-address",
-                place,
-                text,
-                default: "the host is left out".into(),
-                controls,
-            });
-        }
+        let controls = vec![Control { key, label: "IP address".into(), is_switch: false }];
+        let text = sentence!("What is the IP address of the ping host {host}?", host).into();
+        let (place, default) = (ledger.place(ping.item), "the host is left out".into());
+        ledger.report.ask_once(Question { rule: "ping-address", place, text, default, controls });
     }
     addresses
 }

@@ -40,6 +40,10 @@ pub(super) enum Bond {
         is_mandatory: bool,
         is_symmetrical: bool,
     },
+    /// The dependent resource stops after the base has started, like the enqueue replication server of SAP.
+    GivesWay {
+        is_mandatory: bool,
+    },
 }
 
 /// A colocation or an order of two resources.
@@ -356,6 +360,9 @@ impl<'a> Reader<'a> {
                         self.ledger.changed(item, "it also orders the starts");
                     }
                     self.link(item, Bond::Order { is_mandatory, is_symmetrical: true }, &first, &then);
+                }
+                (false, true) if then.verb == "stop" && !is_symmetrical => {
+                    self.link(item, Bond::GivesWay { is_mandatory }, &then, &first);
                 }
                 _ if is_mandatory => {
                     self.refuse(item, &then.ends, "an order between a start and a stop is not supported")

@@ -79,6 +79,8 @@ fn condition(xml: &Xml, rule: ElementId, name: &str) -> Option<Effect> {
     let number = || value.parse::<i64>().ok();
     let (equals, at_least) = match operation {
         "ne" if excludes => (Some(value.to_owned()), None),
+        // Monitors such as `ethmonitor` report 0 for a failure.
+        "eq" if excludes && excludes_unset && value == "0" => (None, Some(1)),
         "lt" if excludes && excludes_unset => (None, Some(number()?)),
         "lte" if excludes && excludes_unset => (None, Some(number()?.checked_add(1)?)),
         _ if score <= 0 || !unset.is_empty() => return None,

@@ -16,8 +16,10 @@ use super::agents::is_fence_device;
 use super::cib::{Cib, Primitive};
 use super::values::{get, matches_pattern, seconds, switch};
 use super::xml::Xml;
+use crate::Answers;
+use crate::answers::SBD_DISKS;
 use crate::ledger::Ledger;
-use crate::report::short;
+use crate::report::{Control, Question, short};
 use crate::safety::Fencing;
 use crate::specs::attributes;
 
@@ -50,7 +52,13 @@ struct Device<'c> {
 }
 
 /// The edits for devices and unfencing, and the methods of each node.
-pub(super) fn read(xml: &Xml, cib: &Cib, names: &[NodeName], ledger: &mut Ledger) -> (Vec<Edit>, Fencing) {
+pub(super) fn read(
+    xml: &Xml,
+    cib: &Cib,
+    names: &[NodeName],
+    answers: &Answers,
+    ledger: &mut Ledger,
+) -> (Vec<Edit>, Fencing) {
     let mut devices = Vec::new();
     let mut has_watchdog = !matches!(cib.property("fencing-watchdog-timeout"), "" | "0" | "0s");
     for primitive in cib.primitives.iter().filter(|primitive| is_fence_device(primitive)) {
@@ -63,7 +71,11 @@ pub(super) fn read(xml: &Xml, cib: &Cib, names: &[NodeName], ledger: &mut Ledger
             ledger.changed(primitive.item, "left out, because it cannot turn off a failed node");
             continue;
         }
-        match device(cib, primitive) {
+        if let Some(reason) = why_unusable(primitive) {
+            ledger.changed(primitive.item, reason);
+            continue;
+        }
+        match device(cib, primitive, sbd_disks(primitive, answers, ledger)) {
             Ok(device) => {
                 report_device(cib, &device, names, ledger);
                 devices.push(device);
@@ -97,6 +109,28 @@ pub(super) fn read(xml: &Xml, cib: &Cib, names: &[NodeName], ledger: &mut Ledger
         methods.push((name.clone(), own));
     }
     (edits, Fencing { methods, has_watchdog, has_quorum_device: false })
+}
+
+/// Pacemaker cannot fence with such a device either.
+fn why_unusable(primitive: &Primitive) -> Option<&'static str> {
+    if get(&primitive.meta, "target-role").eq_ignore_ascii_case("stopped") {
+        return Some("left out, because it is disabled");
+    }
+    let is_empty = primitive.parameters.is_empty() && !primitive.has_rules && needs_address(&primitive.agent);
+    is_empty.then_some("left out, because it has no parameters")
+}
+
+/// The disks of SBD are often only in the settings of its daemon, so they become a question.
+fn sbd_disks(primitive: &Primitive, answers: &Answers, ledger: &mut Ledger) -> Option<String> {
+    let is_named = ["sbd_device", "devices"].iter().any(|name| !get(&primitive.parameters, name).is_empty());
+    if is_named || !["external/sbd", sbd::AGENT].contains(&primitive.agent.as_str()) {
+        return None;
+    }
+    let control = Control { key: SBD_DISKS.to_owned(), label: "Disks, separated by commas".into(), is_switch: false };
+    let text = "Which disks does SBD use? See SBD_DEVICE in /etc/sysconfig/sbd or /etc/default/sbd.".into();
+    let (place, default) = (ledger.place(primitive.item), "the fence device is left out".into());
+    ledger.report.ask_once(Question { rule: "sbd-disks", place, text, default, controls: vec![control] });
+    answers.text(SBD_DISKS).map(|disks| disks.replace(';', ","))
 }
 
 fn needs_unfencing(device: &Device<'_>) -> bool {
@@ -144,23 +178,22 @@ fn by_node<'t>(cib: &Cib, text: &'t str) -> BTreeMap<usize, &'t str> {
     pairs.filter_map(|(node, value)| Some((cib.node(node)?, value))).collect()
 }
 
-fn device<'c>(cib: &Cib, primitive: &'c Primitive) -> Result<Device<'c>, Text> {
+fn device<'c>(cib: &Cib, primitive: &'c Primitive, sbd_disks: Option<String>) -> Result<Device<'c>, Text> {
     let value = |name: &str| get(&primitive.parameters, name);
-    let (agent, arguments) = agent_and_arguments(primitive)?;
+    let (agent, mut arguments) = agent_and_arguments(primitive)?;
+    arguments.extend(sbd_disks.map(|disks| ("devices".to_owned(), disks)));
     let argument =
         |name: &str| arguments.iter().find(|(own, _)| is_same_argument(own, name)).map(|(_, value)| value.as_str());
     let plug_name = Some(value("pcmk_host_argument")).filter(|name| !name.is_empty()).unwrap_or("plug");
     let plugs = by_node(cib, value("pcmk_host_map"));
-    if get(&primitive.meta, "target-role").eq_ignore_ascii_case("stopped") {
-        return Err("the fence device is disabled".into());
-    } else if primitive.has_rules {
+    if primitive.has_rules {
         return Err("the value depends on a rule".into());
     } else if arguments.values().any(|value| value == "lrm://") {
         return Err("a parameter is stored with cibsecret; put its value into the CIB and import again".into());
     } else if !arguments.keys().all(|name| is_xml_name(name) && !matches!(name.as_str(), "name" | "agent")) {
         return Err("a parameter has an invalid name".into());
     } else if agent == sbd::AGENT && argument("devices").is_none() {
-        return Err("the CIB does not name the disks; set up SBD with ccs --addsbd".into());
+        return Err("the CIB does not name the disks".into());
     } else if needs_address(agent) && argument("ip").is_none() && plugs.is_empty() {
         return Err("the fence device has no address".into());
     }

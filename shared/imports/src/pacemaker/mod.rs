@@ -103,7 +103,7 @@ pub fn import(input: &Input) -> Import {
     properties::report(&cib, &mut ledger);
     let mut edits = corosync.edits(&nodes, input.keeps_node_ids, &mut ledger);
     edits.extend(properties::node_edits(&cib, &nodes, &mut ledger));
-    let (devices, mut fencing) = fencing::read(&xml, &cib, &nodes, &mut ledger);
+    let (devices, mut fencing) = fencing::read(&xml, &cib, &nodes, &input.answers, &mut ledger);
     fencing.has_quorum_device = corosync.has_quorum_device();
     edits.extend(devices);
     edits.extend(fencing.edits(&input.answers, File::Cib.whole(), &mut ledger.report));

@@ -90,9 +90,10 @@ pub(super) fn of_units(
                     ledger.translated(item, "part of the failover domain");
                 }
             }
-            Effect::Condition { .. } if cib.members(location.unit).iter().any(|member| has_copies(cib, member)) => {
-                ledger.refused(item, "a clone cannot depend on an attribute that an agent sets");
-                constraints.refused.push((item, location.unit));
+            Effect::Condition { score: Some(_), .. }
+                if cib.members(location.unit).iter().any(|it| has_copies(cib, it)) =>
+            {
+                ledger.changed(item, "no effect; the copies run on all nodes of the failover domain");
             }
             Effect::Condition { condition, score } => {
                 placement.conditions.push((condition.clone(), *score));
@@ -108,7 +109,7 @@ pub(super) fn of_units(
                 let targets: Option<Vec<_>> =
                     attributes.iter().map(|name| connectivity.by_attribute.get(name)).collect();
                 let Some(targets) = targets else {
-                    ledger.refused(item, "its ping resource is not translated");
+                    ledger.refused(item, "its ping hosts are unknown");
                     constraints.refused.push((item, location.unit));
                     continue;
                 };

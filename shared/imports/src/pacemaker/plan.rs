@@ -93,6 +93,8 @@ fn leaders(kinds: &[Result<Kind, Home>], links: &[Link], placements: &[Placement
         let (dependent, base) = (link.dependent.unit, link.base.unit);
         let (own, other) = (&placements[dependent], &placements[base]);
         let is_merged = match (kinds[dependent], kinds[base]) {
+            // A copy that waits for its own agent to set an attribute would never start.
+            (Ok(Kind::Copies), Ok(Kind::Copies)) if !own.conditions.is_empty() || !other.conditions.is_empty() => false,
             (Ok(Kind::Copies), Ok(Kind::Copies)) if is_binding(link) => own.allows_all_of(other),
             (Ok(Kind::Copies), Ok(Kind::Copies)) => {
                 matches!(link.bond, Bond::Order { is_mandatory: true, .. })

@@ -71,8 +71,9 @@ pub(super) fn relate(cib: &Cib, parts: &[Part], links: &[Link], plan: &mut Plan,
         }
     }
     // A preference must not close a circle that a mandatory order is then blamed for.
-    let (mandatory, optional): (Vec<&Link>, Vec<&Link>) = links.iter().partition(|link| relations.is_mandatory(link));
-    for link in mandatory.into_iter().chain(optional) {
+    let mut sorted: Vec<&Link> = links.iter().collect();
+    sorted.sort_by_key(|link| (matches!(link.bond, Bond::GivesWay { .. }), !relations.is_mandatory(link)));
+    for link in sorted {
         match relations.translate(link) {
             Ok((outcome, reason)) => ledger.note(link.item, outcome, reason),
             Err(_) if !relations.is_mandatory(link) && !relations.is_missing(link) => {
@@ -122,6 +123,7 @@ impl Relations<'_> {
     fn is_mandatory(&self, link: &Link) -> bool {
         match link.bond {
             Bond::Colocation { score } => score.abs() >= INFINITY || is_binding(link),
+            Bond::GivesWay { is_mandatory } => is_mandatory,
             Bond::Order { is_mandatory, .. } => is_mandatory && !self.is_whole_mirror(link.base.unit, link.roles[1]),
         }
     }
@@ -166,6 +168,14 @@ impl Relations<'_> {
             Bond::Colocation { score } if score < 0 => self.separate(link, own, other),
             Bond::Colocation { .. } if own == other => Ok((Outcome::Translated, "same effect".into())),
             Bond::Colocation { .. } => Err(NO_PREFERENCE.into()),
+            Bond::GivesWay { .. } if self.plan.apart.contains(&(other, own, false)) => {
+                let (name, base) = (&self.plan.drafts[own].name, &self.plan.drafts[other].name);
+                Ok((
+                    Outcome::Translated,
+                    sentence!("{name} leaves a node only after {base} has started there", name, base).into(),
+                ))
+            }
+            Bond::GivesWay { .. } => Err("an order between a start and a stop is not supported".into()),
             Bond::Order { .. } if own == other => self.order_inside(link, own),
             Bond::Order { is_symmetrical, .. } => self.order_between(link, (own, other), is_symmetrical),
         }
@@ -181,8 +191,10 @@ impl Relations<'_> {
                     sentence!("both are in service {name}, which moves as a whole", name).into(),
                 ));
             }
-            (Kind::Copies, Kind::Copies) => return Err("the clones run on different nodes".into()),
-            (Kind::Copies, _) => return Err("a clone cannot depend on a resource that moves".into()),
+            (Kind::Copies, Kind::Service | Kind::Guest) => {
+                return Err("a clone cannot follow a resource that moves".into());
+            }
+            (_, Kind::Copies) if !self.services.add(other, own) => return Err(CIRCLE.into()),
             (_, Kind::Copies) => {
                 drafts[own].needs.insert(other);
                 sentence!("{name} runs only where a copy of {base} runs", name, base)
@@ -231,11 +243,11 @@ impl Relations<'_> {
         let unit = link.dependent.unit;
         let orders_copies = self.is_every_copy(unit, link.roles[0]) && !is_mirror(self.cib, unit);
         let (is_mandatory, drafts) = (self.is_mandatory(link), &mut self.plan.drafts);
-        match (drafts[own].kind, drafts[other].kind) {
-            (Kind::Copies, Kind::Copies) => return Err("the clones run on different nodes".into()),
-            (Kind::Copies, _) => return Err("a clone cannot depend on a resource that moves".into()),
-            _ if !self.services.add(other, own) => return Err(CIRCLE.into()),
-            _ => {}
+        if drafts[own].kind == Kind::Copies && !is_mandatory {
+            return Err(NO_PREFERENCE.into());
+        }
+        if !self.services.add(other, own) {
+            return Err(CIRCLE.into());
         }
         let (name, base) = (drafts[own].name.clone(), drafts[other].name.clone());
         if orders_copies && is_mandatory && drafts[other].kind == Kind::Copies {

@@ -183,7 +183,9 @@ impl<'a> Builder<'a> {
             self.report_differences(draft, primitive, ledger);
         }
         if draft.kind == Kind::Copies {
-            let attributes = specs::attributes([("copies", "all")]);
+            let mut attributes = self.relations(draft);
+            attributes.remove("targets");
+            attributes.insert("copies".to_owned(), "all".to_owned());
             return ServiceSpec { name: service_name(draft), attributes, resources: chain(resources, Vec::new()) };
         }
         let recovery = recovery::of(self.cib, &primitives, ledger);

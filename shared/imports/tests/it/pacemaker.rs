@@ -27,12 +27,34 @@ fn dummy(id: &str) -> String {
 
 /// Three nodes, the resources a, b and c, and the clone k.
 fn small(constraints: &str) -> Import {
+    import(&small_with("", constraints))
+}
+
+fn small_with(more: &str, constraints: &str) -> String {
     let nodes = "<node id='1' uname='n1'/><node id='2' uname='n2'/><node id='3' uname='n3'/>";
-    let resources = format!("{}<clone id='k'>{}</clone>", ["a", "b", "c"].map(dummy).concat(), dummy("copy"));
-    import(&format!(
+    let resources = format!("{}<clone id='k'>{}</clone>{more}", ["a", "b", "c"].map(dummy).concat(), dummy("copy"));
+    format!(
         "<configuration><nodes>{nodes}</nodes><resources>{resources}</resources><constraints>{constraints}</constraints>\
          </configuration>"
-    ))
+    )
+}
+
+fn primitive(id: &str, agent: &str, parameters: &[(&str, &str)]) -> String {
+    let class = if agent.starts_with("fence_") { "stonith" } else { "ocf" };
+    let pairs =
+        String::from_iter(parameters.iter().map(|(name, value)| format!("<nvpair name='{name}' value='{value}'/>")));
+    format!(
+        "<primitive id='{id}' class='{class}' provider='heartbeat' type='{agent}'>\
+         <instance_attributes>{pairs}</instance_attributes></primitive>"
+    )
+}
+
+fn assert_whole(import: &Import) {
+    assert!(
+        import.report.lines_with(NotTranslated).is_empty() && not_started(import).is_empty(),
+        "{:#?}",
+        import.report
+    );
 }
 
 #[test]
@@ -221,7 +243,8 @@ fn mandatory_constraint_without_an_equivalent_blocks_its_resource() {
     let set = |ids: [&str; 2]| ids.map(|id| format!("<resource_ref id='{id}'/>")).concat();
     let table: &[(&str, &[&str])] = &[
         ("<rsc_order first='a' then='b'/><rsc_order id='x' first='b' then='a'/>", &["a", "b"]),
-        ("<rsc_order id='x' first='a' then='k'/>", &["copy"]),
+        ("<rsc_colocation id='x' rsc='k' with-rsc='a' score='INFINITY'/>", &["copy"]),
+        ("<rsc_order id='x' first='a' then='b' then-action='stop' symmetrical='false'/>", &["b"]),
         ("<rsc_order id='x' first='a' then='b' kind='Serialize'/>", &["a", "b"]),
         ("<rsc_order id='x' first='a' then='b' then-action='stop'/>", &["b"]),
         ("<rsc_order id='x' first='gone' then='b'/>", &["b"]),
@@ -353,4 +376,70 @@ fn address_that_stops_after_the_demotion_contains_the_promotable_resource() {
     assert_values(&imported, &[("rm/service/ip/replicated", "name", &["pg"])]);
     assert_line(&imported, "rsc_order up", Changed, "before the promotion");
     assert_eq!(not_started(&imported), ["batch", "site", "old"]);
+}
+
+#[test]
+fn clone_keeps_its_order_its_colocation_with_another_clone_and_its_link_rule() {
+    let monitor = primitive("link", "ethmonitor", &[("interface", "ib0")]);
+    let clones = format!("<clone id='l'>{monitor}</clone><clone id='m'>{}</clone>", dummy("pool"));
+    let import = import(&small_with(
+        &clones,
+        "<rsc_order first='a' then='m'/><rsc_colocation rsc='m' with-rsc='k' score='INFINITY'/>\
+         <rsc_location rsc='m' node='n3' score='-INFINITY'/><rsc_order first='l' then='k'/>\
+         <rsc_location rsc='k'><rule score='-INFINITY' boolean-op='or'>\
+         <expression attribute='ethmonitor-ib0' operation='not_defined'/>\
+         <expression attribute='ethmonitor-ib0' operation='eq' value='0'/></rule></rsc_location>",
+    ));
+    assert_whole(&import);
+    assert_values(
+        &import,
+        &[
+            ("rm/service", "name", &["a", "b", "c", "copy", "link", "pool"]),
+            ("rm/service", "depend", &["", "", "", "service:link", "", "service:a"]),
+            ("rm/service", "needs", &["", "", "", "", "", "service:copy"]),
+            ("rm/service/require", "at_least", &["1"]),
+        ],
+    );
+}
+
+#[test]
+fn stop_after_the_start_of_an_avoided_resource_is_part_of_apart() {
+    let import = small(
+        "<rsc_order id='x' first='a' then='b' then-action='stop' symmetrical='false'/>\
+         <rsc_colocation rsc='b' with-rsc='a' score='-5000'/>",
+    );
+    assert_whole(&import);
+    assert_values(&import, &[("rm/apart", "services", &["service:a service:b"]), ("rm/apart", "always", &[""])]);
+    assert_line(&import, "rsc_order x", Translated, "b leaves a node only after a has started there");
+}
+
+#[test]
+fn cloned_volume_group_is_shared_only_with_clvmd() {
+    let group = format!("<clone id='v'>{}</clone>", primitive("vg", "LVM", &[("volgrpname", "data")]));
+    assert_line(&import(&small_with(&group, "")), "primitive vg", NotTranslated, "several nodes");
+    let locked = import(&small_with(&format!("{group}<clone id='w'>{}</clone>", primitive("locks", "clvm", &[])), ""));
+    assert_whole(&locked);
+    assert_values(&locked, &[("rm/service/ocf", "activation_mode", &["", "", "", "", "shared", ""])]);
+}
+
+#[test]
+fn disks_and_ping_hosts_that_the_cib_lacks_are_asked_for() {
+    let rule = "<rsc_location rsc='a'><rule score='-INFINITY'><expression attribute='pingd' operation='not_defined'/>\
+                </rule></rsc_location>";
+    let cib = small_with(&(primitive("pill", "fence_sbd", &[]) + &primitive("ilo", "fence_ilo4", &[])), rule);
+    let open = import(&cib);
+    assert_line(&open, "primitive pill", NotTranslated, "disks");
+    assert_line(&open, "primitive ilo", Changed, "no parameters");
+    assert_eq!(not_started(&open), ["a"]);
+    let answers = answers(&[("sbd-disks", "\"/dev/sdb;/dev/sdc\""), ("ping-hosts", "192.0.2.1, 192.0.2.2")]);
+    let answered = pacemaker::import(&Input { answers, ..input(&cib, "") });
+    assert_whole(&answered);
+    assert_values(
+        &answered,
+        &[
+            ("fencedevices/fencedevice", "devices", &["/dev/sdb,/dev/sdc"]),
+            ("rm/connectivity/target", "address", &["192.0.2.1,192.0.2.2"]),
+            ("rm/service", "targets", &["pingd", "none", "none", ""]),
+        ],
+    );
 }
