@@ -104,7 +104,9 @@ impl LabOptions {
     /// Runs each host in QEMU with its own kernel. `cargo xtask lab --kernel` builds the prerequisites.
     pub fn with_kernels(mut self) -> Result<LabOptions> {
         let kernel = image::find_kernel()?;
-        self.image = image::find()?;
+        if self.image.is_empty() {
+            self.image = image::find()?;
+        }
         self.image.insert(0, kernel.join("tree"));
         self.kernel = Some(kernel);
         Ok(self)

@@ -409,7 +409,7 @@ fn stop_after_the_start_of_an_avoided_resource_is_part_of_apart() {
          <rsc_colocation rsc='b' with-rsc='a' score='-5000'/>",
     );
     assert_whole(&import);
-    assert_values(&import, &[("rm/apart", "services", &["service:a service:b"]), ("rm/apart", "always", &[""])]);
+    assert_values(&import, &[("rm/apart", "services", &["service:a, service:b"]), ("rm/apart", "always", &[""])]);
     assert_line(&import, "rsc_order x", Translated, "b leaves a node only after a has started there");
 }
 

@@ -8,6 +8,7 @@ mod directors;
 mod drbd;
 mod gfs2;
 mod nfs;
+mod pacemaker;
 mod panic;
 mod paths;
 mod postgresql;

@@ -1,0 +1,100 @@
+//! A Pacemaker cluster that serves pages from a shared disk is taken over and handed back.
+
+use std::net::SocketAddrV4;
+use std::time::{Duration, SystemTime};
+
+use lab::cluster::SERVICE_ADDRESS;
+use lab::{Lab, LabOptions, Place, wait_for};
+
+use crate::{SOON, TOKEN_MS};
+
+const DISK: &str = "/dev/disk/by-id/virtio-data";
+
+fn run(lab: &Lab, host: usize, script: &str) -> String {
+    let done = lab.exec_within(SOON * 2, Place::Host(host), &["sh", "-ec", script]).unwrap();
+    assert!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
+    done.stdout
+}
+
+fn primitive(id: &str, agent: &str, parameters: &str) -> String {
+    let pair = |pair: &str| {
+        let (name, value) = pair.split_once('=').unwrap();
+        format!("<nvpair id='{id}-{name}' name='{name}' value='{value}'/>")
+    };
+    let operation =
+        |name: &str, interval| format!("<op id='{id}-{name}' name='{name}' interval='{interval}' timeout='180'/>");
+    format!(
+        "<primitive id='{id}' {agent}><instance_attributes id='{id}-values'>{}</instance_attributes>\
+         <operations>{}</operations></primitive>",
+        String::from_iter(parameters.split_whitespace().map(pair)),
+        [operation("start", 0), operation("stop", 0), operation("monitor", 600)].concat()
+    )
+}
+
+/// pcs takes minutes on emulated hosts, so the files are written directly.
+fn set_up(lab: &Lab) {
+    let nodes =
+        [1, 2].map(|id| format!("node {{\n name: node{id}\n ring0_addr: node{id}\n nodeid: {id}\n}}\n")).concat();
+    let corosync = format!(
+        "totem {{\n version: 2\n cluster_name: shop\n token: {TOKEN_MS}\n crypto_cipher: aes256\n crypto_hash: sha256\n}}\n\
+         nodelist {{\n{nodes}}}\nquorum {{\n provider: corosync_votequorum\n two_node: 1\n}}\n"
+    );
+    let ocf = |agent: &str| format!("class='ocf' provider='heartbeat' type='{agent}'");
+    let bmc = |host: usize| {
+        let parameters = format!("{} pcmk_host_list=node{host}", lab::pacemaker::device(host));
+        primitive(&format!("bmc{host}"), "class='stonith' type='fence_ipmilan'", &parameters)
+    };
+    let group = [
+        primitive("disk", &ocf("Filesystem"), &format!("device={DISK} directory=/var/www/html fstype=ext4")),
+        primitive("address", &ocf("IPaddr2"), &format!("ip={SERVICE_ADDRESS} cidr_netmask=24")),
+        primitive("site", "class='systemd' type='nginx'", ""),
+    ];
+    let cib = format!(
+        "<configuration><crm_config><cluster_property_set id='cib-bootstrap-options'>\
+         <nvpair id='load' name='load-threshold' value='0%'/></cluster_property_set></crm_config>\
+         <nodes><node id='1' uname='node1'/><node id='2' uname='node2'/></nodes>\
+         <resources>{}{}<group id='web'><meta_attributes id='meta'>\
+         <nvpair id='sticky' name='resource-stickiness' value='100'/></meta_attributes>{}</group></resources>\
+         <constraints><rsc_location id='home' rsc='web' node='node2' score='50'/></constraints></configuration>",
+        bmc(1),
+        bmc(2),
+        group.concat()
+    );
+    run(lab, 1, &format!("mkdir /run/pages; echo first >/run/pages/index.html; mkfs.ext4 -q -d /run/pages {DISK}"));
+    for host in [1, 2] {
+        lab.put(host, "/etc/corosync/corosync.conf", &corosync, 0o644).unwrap();
+        lab.put(host, "/etc/corosync/authkey", "k".repeat(256), 0o400).unwrap();
+        run(lab, host, "echo ricci:westos | chpasswd; systemctl enable corosync; systemctl enable --now pacemaker");
+    }
+    wait_for("both nodes", SOON, || lab.sh_ok(Place::Host(1), "crm_mon -1 | grep 'Online.*node1 node2'").ok()).unwrap();
+    lab.put(1, "/root/cib.xml", cib, 0o600).unwrap();
+    run(lab, 1, "cibadmin --replace --scope configuration --xml-file /root/cib.xml; crm_resource --wait");
+}
+
+/// Runs a command, during which no request may fail, nothing may restart, and only `owner` may have the disk.
+fn unnoticed(lab: &Lab, (owner, page): (usize, &str), command: &str) {
+    let target = SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80);
+    lab.poll_http(target, "/").unwrap().wait_page(SystemTime::now(), SOON * 2, |found| found == page).unwrap();
+    let facts =
+        || [1, 2].map(|host| run(lab, host, "grep /var/www/html /proc/1/mountinfo || true; pidof nginx || true"));
+    let (before, client) = (facts(), lab.poll_http_patiently(target, "/", Duration::from_secs(20)).unwrap());
+    println!("{}", run(lab, 1, command));
+    let answers = client.finish();
+    assert!(!answers.is_empty() && answers.iter().all(|answer| answer.page() == Some(page)), "{answers:?}");
+    assert_eq!(facts(), before);
+    assert_eq!(before.map(|facts| facts.contains("ext4")), [owner == 1, owner == 2]);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --all` runs it"]
+fn pacemaker_cluster_with_a_file_system_is_taken_over_and_handed_back() {
+    let options = LabOptions::hosts(2).disk("data", 64).with_pacemaker().unwrap().with_kernels().unwrap();
+    let lab = Lab::create(options).unwrap();
+    set_up(&lab);
+    unnoticed(&lab, (2, "first"), "ccs -h node1 -p westos --take-over pacemaker");
+    run(&lab, 2, "echo second >/var/www/html/index.html; sync");
+    lab.power_off(2).unwrap();
+    let is_back = "clustat -m node2 | grep -q 'Online.*rgmanager' && clustat -s web | grep -q 'node1 *started'";
+    wait_for("node2 to return", SOON * 2, || lab.sh_ok(Place::Host(1), is_back).ok()).unwrap();
+    unnoticed(&lab, (1, "second"), "ccs -h node1 --hand-back");
+}
