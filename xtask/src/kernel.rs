@@ -101,14 +101,24 @@ pub(crate) fn build() -> Result<()> {
         run::program("sh", &words)?;
         image::finish(&new, &layer)?;
     }
-    let system = fs::read_to_string(folder.join("image")).context("there is no image; run: cargo xtask image")?;
-    let layers = system.lines().filter_map(|tree| Path::new(tree).parent()).chain([layer.as_path()]);
-    for layer in layers.filter(|layer| !layer.join("usr.img").exists()) {
-        run::program("sh", &["-euc", MAKE_DISK, "sh", &layer.to_string_lossy()])?;
-    }
+    make_disks(&folder.join("image"))?;
+    make_disk(&layer)?;
     fs::write(folder.join("kernel.new"), format!("{}\n", layer.display()))?;
     fs::rename(folder.join("kernel.new"), folder.join("kernel"))?;
     remove_old(&folder, &layer)
+}
+
+/// Makes a disk of each layer in the list of an image.
+pub(crate) fn make_disks(list: &Path) -> Result<()> {
+    let system = fs::read_to_string(list).context("there is no image; run: cargo xtask image")?;
+    system.lines().filter_map(|tree| Path::new(tree).parent()).try_for_each(make_disk)
+}
+
+fn make_disk(layer: &Path) -> Result<()> {
+    if layer.join("usr.img").exists() {
+        return Ok(());
+    }
+    run::program("sh", &["-euc", MAKE_DISK, "sh", &layer.to_string_lossy()])
 }
 
 fn remove_old(folder: &Path, used: &Path) -> Result<()> {

@@ -196,7 +196,7 @@ fn kernel_tests(debian: Suite, profile: Profile, arguments: &[String]) -> Result
     image::build(debian, profile)?;
     kernel::build()?;
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("pacemaker")) {
-        image::build_with_rivals(debian, profile)?;
+        kernel::make_disks(&image::build_with_rivals(debian, profile)?)?;
     }
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("release") || name.contains("gfs2")) {
         releases::build()?;

@@ -155,10 +155,13 @@ fn build_tests_beside(debian: Suite, archives: &[PathBuf], selection: Selection)
             if selection.needs_hosts() {
                 image::install(debian, archives)?;
             }
-            if selection.all {
-                image::install_with_rivals(debian, archives)?;
+            if selection.has(Area::Kernel) {
+                kernel::build()?;
             }
-            if selection.has(Area::Kernel) { kernel::build() } else { Ok(()) }
+            if selection.all {
+                kernel::make_disks(&image::install_with_rivals(debian, archives)?)?;
+            }
+            anyhow::Ok(())
         });
         let programs = build_programs(&targets, &tests, selection);
         join(image)?;

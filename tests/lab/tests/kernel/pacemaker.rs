@@ -62,11 +62,20 @@ fn set_up(lab: &Lab) {
     );
     run(lab, 1, &format!("mkdir /run/pages; echo first >/run/pages/index.html; mkfs.ext4 -q -d /run/pages {DISK}"));
     for host in [1, 2] {
+        // Debian starts a cluster of one node.
+        run(lab, host, "systemctl stop pacemaker corosync; rm -f /var/lib/pacemaker/cib/*");
         lab.put(host, "/etc/corosync/corosync.conf", &corosync, 0o644).unwrap();
         lab.put(host, "/etc/corosync/authkey", "k".repeat(256), 0o400).unwrap();
         run(lab, host, "echo ricci:westos | chpasswd; systemctl enable corosync; systemctl enable --now pacemaker");
     }
-    wait_for("both nodes", SOON, || lab.sh_ok(Place::Host(1), "crm_mon -1 | grep 'Online.*node1 node2'").ok()).unwrap();
+    let report = "crm_mon -1; corosync-quorumtool; journalctl -n 60 -u pacemaker -u corosync; exit 1";
+    run(
+        lab,
+        1,
+        &format!(
+            "timeout 120 sh -c 'until crm_mon -1 | grep \"Online.*node1 node2\"; do sleep 5; done' || {{ set +e; {report}; }}"
+        ),
+    );
     lab.put(1, "/root/cib.xml", cib, 0o600).unwrap();
     run(lab, 1, "cibadmin --replace --scope configuration --xml-file /root/cib.xml; crm_resource --wait");
 }
