@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use shared::conf::model::Conf;
-use shared::ids::{ServiceName, Time};
+use shared::ids::{NodeId, ServiceName, Time};
 
 use crate::state::dependency::reachable;
 use crate::state::replicated::Replicated;
@@ -17,8 +17,8 @@ pub(crate) struct Agenda {
     changed: BTreeSet<ServiceName>,
     /// Their next step depends on where others run, so they are examined after every change.
     waiting: BTreeSet<ServiceName>,
-    /// Their start or move waits until the decisions about other services have been delivered.
-    held: BTreeSet<ServiceName>,
+    /// Waiting services that have found a node.
+    held: BTreeMap<ServiceName, NodeId>,
     /// Their next step is due at this time.
     due: BTreeMap<ServiceName, Time>,
 }
@@ -58,14 +58,15 @@ impl Agenda {
         self.waiting.insert(service.clone());
     }
 
-    /// Examine it again after `release`, or earlier if it changes.
-    pub(crate) fn hold(&mut self, service: &ServiceName) {
-        self.held.insert(service.clone());
+    /// Its start on the node waits until the decisions about other services have been delivered.
+    pub(crate) fn hold(&mut self, service: &ServiceName, node: NodeId) {
+        self.wait(service);
+        self.held.insert(service.clone(), node);
     }
 
-    /// All decisions about services have been delivered.
-    pub(crate) fn release(&mut self) {
-        self.changed.append(&mut self.held);
+    /// The node of `hold`, unless the service or a related one has changed since.
+    pub(crate) fn take_held(&mut self, service: &ServiceName) -> Option<NodeId> {
+        self.held.remove(service)
     }
 
     /// Examine it again at this time, or earlier if it changes.
@@ -83,6 +84,9 @@ impl Agenda {
         if std::mem::take(&mut self.everything) {
             *self = Self::default();
             return state.services.keys().cloned().collect();
+        }
+        for service in &self.changed {
+            self.held.remove(service);
         }
         if !self.changed.is_empty() || self.next_due().is_some_and(|at| at <= now) {
             self.changed.append(&mut self.waiting);

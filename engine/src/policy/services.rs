@@ -37,12 +37,6 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
     if founding {
         plan.wake(patience);
     }
-    // Starts that were decided but not delivered are not in the state yet, and one of them may conflict with an
-    // exclusive service or a placement rule.
-    let is_undecided = local.pending_decisions.concern_services();
-    if !is_undecided {
-        agenda.release();
-    }
     let mut names = agenda.take(state, local.now);
     // Exclusive services are placed first, the lowest number first; then services with a lower `priority`, if it
     // applies; then those that others give way to.
@@ -51,6 +45,9 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
         let priority = service.filter(|_| conf.rm.central_processing).map_or(0, |service| service.priority);
         (service.map_or(0, |service| service.exclusive).wrapping_sub(1), priority, conf.precedence(name))
     });
+    // Starts that were decided but not delivered are not in the state yet, and one of them may conflict with an
+    // exclusive service or a placement rule.
+    let is_undecided = local.pending_decisions.concern_services();
     let has_exclusive = !conf.exclusive_services().is_empty();
     let mut planned = BTreeSet::new();
     for name in &names {
@@ -65,6 +62,13 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
             continue;
         }
         let view = ServiceView::new(state, conf, name, record, &eligible_nodes);
+        // While it has a node, its start is only postponed again. That is cheaper to find out than the best node.
+        let held = agenda.take_held(name).filter(|_| is_undecided).zip(view.service);
+        if let Some((node, _)) = held.filter(|(node, service)| load.veto(*node, service).is_none()) {
+            load.take_asked();
+            agenda.hold(name, node);
+            continue;
+        }
         let decided = view.decide(&load, local.now);
         let pending = decided.as_ref().map(|(decision, _)| PendingDecision::of(decision));
         if let Some(at) = view.due.get().filter(|_| pending.as_ref() != Some(&own)) {
@@ -83,17 +87,20 @@ pub(crate) fn plan_services(state: &Replicated, conf: &Conf, local: &Local<'_>, 
         };
         let has_rules = conf.has_rules(name);
         let competes = has_exclusive || has_rules;
+        let postponed = competes && is_undecided && starts.or(relocates).is_some();
         let asked = load.take_asked() && pending.as_ref() != Some(&own);
-        if competes && is_undecided && starts.or(relocates).is_some() {
-            agenda.hold(name);
-            continue;
-        }
-        if asked {
+        if postponed || asked {
             agenda.wait(name);
         }
         // `load` includes the starts of this plan, but will lack them next time unless they have been delivered.
         if asked && !planned.is_empty() && competes {
             agenda.postpone(name);
+        }
+        if postponed {
+            let is_plain =
+                record.owner.is_none() && view.service.is_some_and(|it| !it.promotes() && it.database.is_none());
+            starts.filter(|_| is_plain).into_iter().for_each(|node| agenda.hold(name, node));
+            continue;
         }
         if let Some(node) = starts.or(relocates.filter(|_| has_rules)) {
             load.add(node, name);

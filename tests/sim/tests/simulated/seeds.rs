@@ -163,6 +163,12 @@ fn copy_that_stops_before_its_users_is_detected() {
     assert!(violation.contains("stops its copy of service:store while"), "{violation}");
 }
 
+#[test]
+fn postponed_start_ends_at_once_when_its_last_node_is_taken() {
+    let verdict = run_seed(9908, Options { rules: true, ..Options::default() });
+    assert!(verdict.violation.is_none(), "{}; with --rules", describe(&verdict));
+}
+
 /// 156: a ready resource no longer needs the copy. 426: a new configuration arrives during a stop request.
 #[test]
 fn copies_stop_although_the_configuration_changes() {
