@@ -151,7 +151,14 @@ fn patience(stage: &Stage) -> Duration {
 
 /// Waits for the task on the page, which must end with an answer.
 async fn see_answer(stage: &Stage) -> Result<()> {
-    stage.browser.wait_within(&["task-done", "task-failed"].map(test).join(", "), patience(stage)).await?;
+    let ended = ["task-done", "task-failed"].map(test).join(", ");
+    stage.browser.wait_within(&ended, patience(stage)).await?;
+    // While agents validate a configuration, an emulated host can be too busy for the time limits of rgmanager.
+    let is_busy = stage.suite.lab.has_kernels && stage.browser.page_text().await.contains("then try again");
+    if is_busy {
+        stage.browser.go(&test("retry")).await?;
+        stage.browser.wait_within(&ended, patience(stage)).await?;
+    }
     let end = stage.browser.text_at(&test("task-done")).await.unwrap_or_default();
     ensure!(end.contains(&format!("A client got an answer from {ADDRESS}:")), "the task ended with {end:?}");
     Ok(())

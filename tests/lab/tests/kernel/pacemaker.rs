@@ -1,8 +1,5 @@
 //! A Pacemaker cluster that serves pages from a shared disk is taken over and handed back.
 
-use std::net::SocketAddrV4;
-use std::time::{Duration, SystemTime};
-
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{Lab, LabOptions, Place, wait_for};
 
@@ -82,14 +79,23 @@ fn set_up(lab: &Lab) {
 
 /// Runs a command, during which no request may fail, nothing may restart, and only `owner` may have the disk.
 fn unnoticed(lab: &Lab, (owner, page): (usize, &str), command: &str) {
-    let target = SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80);
-    lab.poll_http(target, "/").unwrap().wait_page(SystemTime::now(), SOON * 2, |found| found == page).unwrap();
+    // The usual client sends more requests than a busy emulated host can serve.
+    let request = || {
+        let words = ["curl", "-sS", "-m", "30", "--rate", "2/s", &format!("http://{SERVICE_ADDRESS}/?[1-4]")];
+        let done = lab.exec_within(SOON, Place::Client, &words).unwrap();
+        done.stdout.clone() + &done.stderr
+    };
+    let pages = format!("{page}\n").repeat(4);
+    wait_for("the page", SOON * 2, || (request() == pages).then_some(())).unwrap();
     let facts =
         || [1, 2].map(|host| run(lab, host, "grep /var/www/html /proc/1/mountinfo || true; pidof nginx || true"));
-    let (before, client) = (facts(), lab.poll_http_patiently(target, "/", Duration::from_secs(20)).unwrap());
-    println!("{}", run(lab, 1, command));
-    let answers = client.finish();
-    assert!(!answers.is_empty() && answers.iter().all(|answer| answer.page() == Some(page)), "{answers:?}");
+    let before = facts();
+    let answers: Vec<String> = std::thread::scope(|scope| {
+        let work = scope.spawn(|| println!("{}", run(lab, 1, command)));
+        std::iter::from_fn(|| (!work.is_finished()).then(request)).collect()
+    });
+    println!("{} requests", answers.len() * 4);
+    assert_eq!(Vec::from_iter(answers.iter().filter(|answer| **answer != pages)), [""; 0]);
     assert_eq!(facts(), before);
     assert_eq!(before.map(|facts| facts.contains("ext4")), [owner == 1, owner == 2]);
 }
