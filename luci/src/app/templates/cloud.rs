@@ -32,7 +32,7 @@ impl Cloud {
 pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
     let (is_cloud, is_aws) = (wanted.cloud.is_some(), wanted.cloud == Some(Cloud::Aws));
     let entries = [
-        ("address", wanted.address.is_some(), is_cloud, true),
+        ("address", wanted.address.is_some(), is_cloud || wanted.interface.is_some(), true),
         ("interface", wanted.interface.is_some(), is_aws || wanted.cloud == Some(Cloud::Google), true),
         ("route_table", wanted.route_table.is_some(), is_aws, is_aws),
         ("probe_port", wanted.probe_port.is_some(), is_cloud && !is_aws, is_cloud && !is_aws),
@@ -40,7 +40,7 @@ pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
     let fault = |(parameter, is_given, is_required, is_used): (&str, bool, bool, bool)| match is_given {
         false if is_required => Some(FieldError::new(parameter, sentence!("{parameter} is required", parameter))),
         true if !is_used => {
-            Some(FieldError::new(parameter, sentence!("{parameter} belongs to another cloud", parameter)))
+            Some(FieldError::new(parameter, sentence!("{parameter} does not apply to the selected cloud", parameter)))
         }
         _ => None,
     };

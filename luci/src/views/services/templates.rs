@@ -78,7 +78,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
         "unit" if is_server => ("Default: the unit of the distribution.", ""),
         "port" => ("The TCP port that clients use. The client check connects to it.", ""),
-        "cloud" => ("A cloud must be told which node has the address. Not tested in a cloud.", ""),
+        "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),
         "interface" => ("Required in AWS and Google Cloud.", "eth0"),
         "route_table" => ("AWS only: the route table of the overlay address.", "rtb-0123456789abcdef0"),
         "probe_port" => ("Azure and Google Cloud only: the port of the load balancer's health probe.", "61000"),

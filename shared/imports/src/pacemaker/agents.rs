@@ -184,8 +184,10 @@ fn checked(
     }
     let mut spec = match clustered_group(cib, primitive) {
         Some(spec) => {
-            ledger
-                .changed(primitive.item, "LVM-activate runs it; where clvmd is missing, convert the group to lvmlockd");
+            ledger.changed(
+                primitive.item,
+                "uses the agent LVM-activate and requires clvmd, which LVM 2.03 no longer has",
+            );
             spec
         }
         None if is_promotable => promotable(cib, primitive, ledger)?,

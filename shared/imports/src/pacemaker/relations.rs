@@ -192,7 +192,7 @@ impl Relations<'_> {
                 ));
             }
             (Kind::Copies, Kind::Service | Kind::Guest) => {
-                return Err("a clone cannot follow a resource that moves".into());
+                return Err("a clone cannot be colocated with a resource that runs on one node".into());
             }
             (_, Kind::Copies) if !self.services.add(other, own) => return Err(CIRCLE.into()),
             (_, Kind::Copies) => {
@@ -257,6 +257,7 @@ impl Relations<'_> {
                 sentence!("{name} runs only where a copy of {base} runs", name, base).into(),
             ));
         }
+        let are_clones = [own, other].iter().all(|draft| drafts[*draft].kind == Kind::Copies);
         let draft = &mut drafts[own];
         let text = if is_mandatory {
             draft.depend.insert(other);
@@ -266,6 +267,9 @@ impl Relations<'_> {
             draft.after.insert(other);
             sentence!("{name} waits for {base} if both are starting", name, base)
         };
+        if are_clones && !draft.needs.contains(&other) {
+            return Ok((Outcome::Changed, sentence!("{name} waits for only one copy of {base}", name, base).into()));
+        }
         if orders_copies {
             return Ok((Outcome::Changed, sentence!("only the promotion waits: {order}", order = text).into()));
         }

@@ -6,7 +6,7 @@ use shared::conf::watchdog;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, Membership, ServiceStatus};
+use shared::status::{ClusterStatus, Membership, Reason, ServiceStatus};
 use shared::text::ServiceState;
 
 /// The devices that must report the node as on. `Err`: it has no fence method.
@@ -37,12 +37,18 @@ pub fn has_adopted(status: &ClusterStatus) -> bool {
 
 /// The services that rgmanager has found running or tried to start, and that are down now.
 pub fn services_down(status: &ClusterStatus) -> Vec<Text> {
-    let is_down = |it: &&ServiceStatus| {
-        matches!(it.state, ServiceState::Stopped | ServiceState::Failed)
-            && (it.last_owner.is_some() || it.failure.is_some())
-    };
-    let names = status.services.iter().filter(is_down).map(|service| service.name.bare());
+    let names = status.services.iter().filter(|service| is_down(service)).map(|service| &service.name);
     names.map(|name| sentence!("{name} is down; find the cause with: clustat --why {name}", name).into()).collect()
+}
+
+fn is_down(service: &ServiceStatus) -> bool {
+    match service.state {
+        ServiceState::Stopped | ServiceState::Failed => service.last_owner.is_some() || service.failure.is_some(),
+        ServiceState::Disabled => {
+            matches!(service.reason, Reason::RecoveryPolicy { .. } | Reason::RestartsUsedUp { .. })
+        }
+        _ => false,
+    }
 }
 
 fn is_settled(service: &ServiceStatus) -> bool {
@@ -67,4 +73,26 @@ pub fn hand_back_obstacles(then: &Conf, now: &Conf, status: &ClusterStatus) -> V
         found.push(sentence!("{name} has failed, or is starting or stopping; wait, or repair it", name));
     }
     found.into_iter().map(Text::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_service_that_has_run_or_failed_is_down() {
+        let cases = [
+            (ServiceState::Started, Some("n1"), Reason::Autostart, false),
+            (ServiceState::Stopped, None, Reason::NoNodeAllowed, false),
+            (ServiceState::Stopped, Some("n1"), Reason::NoNodeAllowed, true),
+            (ServiceState::Failed, Some("n1"), Reason::Autostart, true),
+            (ServiceState::Disabled, None, Reason::NoAutostart, false),
+            (ServiceState::Disabled, Some("n1"), Reason::RestartsUsedUp { max: 1 }, true),
+        ];
+        for (state, last_owner, reason, expected) in cases {
+            let service = serde_json::json!({"name": "vm:a", "state": state, "frozen": false, "partial": false,
+                "last_owner": last_owner, "restarts": 0, "reason": reason, "resources": []});
+            assert_eq!(is_down(&serde_json::from_value(service).unwrap()), expected, "{state:?} {reason:?}");
+        }
+    }
 }

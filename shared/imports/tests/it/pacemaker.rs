@@ -385,7 +385,7 @@ fn clone_keeps_its_order_its_colocation_with_another_clone_and_its_link_rule() {
     let import = import(&small_with(
         &clones,
         "<rsc_order first='a' then='m'/><rsc_colocation rsc='m' with-rsc='k' score='INFINITY'/>\
-         <rsc_location rsc='m' node='n3' score='-INFINITY'/><rsc_order first='l' then='k'/>\
+         <rsc_location rsc='m' node='n3' score='-INFINITY'/><rsc_order id='x' first='l' then='k'/>\
          <rsc_location rsc='k'><rule score='-INFINITY' boolean-op='or'>\
          <expression attribute='ethmonitor-ib0' operation='not_defined'/>\
          <expression attribute='ethmonitor-ib0' operation='eq' value='0'/></rule></rsc_location>",
@@ -400,6 +400,7 @@ fn clone_keeps_its_order_its_colocation_with_another_clone_and_its_link_rule() {
             ("rm/service/require", "at_least", &["1"]),
         ],
     );
+    assert_line(&import, "rsc_order x", Changed, "only one copy of link");
 }
 
 #[test]

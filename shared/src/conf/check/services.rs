@@ -186,12 +186,11 @@ fn check_dependency_circles(ctx: &mut Context<'_>) {
         let start = ServiceName::from(format!("{}:{name}", ctx.document.name(element)));
         if circles.contains(&start) {
             let text = sentence!("{start} depends on itself and cannot start", start);
-            let has_depend = ctx.text(element, "depend").is_some();
-            let hint = match has_depend {
-                true => "remove one depend attribute to break the loop",
-                false => "remove one needs attribute to break the loop",
+            let (attribute, hint) = match ctx.text(element, "depend") {
+                Some(_) => ("depend", "remove one depend attribute to break the loop"),
+                None => ("needs", "remove one needs attribute to break the loop"),
             };
-            ctx.error("dependency-circle", ctx.document.attribute_place(element, "depend"), text, hint);
+            ctx.error("dependency-circle", ctx.document.attribute_place(element, attribute), text, hint);
         }
     }
 }
