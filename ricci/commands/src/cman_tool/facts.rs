@@ -92,33 +92,28 @@ pub(crate) fn block_on<T>(question: impl Future<Output = T>) -> Result<T, String
 }
 
 async fn of_corosync(limit: Duration) -> Result<Facts, QueryError> {
-    let (votes, cluster, listed, running, two_node) = tokio::join!(
-        query::votes(limit),
-        query::cluster_name(limit),
-        query::values("nodelist.node.", limit),
-        query::values("runtime.members.", limit),
-        query::values("quorum.two_node", limit),
-    );
-    let (votes, listed, running, two_node) = (votes?, listed?, running?, two_node?);
+    let keys = ["totem.cluster_name", "nodelist.node.", "runtime.members.", "quorum.two_node"];
+    let (votes, values) = tokio::join!(query::votes(limit), query::values_with(&keys, limit));
+    let (votes, values) = (votes?, values?);
     let nodes = votes.nodes.iter().map(|entry| NodeFacts {
         id: entry.node,
-        name: name_of(&listed, entry.node),
+        name: name_of(&values, entry.node),
         is_member: entry.is_member,
         votes: entry.votes,
         joined: None,
-        joins: number(&running, &format!("runtime.members.{}.join_count", entry.node)).unwrap_or(0),
-        addresses: addresses_of(&running, &listed, entry.node),
+        joins: number(&values, &format!("runtime.members.{}.join_count", entry.node)).unwrap_or(0),
+        addresses: addresses_of(&values, entry.node),
         last_fenced: None,
     });
     Ok(Facts {
-        cluster: cluster?,
+        cluster: text(&values, "totem.cluster_name").map(str::to_owned),
         generation: members::ring_number(votes.local),
         local: Some(votes.local),
         quorate: votes.quorate,
         votes_expected: votes.votes_expected,
         votes_total: votes.votes_total,
         quorum: votes.quorum,
-        two_node: number(&two_node, "quorum.two_node") == Some(1),
+        two_node: number(&values, "quorum.two_node") == Some(1),
         nodes: nodes.collect(),
         ..Facts::default()
     })
@@ -167,12 +162,12 @@ fn name_of(listed: &[(String, Value)], id: NodeId) -> Option<NodeName> {
 }
 
 /// The current addresses. For an offline node, the addresses in corosync.conf.
-fn addresses_of(running: &[(String, Value)], listed: &[(String, Value)], id: NodeId) -> Vec<String> {
-    if let Some(used) = text(running, &format!("runtime.members.{id}.ip")) {
+fn addresses_of(values: &[(String, Value)], id: NodeId) -> Vec<String> {
+    if let Some(used) = text(values, &format!("runtime.members.{id}.ip")) {
         return addresses_in(used);
     }
-    let Some(entry) = entry_of(listed, id) else { return Vec::new() };
-    (0..8).filter_map(|link| text(listed, &format!("{entry}.ring{link}_addr")).map(str::to_owned)).collect()
+    let Some(entry) = entry_of(values, id) else { return Vec::new() };
+    (0..8).filter_map(|link| text(values, &format!("{entry}.ring{link}_addr")).map(str::to_owned)).collect()
 }
 
 /// The addresses in `r(0) ip(10.0.0.1) r(1) ip(10.1.0.1) `.

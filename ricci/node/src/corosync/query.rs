@@ -13,11 +13,16 @@ use serde::Serialize;
 use shared::ids::{NodeId, NodeName};
 use tokio::sync::mpsc;
 
-use super::ffi::{CallError, Cfg, Cmap, Map, Quorum, Value, VoteQuorum, on_stall};
+use super::ffi::{CallError, Cfg, Cmap, Map, Quorum, STALL_LIMIT, Value, VoteQuorum, on_stall};
 use super::patiently;
 
 /// Maximum pending queries; more are refused. Otherwise a hung corosync would leak one thread per query.
 const OPEN_QUESTIONS: usize = 16;
+
+/// How much longer each attempt waits for an answer than the one before.
+const STALL_BACKOFF: u32 = 5;
+/// corosync can occupy a processor for this long if another membership change begins during an attempt.
+const STALL_LIMIT_MAX: Duration = Duration::from_secs(1);
 
 static OPEN: AtomicUsize = AtomicUsize::new(0);
 
@@ -261,7 +266,8 @@ impl Drop for OpenQuestion {
 }
 
 /// Runs `question` on a separate thread and waits for the result until the deadline. If one of its requests stalls, the
-/// question is repeated on a new thread with new connections.
+/// question is repeated on a new thread with new connections. Each attempt waits longer, because new connections are
+/// expensive, and a corosync that is only busy would never catch up.
 pub(super) async fn ask<T: Send + 'static>(
     what: &'static str,
     deadline: Duration,
@@ -269,6 +275,7 @@ pub(super) async fn ask<T: Send + 'static>(
 ) -> Result<T, QueryError> {
     let question = Arc::new(question);
     let attempts = async {
+        let mut limit = STALL_LIMIT;
         loop {
             let open = OpenQuestion::begin().ok_or(QueryError::TooMany { what })?;
             // `None`: stalled. Sending fails only if the result is no longer needed.
@@ -276,7 +283,7 @@ pub(super) async fn ask<T: Send + 'static>(
             let question = Arc::clone(&question);
             let attempt = move || {
                 let stalled = answer.clone();
-                on_stall(move || {
+                on_stall(limit, move || {
                     drop(stalled.try_send(None));
                     true
                 });
@@ -289,6 +296,7 @@ pub(super) async fn ask<T: Send + 'static>(
             if let Some(result) = answered.recv().await.ok_or(QueryError::Late { what, deadline })? {
                 return result.map_err(|source| QueryError::Refused { what, source });
             }
+            limit = (limit * STALL_BACKOFF).min(STALL_LIMIT_MAX);
         }
     };
     tokio::time::timeout(deadline, attempts).await.unwrap_or(Err(QueryError::Late { what, deadline }))

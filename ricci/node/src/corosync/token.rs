@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::ffi::{CallError, Cmap, Map, Synchronization, Value, VoteQuorum, is_readable, on_stall};
+use super::ffi::{CallError, Cmap, Map, STALL_LIMIT, Synchronization, Value, VoteQuorum, is_readable, on_stall};
 
 /// Sampling resumes after this time even if no end of the change was reported.
 const CHANGE_MAX: Duration = Duration::from_secs(120);
@@ -51,7 +51,7 @@ impl TokenWatch {
         votes.track()?;
         // A change can begin while a request is on its way. Other delays are the pauses that are to be measured.
         let changes = votes.changes()?;
-        on_stall(move || is_readable(&changes));
+        on_stall(STALL_LIMIT, move || is_readable(&changes));
         Ok(Self {
             statistics,
             conf,

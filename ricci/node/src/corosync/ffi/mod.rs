@@ -23,7 +23,7 @@ pub use cmap::Value;
 pub(super) use cmap::{Cmap, Map};
 pub(super) use cpg::Cpg;
 pub(super) use quorum::Quorum;
-pub(super) use stall::{is_readable, on_stall};
+pub(super) use stall::{STALL_LIMIT, is_readable, on_stall};
 pub(super) use votequorum::{Synchronization, VoteQuorum};
 
 use super::event::Event;

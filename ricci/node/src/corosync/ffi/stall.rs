@@ -16,40 +16,40 @@ use rustix::net::{Shutdown, shutdown};
 
 use super::{CallError, check, raw};
 
-/// corosync answers a request within a millisecond.
-const LIMIT: Duration = Duration::from_millis(100);
+/// An idle corosync answers a request within a millisecond.
+pub(in crate::corosync) const STALL_LIMIT: Duration = Duration::from_millis(100);
 
 /// Decides whether to close a connection with an overdue request. Runs on the watching thread.
-type Judge = Arc<dyn Fn() -> bool + Send + Sync>;
+type Closes = Arc<dyn Fn() -> bool + Send + Sync>;
 
 thread_local! {
-    static JUDGE: RefCell<Option<Judge>> = const { RefCell::new(None) };
+    static POLICY: RefCell<Option<(Duration, Closes)>> = const { RefCell::new(None) };
 }
 
 struct Pending {
     socket: Arc<OwnedFd>,
     due: Instant,
-    closes: Judge,
+    closes: Closes,
 }
 
 struct Requests {
     count: u64,
     pending: BTreeMap<u64, Pending>,
-    /// The watching thread waits without a time limit.
-    is_idle: bool,
+    /// When the watching thread wakes up by itself.
+    next_check: Option<Instant>,
 }
 
-static REQUESTS: Mutex<Requests> = Mutex::new(Requests { count: 0, pending: BTreeMap::new(), is_idle: false });
+static REQUESTS: Mutex<Requests> = Mutex::new(Requests { count: 0, pending: BTreeMap::new(), next_check: None });
 static ADDED: Condvar = Condvar::new();
 
 fn requests() -> MutexGuard<'static, Requests> {
     REQUESTS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// From now on, `closes` decides about each overdue request of this thread. The blocked call can take another 2 s to
-/// return, because libqb checks its socket only that often.
-pub(in crate::corosync) fn on_stall(closes: impl Fn() -> bool + Send + Sync + 'static) {
-    JUDGE.set(Some(Arc::new(closes)));
+/// From now on, `closes` decides about each request of this thread that takes longer than `limit`. The blocked call can
+/// take another 2 s to return, because libqb checks its socket only that often.
+pub(in crate::corosync) fn on_stall(limit: Duration, closes: impl Fn() -> bool + Send + Sync + 'static) {
+    POLICY.set(Some((limit, Arc::new(closes))));
 }
 
 /// Whether a descriptor has something to read now.
@@ -72,11 +72,11 @@ impl Guard {
 
     /// Sends a request that is safe to repeat on another connection.
     pub(super) fn request(&self, call: &'static str, send: impl FnOnce() -> c_int) -> Result<(), CallError> {
-        let (Some(socket), Some(closes)) = (self.socket.clone(), JUDGE.with_borrow(Clone::clone)) else {
+        let (Some(socket), Some((limit, closes))) = (self.socket.clone(), POLICY.with_borrow(Clone::clone)) else {
             return check(call, send());
         };
         if !self.is_closed.get() {
-            let number = add(Pending { socket, due: Instant::now() + LIMIT, closes });
+            let number = add(Pending { socket, due: Instant::now() + limit, closes });
             let code = send();
             if requests().pending.remove(&number).is_some() {
                 return check(call, code);
@@ -97,10 +97,10 @@ fn add(pending: Pending) -> u64 {
     let mut requests = requests();
     requests.count += 1;
     let number = requests.count;
-    requests.pending.insert(number, pending);
-    if requests.is_idle {
+    if requests.next_check.is_none_or(|next| pending.due < next) {
         ADDED.notify_one();
     }
+    requests.pending.insert(number, pending);
     number
 }
 
@@ -112,7 +112,7 @@ fn watch() {
             if pending.due > now {
                 return true;
             }
-            pending.due = now + LIMIT;
+            pending.due = now + STALL_LIMIT;
             let closes = (pending.closes)();
             if closes {
                 // An error means that corosync has closed it.
@@ -121,7 +121,7 @@ fn watch() {
             !closes
         });
         let next = requests.pending.values().map(|pending| pending.due).min();
-        requests.is_idle = next.is_none();
+        requests.next_check = next;
         requests = match next {
             Some(due) => ADDED.wait_timeout(requests, due - now).unwrap_or_else(PoisonError::into_inner).0,
             None => ADDED.wait(requests).unwrap_or_else(PoisonError::into_inner),
@@ -150,10 +150,16 @@ mod tests {
 
     #[test]
     fn only_an_overdue_request_closes_its_connection() {
-        on_stall(|| false);
-        assert_eq!(request(LIMIT * 3), (Ok(()), false));
-        on_stall(|| true);
+        on_stall(STALL_LIMIT, || false);
+        assert_eq!(request(STALL_LIMIT * 3), (Ok(()), false));
+        on_stall(STALL_LIMIT, || true);
         let timeout = CallError { call: "call", code: raw::CS_ERR_TIMEOUT };
         assert_eq!(request(Duration::from_secs(60)), (Err(timeout), true));
+    }
+
+    #[tokio::test]
+    async fn query_succeeds_if_every_answer_is_slow() {
+        let slow = || request(STALL_LIMIT * 2).0;
+        crate::corosync::query::ask("a value", Duration::from_secs(10), slow).await.unwrap();
     }
 }
