@@ -18,6 +18,8 @@ pub(crate) struct Counts {
     pub(crate) messages: Vec<String>,
     /// How many more lines of the last message are kept.
     lines_left: usize,
+    /// The messages of failed tests have begun. They can quote the output of another test program.
+    is_quoting: bool,
 }
 
 /// Lines that are kept of the message of a failed test.
@@ -48,14 +50,18 @@ impl Counts {
         }
     }
 
-    /// Adds a line such as `test result: ok. 12 passed; 0 failed; 0 ignored; …` or `test its_name ... FAILED`.
+    /// Adds a line of one program, such as `test result: ok. 12 passed; 0 failed; 0 ignored; …` or `test name ... FAILED`.
     pub(crate) fn read(&mut self, line: &str) {
         self.never |= NEVER.iter().any(|said| line.contains(said));
-        if let Some(name) = line.strip_prefix("test ").and_then(|line| line.strip_suffix(" ... FAILED")) {
+        self.is_quoting |= line == "failures:";
+        if !self.is_quoting
+            && let Some(name) = line.strip_prefix("test ").and_then(|line| line.strip_suffix(" ... FAILED"))
+        {
             self.names.push(name.to_owned());
         }
         self.read_message(line);
         let Some(rest) = line.trim().strip_prefix("test result:") else { return };
+        // The program's own result is the last one.
         for part in rest.split([';', '.']) {
             let mut words = part.split_whitespace();
             let (Some(number), Some(what)) = (words.next().and_then(|word| word.parse::<u64>().ok()), words.next())
@@ -63,8 +69,8 @@ impl Counts {
                 continue;
             };
             match what {
-                "passed" => self.passed += number,
-                "failed" => self.failed += number,
+                "passed" => self.passed = number,
+                "failed" => self.failed = number,
                 _ => {}
             }
         }
@@ -98,5 +104,15 @@ mod tests {
         assert_eq!((counts.passed, counts.failed, counts.names), (3, 1, vec!["web::moves".to_owned()]));
         let kept = ["---- web::moves stdout ----", "thread 'web::moves' panicked at web.rs:7:5:", "no owner"];
         assert_eq!(counts.messages, kept);
+    }
+
+    #[test]
+    fn quoted_results_are_not_counted() {
+        let printed = "test story ... FAILED\n\nfailures:\n\n---- story stdout ----\ntest story ... FAILED\n\
+                       test result: FAILED. 0 passed; 1 failed\nfailures:\n    story\n\
+                       test result: FAILED. 199 passed; 1 failed";
+        let mut counts = Counts::default();
+        printed.lines().for_each(|line| counts.read(line));
+        assert_eq!((counts.passed, counts.failed, counts.names), (199, 1, vec!["story".to_owned()]));
     }
 }
