@@ -68,17 +68,13 @@ pub fn iso_text(ms: i64) -> String {
 }
 
 /// `5.3 s`; from two minutes `3 min 5 s`.
-pub fn seconds(ms: i64) -> String {
+pub fn seconds(ms: i64) -> Text {
     let tenths = (ms.max(0) + 50) / 100;
-    if tenths < 1200 { format!("{}.{} s", tenths / 10, tenths % 10) } else { duration_text(ms) }
+    let seconds = format!("{}.{}", tenths / 10, tenths % 10);
+    if tenths < 1200 { sentence!("{seconds} s", seconds).into() } else { duration(ms) }
 }
 
-/// A human-readable duration: `4 s`, `3 min 5 s`, `2 h 10 min`, `3 days`.
-pub fn duration_text(ms: i64) -> String {
-    duration(ms).into()
-}
-
-/// A duration in at most two units, for translation.
+/// A duration in at most two units: `4 s`, `3 min 5 s`, `2 h 10 min`, `3 days`.
 pub fn duration(ms: i64) -> Text {
     let seconds = ms.max(0) / 1000;
     match seconds {
@@ -97,10 +93,10 @@ mod tests {
 
     #[test]
     fn durations_use_at_most_two_units() {
-        assert_eq!(duration_text(4_900), "4 s");
-        assert_eq!(duration_text(185_000), "3 min 5 s");
-        assert_eq!(duration_text(7_800_000), "2 h 10 min");
-        assert_eq!(duration_text(400_000_000), "4 days");
+        assert_eq!(duration(4_900), "4 s");
+        assert_eq!(duration(185_000), "3 min 5 s");
+        assert_eq!(duration(7_800_000), "2 h 10 min");
+        assert_eq!(duration(400_000_000), "4 days");
     }
 
     #[test]

@@ -226,7 +226,7 @@ pub(crate) fn in_edits<T: serde::Serialize + serde::de::DeserializeOwned>(
     edits: &T,
     replaced: &[(String, String, String)],
 ) -> Result<T, AppError> {
-    let internal = |error: serde_json::Error| AppError::Internal(format!("change in the draft: {error}"));
+    let internal = |error: serde_json::Error| AppError::Internal(error.to_string());
     let mut value = serde_json::to_value(edits).map_err(internal)?;
     for (attribute, secret, reference) in replaced {
         replace(&mut value, attribute, secret, reference);

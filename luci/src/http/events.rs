@@ -76,7 +76,7 @@ pub(super) async fn events_file(State(app): State<App>, cluster: Cluster, Query(
     let (kind, ending, body) = match which.format.as_str() {
         "json" => {
             let text = serde_json::to_string_pretty(&events);
-            let text = text.map_err(|error| AppError::Internal(format!("cannot export events as JSON: {error}")))?;
+            let text = text.map_err(|error| AppError::Internal(error.to_string()))?;
             ("application/json", "json", text)
         }
         _ => ("text/csv; charset=utf-8", "csv", csv(&events)),

@@ -2,6 +2,7 @@
 
 use askama::Template;
 use shared::ids::ServiceName;
+use shared::sentence::Text;
 
 use super::csv::cell;
 use super::head::HeadPanel;
@@ -28,7 +29,7 @@ const HEIGHT_MIN: i64 = 4;
 pub struct Column {
     pub from: String,
     /// Duration of the unplanned downtime; empty without one.
-    pub down: String,
+    pub down: Text,
     pub bars: Vec<Bar>,
 }
 
@@ -43,7 +44,7 @@ pub struct Bar {
 /// A duration and its share of the known time.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Share {
-    pub time: String,
+    pub time: Text,
     pub percent: String,
 }
 
@@ -58,7 +59,7 @@ pub struct Row {
     pub available: Option<String>,
     pub unplanned: Option<Share>,
     pub planned: Option<Share>,
-    pub unknown: Option<String>,
+    pub unknown: Option<Text>,
 }
 
 /// The last hours or days.
@@ -110,7 +111,7 @@ fn column(place: i64, from: i64, spent: &Spent) -> Column {
     Column {
         bars: bars.collect(),
         from: time(from),
-        down: if spent.unplanned_ms > 0 { seconds(spent.unplanned_ms) } else { String::new() },
+        down: if spent.unplanned_ms > 0 { seconds(spent.unplanned_ms) } else { Text::default() },
     }
 }
 
@@ -126,7 +127,7 @@ fn row(record: &Record, service: Option<&str>, edges: &[i64]) -> Row {
         available: (known > 0).then(|| percent(100_000 - parts(all.unplanned_ms, known))),
         unplanned: share(all.unplanned_ms),
         planned: share(all.planned_ms),
-        unknown: (all.unknown_ms > 0).then(|| clock::duration_text(all.unknown_ms)),
+        unknown: (all.unknown_ms > 0).then(|| clock::duration(all.unknown_ms)),
     }
 }
 

@@ -69,7 +69,7 @@ pub struct DrillRow {
     /// Empty until the recovery has ended.
     pub observed: Text,
     pub differs: bool,
-    pub started: String,
+    pub started: Text,
     pub clients: Text,
 }
 
@@ -81,7 +81,7 @@ impl DrillRow {
             predicted: effect(&service.predicted, service),
             observed: service.observed.as_ref().map(|observed| effect(observed, service)).unwrap_or_default(),
             differs: service.observed.is_some() && !service.is_as_predicted(),
-            started: service.started_ms.map_or_else(|| "–".to_owned(), seconds),
+            started: service.started_ms.map_or_else(|| "–".into(), seconds),
             clients: clients(&service.clients),
         }
     }

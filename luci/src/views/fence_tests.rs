@@ -7,7 +7,7 @@ use super::form_errors::FormErrors;
 use super::head::HeadPanel;
 use super::{Shell, time};
 use crate::app::fence_tests::{MethodStanding, PROOF_LIFE_MS, Standing};
-use crate::clock::duration_text;
+use crate::clock::duration;
 use crate::language::filters;
 use crate::repo::fence_tests::{ProofCard, ProofVerdict, Rung, RungResult, RungVerdict};
 
@@ -123,7 +123,7 @@ impl CardView {
             ProofVerdict::Failed => Badge { kind: Kind::Bad, word: "failed" },
         };
         let after = |at: Option<i64>, not: &str| match at {
-            Some(at) => format!("{} (+{})", time(at), duration_text(at - card.asked_at)),
+            Some(at) => format!("{} (+{})", time(at), duration(at - card.asked_at)),
             None => not.to_owned(),
         };
         let answer = if card.answer.is_empty() { "none yet" } else { &card.answer };

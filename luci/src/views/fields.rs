@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use shared::conf::edit::Attributes;
+use shared::sentence::Text;
 
 use crate::secrets::is_secret;
 
@@ -61,15 +62,15 @@ pub struct Field {
     /// Help text from the agent.
     pub words: Words,
     /// Notes about the value: limits, and the replacement of a deprecated name.
-    pub notes: Vec<String>,
+    pub notes: Vec<Text>,
     /// Unit of a number without a unit, such as `s`; empty if there is none.
     pub unit: &'static str,
     /// Deprecated; shown only for existing configurations.
     pub deprecated: bool,
-    pub placeholder: Cow<'static, str>,
+    pub placeholder: Text,
     pub widget: Widget,
     /// For [`Widget::Options`]: value and label.
-    pub choices: Vec<(String, String)>,
+    pub choices: Vec<(String, Text)>,
     pub value: String,
     pub required: bool,
 }
@@ -98,11 +99,13 @@ impl Field {
     }
 
     /// Options of a select field: value, label and whether the option is selected.
-    pub fn options(&self) -> Option<Vec<(&str, &str, bool)>> {
-        let options: Vec<(&str, &str)> = match self.widget {
-            Widget::Switch => vec![("", "default"), ("1", "on"), ("0", "off")],
-            Widget::Choice(options) => options.to_vec(),
-            Widget::Options => self.choices.iter().map(|(value, text)| (value.as_str(), text.as_str())).collect(),
+    pub fn options(&self) -> Option<Vec<(&str, Text, bool)>> {
+        let fixed =
+            |options: &[(&'static str, &str)]| options.iter().map(|&(value, text)| (value, text.into())).collect();
+        let options: Vec<(&str, Text)> = match self.widget {
+            Widget::Switch => fixed(&[("", "default"), ("1", "on"), ("0", "off")]),
+            Widget::Choice(options) => fixed(options),
+            Widget::Options => self.choices.iter().map(|(value, text)| (value.as_str(), text.clone())).collect(),
             _ => return None,
         };
         let value = match (self.widget, self.value.as_str()) {

@@ -30,9 +30,9 @@ pub struct IncidentView {
     /// The service that was down longest; empty if no service was.
     pub service: String,
     /// The failure, if no service was down.
-    pub name: String,
+    pub name: Text,
     /// Duration of the longest outage.
-    pub time: String,
+    pub time: Text,
     pub since: String,
     pub ongoing: bool,
     /// Other services with the durations of their outages.
@@ -45,7 +45,7 @@ pub struct IncidentView {
     /// One lane for each node and service; empty if there is only one.
     pub lanes: Vec<Lane>,
     /// Evenly spaced times since the beginning, for the parts and the lanes.
-    pub axis: Vec<String>,
+    pub axis: Vec<Text>,
     /// Start and end of the whole incident.
     pub period: (i64, Option<i64>),
     /// Address of its logs, if the user may read them.
@@ -67,7 +67,7 @@ pub struct PartView {
 pub struct LegendLine {
     pub word: &'static str,
     pub class: &'static str,
-    pub took: String,
+    pub took: Text,
 }
 
 /// The states of one node or service during an incident.
@@ -123,8 +123,8 @@ impl IncidentView {
         Self {
             service: worst.map(|outage| bare(&outage.service)).unwrap_or_default(),
             name: match incident.losses.iter().map(|loss| loss.node.as_str()).find(|node| !node.is_empty()) {
-                Some(name) => format!("{name} stopped responding"),
-                None => "The cluster lost quorum".to_owned(),
+                Some(name) => sentence!("{name} stopped responding", name).into(),
+                None => "The cluster lost quorum".into(),
             },
             time: seconds(until.unwrap_or(now) - from),
             since: time(from),

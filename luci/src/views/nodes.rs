@@ -21,7 +21,7 @@ use super::node_row::NodeRowForm;
 use super::usage::{GraphsPanel, UsagePanel};
 use super::{Shell, time};
 use crate::app::Who;
-use crate::clock::duration_text;
+use crate::clock::duration;
 use crate::language::filters;
 use crate::repo::nodes::Node;
 use crate::repo::users::Role;
@@ -206,7 +206,7 @@ pub struct NodePanel {
     /// Failure detection mechanisms; empty if rgmanager is not running or has not reported them.
     pub watches: Vec<WatchLine>,
     pub daemons_age: Text,
-    pub uptime: String,
+    pub uptime: Text,
     pub boot_id: String,
     pub hostname: String,
     pub disk_conf: Text,
@@ -248,7 +248,8 @@ impl NodePanel {
                 (_, Some(at)) => sentence!("as of {time}", time = time(at)).into(),
                 (_, None) => "never responded".into(),
             },
-            uptime: report.map_or_else(unknown, |r| duration_text(i64::try_from(r.uptime_s).unwrap_or(0) * 1000)),
+            uptime: report
+                .map_or_else(|| unknown().into(), |r| duration(i64::try_from(r.uptime_s).unwrap_or(0) * 1000)),
             boot_id: report.map_or_else(unknown, |report| report.boot_id.to_string()),
             hostname: report.map_or_else(unknown, |report| report.hostname.clone()),
             disk_conf: report.map_or_else(

@@ -2,12 +2,12 @@
 //! as help. Used for fence devices, their use by nodes, and resources. Pure functions from schema and attributes to
 //! fields.
 
-use std::borrow::Cow;
-
 use shared::agents::kinds::Kind;
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentSchema, Parameter, ParameterType, in_language};
 use shared::conf::edit::Attributes;
+use shared::sentence;
+use shared::sentence::Text;
 
 use super::fields::{AttributeForm, Field, Widget, Words, extras};
 use crate::language::{Language, spoken};
@@ -86,7 +86,7 @@ impl Drawing<'_> {
             notes: notes(parameter),
             unit: if widget == Widget::Text && parameter.kind == ParameterType::Seconds { "s" } else { "" },
             deprecated: parameter.deprecated,
-            placeholder: Cow::Owned(placeholder(parameter)),
+            placeholder: placeholder(parameter),
             widget,
             choices,
             value,
@@ -172,38 +172,38 @@ pub fn folded(lang: &'static str, text: &str) -> Words {
 }
 
 /// Limits of the value, and the replacement of a deprecated name.
-fn notes(parameter: &Parameter) -> Vec<String> {
+fn notes(parameter: &Parameter) -> Vec<Text> {
     let bounds = match &parameter.kind {
-        ParameterType::Integer { min: Some(min), max: Some(max) } => Some(format!("{min} to {max}.")),
-        ParameterType::Integer { min: Some(min), max: None } => Some(format!("{min} or more.")),
-        ParameterType::Integer { min: None, max: Some(max) } => Some(format!("{max} or less.")),
-        ParameterType::Seconds => Some("Seconds, or a value with a unit: 30, 2m.".to_owned()),
+        ParameterType::Integer { min: Some(min), max: Some(max) } => Some(sentence!("{min} to {max}.", min, max)),
+        ParameterType::Integer { min: Some(min), max: None } => Some(sentence!("{min} or more.", min)),
+        ParameterType::Integer { min: None, max: Some(max) } => Some(sentence!("{max} or less.", max)),
+        ParameterType::Seconds => Some(sentence!("Seconds, or a value with a unit: 30, 2m.")),
         _ => None,
     };
     let older = match (&parameter.replaced_by, parameter.deprecated) {
-        (Some(newer), _) => Some(format!("Deprecated; use {newer}.")),
-        (None, true) => Some("Deprecated.".to_owned()),
+        (Some(newer), _) => Some(sentence!("Deprecated; use {newer}.", newer)),
+        (None, true) => Some(sentence!("Deprecated.")),
         (None, false) => None,
     };
-    [bounds, older].into_iter().flatten().collect()
+    [bounds, older].into_iter().flatten().map(Text::from).collect()
 }
 
-fn placeholder(parameter: &Parameter) -> String {
+fn placeholder(parameter: &Parameter) -> Text {
     match &parameter.default {
         // Never show the default of a secret in the form.
-        Some(default) if !default.is_empty() && !parameter.secret => format!("default: {default}"),
-        _ => String::new(),
+        Some(default) if !default.is_empty() && !parameter.secret => sentence!("default: {default}", default).into(),
+        _ => Text::default(),
     }
 }
 
-fn widget(parameter: &Parameter, value: &str) -> (Widget, Vec<(String, String)>) {
+fn widget(parameter: &Parameter, value: &str) -> (Widget, Vec<(String, Text)>) {
     let sounds_secret = parameter.kind == ParameterType::String && is_secret(&parameter.name);
     if parameter.secret || sounds_secret {
         return (Widget::Secret, Vec::new());
     }
     let none = match &parameter.default {
-        Some(default) if !default.is_empty() => format!("default ({default})"),
-        _ => "default".to_owned(),
+        Some(default) if !default.is_empty() => sentence!("default ({default})", default).into(),
+        _ => Text::from("default"),
     };
     let mut choices = vec![(String::new(), none)];
     match &parameter.kind {
@@ -211,16 +211,16 @@ fn widget(parameter: &Parameter, value: &str) -> (Widget, Vec<(String, String)>)
         ParameterType::Integer { .. } => return (Widget::Number, Vec::new()),
         ParameterType::Boolean => {
             let (on, off) = spelling(parameter.default.as_deref());
-            choices.extend([(on.to_owned(), "on".to_owned()), (off.to_owned(), "off".to_owned())]);
+            choices.extend([(on.to_owned(), "on".into()), (off.to_owned(), "off".into())]);
         }
         ParameterType::Select { options } => {
-            choices.extend(options.iter().map(|option| (option.clone(), option.clone())));
+            choices.extend(options.iter().map(|option| (option.clone(), option.into())));
         }
     }
     // Keep a value that the agent does not list; otherwise submitting the form would remove it.
     let known = choices.iter().any(|(option, _)| option == value) || truth(value).is_some();
     if !known {
-        choices.push((value.to_owned(), format!("{value} (not supported by the agent)")));
+        choices.push((value.to_owned(), sentence!("{value} (not supported by the agent)", value).into()));
     }
     (Widget::Options, choices)
 }
@@ -244,7 +244,7 @@ fn truth(value: &str) -> Option<bool> {
 }
 
 /// The option that is equivalent to the value.
-fn choices_value(choices: &[(String, String)], value: &str) -> String {
+fn choices_value(choices: &[(String, Text)], value: &str) -> String {
     let same = |option: &str| option == value || truth(option).is_some() && truth(option) == truth(value);
     choices.iter().find(|(option, _)| same(option)).map_or_else(|| value.to_owned(), |(option, _)| option.clone())
 }
@@ -314,6 +314,7 @@ mod tests {
     fn switch_uses_agent_spelling_and_maps_equivalent_values() {
         let form = render(&[("lanplus", "1")]);
         let options = form.fields[1].options().unwrap();
+        let options = Vec::from_iter(options.iter().map(|(value, text, chosen)| (*value, text.as_str(), *chosen)));
         assert_eq!(options, [("", "default (false)", false), ("true", "on", true), ("false", "off", false)]);
     }
 
@@ -321,8 +322,9 @@ mod tests {
     fn a_value_that_is_not_offered_stays_visible_and_a_secret_does_not() {
         let form = render(&[("method", "other"), ("password", "geheim")]);
         let method = form.fields.iter().find(|field| field.name == "method").unwrap();
-        assert!(method.options().unwrap().contains(&("other", "other (not supported by the agent)", true)));
+        let (value, text, chosen) = method.options().unwrap().pop().unwrap();
+        assert_eq!((value, text.as_str(), chosen), ("other", "other (not supported by the agent)", true));
         let password = form.fields.iter().find(|field| field.name == "password").unwrap();
-        assert_eq!((password.shown(), password.placeholder.as_ref()), ("", ""));
+        assert_eq!((password.shown(), password.placeholder.as_str()), ("", ""));
     }
 }

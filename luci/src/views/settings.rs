@@ -178,8 +178,8 @@ impl Setting {
                 (Widget::Number, Vec::new(), value)
             }
         };
-        let default = (String::new(), "default".to_owned());
-        let words = words.into_iter().map(|word| (word.to_owned(), spoken(self.name, word).to_owned()));
+        let default = (String::new(), "default".into());
+        let words = words.into_iter().map(|word| (word.to_owned(), spoken(self.name, word).into()));
         Field {
             name: format!("{prefix}{}", self.name),
             label: self.label.to_owned(),

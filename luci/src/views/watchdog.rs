@@ -23,7 +23,7 @@ pub struct WatchdogLine {
     /// The device, or why none is armed.
     pub detail: Text,
     /// How long the other nodes wait for the reset.
-    pub wait: String,
+    pub wait: Text,
     /// `None` if the watchdog is not a fence method of the node.
     pub proof: Option<Badge>,
 }

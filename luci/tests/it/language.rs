@@ -214,7 +214,13 @@ fn sentences(source: &str) -> Vec<String> {
 }
 
 fn all_sentences() -> BTreeSet<String> {
-    sources().iter().flat_map(|path| sentences(&read(path))).collect()
+    sources().iter().flat_map(|path| sentences(&read(path))).chain(advice_beside_button()).collect()
+}
+
+/// The advice about failed nodes, as pages reword it.
+fn advice_beside_button() -> Vec<String> {
+    let advice = sentences(&read(&root().join("shared/src/status/fencing.rs")));
+    advice.into_iter().map(|text| text.replace("run: fence_ack_manual {name}", "confirm it")).collect()
 }
 
 #[test]
@@ -232,7 +238,7 @@ fn formatted() -> BTreeSet<String> {
 
 #[test]
 fn text_with_values_is_a_sentence_or_stands_in_a_template() {
-    const FORMATTED_MAX: usize = 30;
+    const FORMATTED_MAX: usize = 5;
     let mut allowed = formatted();
     assert!(allowed.len() <= FORMATTED_MAX, "locales/formatted.txt only shrinks: use sentence!");
     allowed.extend(all_sentences());
@@ -325,10 +331,6 @@ fn is_sentence(text: &str) -> bool {
 
 /// Sentences in luci's code that no page shows verbatim.
 const NOT_SHOWN: &[&str] = &[
-    // Fragments of longer texts; see locales/formatted.txt.
-    ", waiting: {}",
-    "; running on {owner}",
-    "cluster a cluster",
     // The command in the engine's advice, and its replacement.
     "run: fence_ack_manual {name}",
     "confirm it",
@@ -362,7 +364,7 @@ const NOT_SHOWN: &[&str] = &[
 fn nothing_in_the_catalogue_is_unused() {
     let mut used: BTreeSet<String> = said_in_templates().into_iter().map(|(_, text)| text).collect();
     used.extend(sources().iter().flat_map(|path| literals(&read(path))));
-    used.extend(formatted());
+    used.extend(advice_beside_button());
     let unused: Vec<String> = catalogue()
         .entries()
         .iter()

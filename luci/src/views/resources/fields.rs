@@ -72,10 +72,10 @@ pub(crate) fn resource_field(row: &Attribute, attributes: &Attributes, required:
     };
     let mut choices = Vec::new();
     if let Values::Words(words) = row.values {
-        choices.push((String::new(), "default".to_owned()));
+        choices.push((String::new(), "default".into()));
         // Keep a value that is not in the table; otherwise saving the form would remove it.
         let other = Some(plain.value.as_str()).filter(|value| !value.is_empty() && !words.contains(value));
-        choices.extend(words.iter().copied().chain(other).map(|word| (word.to_owned(), word.to_owned())));
+        choices.extend(words.iter().copied().chain(other).map(|word| (word.to_owned(), word.into())));
     }
     Field {
         label_lang: if label.is_some() { None } else { plain.label_lang },

@@ -6,6 +6,7 @@ use shared::agents::kinds::{Attribute, Becomes, Inherits, Kind, Runs};
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentSchema, Parameter, ParameterType};
 use shared::conf::edit::Attributes;
+use shared::sentence;
 
 use super::fields::{ISOLATION, has_label, resource_field};
 use crate::views::fields::{AttributeForm, Field, Known, Widget, extras, field};
@@ -99,14 +100,14 @@ fn drawn(row: &'static Kind, one: &'static Attribute, schema: Option<&AgentSchem
     };
     if let Some(Inherits { kind, attribute }) = one.inherits {
         drawn.notes.push(match kind {
-            Some(kind) => format!("Leave empty to use {attribute} of the parent {kind}."),
-            None => format!("Leave empty to use {attribute} of the parent resource."),
+            Some(kind) => sentence!("Leave empty to use {attribute} of the parent {kind}.", attribute, kind).into(),
+            None => sentence!("Leave empty to use {attribute} of the parent resource.", attribute).into(),
         });
     }
     if let Becomes::Ignored(why) = one.becomes {
         drawn.deprecated = true;
-        drawn.notes.push("No longer has any effect.".to_owned());
-        drawn.notes.push(why.to_owned());
+        drawn.notes.push("No longer has any effect.".into());
+        drawn.notes.push(why.into());
     }
     drawn
 }

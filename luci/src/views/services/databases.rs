@@ -192,7 +192,7 @@ fn mode_field(offer: &Offer, value: String) -> Field {
     let help = if offer.kind.is_like_redis() { only_async } else { help };
     Field {
         widget: Widget::Options,
-        choices: offer.modes.iter().map(|mode| (mode.name().to_owned(), label(*mode).to_owned())).collect(),
+        choices: offer.modes.iter().map(|mode| (mode.name().to_owned(), label(*mode).into())).collect(),
         ..field("mode", "Replication", (help, ""), value)
     }
 }
@@ -200,7 +200,7 @@ fn mode_field(offer: &Offer, value: String) -> Field {
 /// The fields of a new database. `value` reads a field of the submitted form.
 pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) -> Vec<Field> {
     let text = |name: &str, label: &str, words| field(name, label, words, value(name));
-    let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.to_string()));
+    let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.as_str().into()));
     let fields = vec![
         Field { required: true, ..text("name", "Service name", ("", "")) },
         Field { required: true, ..text("address", "IP address", ("It follows the primary.", "192.0.2.83/24")) },
@@ -208,7 +208,7 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
         mode_field(offer, value("mode")),
         Field {
             widget: Widget::Options,
-            choices: [(String::new(), "automatic".to_owned())].into_iter().chain(nodes).collect(),
+            choices: [(String::new(), "automatic".into())].into_iter().chain(nodes).collect(),
             ..text("source", "Use the data of", ("Default: the only node that has data, or an empty server.", ""))
         },
         text("read_address", "Address for reading", ("Optional. It follows an up-to-date standby.", "")),
