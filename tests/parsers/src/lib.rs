@@ -5,6 +5,7 @@
 
 mod answers;
 mod conf;
+mod crm;
 mod heartbeat;
 mod keepalived;
 mod kernel;
@@ -38,7 +39,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 17] = [
+pub const PARSERS: [Parser; 18] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -66,6 +67,13 @@ pub const PARSERS: [Parser; 17] = [
         samples: pacemaker::samples,
         large: pacemaker::large,
         sources: &["shared/imports/src/pacemaker", "shared/imports/src/take_over"],
+    },
+    Parser {
+        name: "crm-call",
+        check: crm::check,
+        samples: crm::samples,
+        large: crm::large,
+        sources: &["ricci/commands/src/crm", "shared/src/attributes.rs"],
     },
     Parser {
         name: "keepalived",

@@ -37,8 +37,9 @@ enum Code {
     NoSuchObject = 105,
 }
 
+/// Why a call fails.
 #[derive(Debug, PartialEq, Eq)]
-struct Fault(Code, String);
+pub struct Fault(Code, pub String);
 
 impl Fault {
     fn unsupported(what: &str) -> Self {
@@ -47,18 +48,18 @@ impl Fault {
 }
 
 /// What a call reads.
-struct Cluster {
-    status: ClusterStatus,
-    attributes: Attributes,
+pub struct Cluster {
+    pub status: ClusterStatus,
+    pub attributes: Attributes,
     /// `OCF_RESOURCE_INSTANCE`.
-    instance: Option<String>,
+    pub instance: Option<String>,
 }
 
 /// What a call prints, and what it changes.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Effect {
-    output: String,
-    changes: Vec<Change>,
+pub struct Effect {
+    pub output: String,
+    pub changes: Vec<Change>,
 }
 
 impl Effect {
@@ -144,7 +145,8 @@ fn run(mut client: Client, tool: &str, arguments: &[String]) -> Result<(), Fault
     Ok(())
 }
 
-fn answer(tool: &str, arguments: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
+/// The effect of a call, without carrying it out.
+pub fn answer(tool: &str, arguments: &[String], cluster: &Cluster) -> Result<Effect, Fault> {
     match tool {
         "attrd_updater" => attribute::attrd_updater(arguments, cluster),
         "cibadmin" => monitor::cibadmin(arguments, cluster),
