@@ -242,9 +242,9 @@ impl IncidentsPanel {
     pub fn tile(&self, cluster: &str) -> Tile {
         let (value, note) = match self.cards.first().map(|card| &card.incident) {
             None => (Default::default(), sentence!("None in the last 24 hours").into()),
-            Some(last) if last.service.is_empty() => (last.time.clone().into(), last.name.clone().into()),
+            Some(last) if last.service.is_empty() => (last.time.clone(), last.name.clone()),
             Some(last) if last.ongoing => (Default::default(), sentence!("{name} is down", name = last.service).into()),
-            Some(last) => (last.time.clone().into(), sentence!("{service} was down", service = last.service).into()),
+            Some(last) => (last.time.clone(), sentence!("{service} was down", service = last.service).into()),
         };
         let href = format!("/clusters/{}/events", crate::url::part(cluster));
         Tile { id: "tile-incident", href, caption: "Last incident", value, note }
