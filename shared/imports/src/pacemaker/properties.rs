@@ -27,6 +27,26 @@ const RECORDS: [&str; 6] = [
     "probe-complete",
 ];
 
+/// Timers, queues and files of Pacemaker's daemons. They say nothing about resources.
+const INTERNALS: [&str; 16] = [
+    "cluster-delay",
+    "cluster-ipc-limit",
+    "cluster-recheck-interval",
+    "crmd-finalization-timeout",
+    "crmd-integration-timeout",
+    "crmd-transition-delay",
+    "dc-deadtime",
+    "election-timeout",
+    "join-finalization-timeout",
+    "join-integration-timeout",
+    "pe-error-series-max",
+    "pe-input-series-max",
+    "pe-warn-series-max",
+    "shutdown-escalation",
+    "transition-delay",
+    "transition-idle-timeout",
+];
+
 fn counts_capacity(cib: &Cib) -> bool {
     !matches!(cib.property("placement-strategy"), "" | "default")
 }
@@ -114,6 +134,9 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
             "fencing-enabled" | "no-quorum-policy" | "maintenance-mode" | "startup-fencing" | "placement-strategy" => {
                 SAME
             }
+            "enable-acl" if is_on == Some(false) => SAME,
+            "node-health-strategy" if value == "none" => SAME,
+            _ if INTERNALS.contains(&name) => (Outcome::Changed, "no effect; it tunes the daemons of Pacemaker"),
             _ if RECORDS.contains(&name) => (Outcome::Translated, "not needed; Pacemaker writes this value itself"),
             _ => (Outcome::NotTranslated, "no equivalent"),
         },

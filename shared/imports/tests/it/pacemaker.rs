@@ -58,6 +58,23 @@ fn assert_whole(import: &Import) {
 }
 
 #[test]
+fn only_properties_that_affect_resources_or_access_count_as_not_translated() {
+    for (name, value, outcome) in [
+        ("pe-input-series-max", "100", Changed),
+        ("dc_deadtime", "15s", Changed),
+        ("enable-acl", "false", Translated),
+        ("enable-acl", "true", NotTranslated),
+        ("node-health-strategy", "none", Translated),
+        ("node-health-strategy", "only-green", NotTranslated),
+        ("migration-limit", "1", NotTranslated),
+    ] {
+        let set = format!("<cluster_property_set><nvpair name='{name}' value='{value}'/></cluster_property_set>");
+        let cib = small_with("", "").replace("<nodes>", &format!("<crm_config>{set}</crm_config><nodes>"));
+        assert_line(&import(&cib), "property ", outcome, "");
+    }
+}
+
+#[test]
 fn groups_clones_and_constraints_become_services_domains_and_rules() {
     let shop = import(SHOP);
     assert_eq!(shop.groups[0].resources, ["ip:192.0.2.81/24", "lvm:db-vg", "fs:db-fs", "systemd:db-server"]);
