@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use serde_json::Value;
 
 /// Timeout for a luci task.
 const TASK: Duration = Duration::from_secs(120);
@@ -113,6 +114,25 @@ impl Console {
         let fields: Vec<(&str, &str)> = fields.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         let page = self.submit("/create-cluster", "/create-cluster", &fields).await?;
         self.see_task_through(&page.path).await
+    }
+
+    /// Creates an API token for all clusters, and returns its secret.
+    pub async fn create_token(&self, name: &str, role: &str) -> Result<String> {
+        let form = [("token-name", name), ("token-role", role), ("token-cluster", "")];
+        let page = self.submit("/account", "/account/tokens", &form).await?.html;
+        let token = page.split_once("id=\"token-secret\">").and_then(|(_, rest)| rest.split('<').next());
+        Ok(token.context("no token was made")?.to_owned())
+    }
+
+    /// Posts to the API, which must accept the request.
+    pub async fn post_api(&self, token: &str, path: &str, body: &Value) -> Result<Value> {
+        let request = self.http.post(format!("{}/api/v1/{path}", self.base)).bearer_auth(token);
+        let response = request.header("content-type", "application/json").body(body.to_string()).send().await?;
+        let (status, text) = (response.status(), response.text().await?);
+        if !status.is_success() {
+            bail!("{path}: {status}: {text}");
+        }
+        Ok(if text.is_empty() { Value::Null } else { serde_json::from_str(&text)? })
     }
 
     /// Waits for a task to finish, confirming fingerprints when prompted.

@@ -40,10 +40,7 @@ async fn start(stage: &Stage, folder: &Path) -> Result<Running> {
 
     let console = stage.console()?;
     console.log_in(USER, PASSWORD).await?;
-    let form = [("token-name", "prometheus"), ("token-role", "viewer"), ("token-cluster", "")];
-    let page = console.submit("/account", "/account/tokens", &form).await?.html;
-    let token = page.split_once("id=\"token-secret\">").and_then(|(_, rest)| rest.split('<').next());
-    fs::write(folder.join("luci-token"), token.context("no token was made")?)?;
+    fs::write(folder.join("luci-token"), console.create_token("prometheus", "viewer").await?)?;
     fs::copy(stage.suite.luci_state().join("server.crt"), folder.join("luci.crt"))?;
 
     lab.sh_ok(Place::Client, &here(CERTIFICATE))?;

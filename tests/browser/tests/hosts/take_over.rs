@@ -2,12 +2,13 @@
 
 use std::time::SystemTime;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use browser::chromium::Script;
 use browser::person::{test, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, tell};
 use browser::suite::{RICCI_PASSWORD, Suite};
 use lab::{LabOptions, Place};
+use serde_json::{Value, json};
 
 /// Waits until the task needs the user, and expects this marker.
 async fn reach(stage: &Stage, marker: &str) -> Result<()> {
@@ -55,8 +56,40 @@ async fn hand_back(stage: &Stage) -> Result<()> {
     reach(stage, "confirm-switch").await?;
     stage.browser.go(&test("continue-task")).await?;
     reach(stage, "task-done").await?;
+    expect_pacemaker(stage)
+}
+
+fn expect_pacemaker(stage: &Stage) -> Result<()> {
     let is_back = "! pidof rgmanager && ! crm_attribute -n maintenance-mode -G -q | grep true && pidof pacemakerd";
     (1..=3).try_for_each(|host| stage.suite.lab.sh_ok(Place::Host(host), is_back).map(drop))
+}
+
+/// Takes the cluster over and hands it back. The browser only watches the tasks.
+async fn repeat_through_the_api(stage: &Stage) -> Result<()> {
+    let (lab, console) = (&stage.suite.lab, stage.console()?);
+    console.log_in(USER, PASSWORD).await?;
+    let (token, script) = (console.create_token("script", "administrator").await?, stage.console()?);
+    let run = async |path: &str, body: Value, pauses: &[&str]| {
+        let task = format!("tasks/{}", script.post_api(&token, path, &body).await?["id"].as_str().context("no task")?);
+        let page = format!("{}/{task}", Suite::inner_url());
+        stage.browser.visit(&page).await?;
+        for pause in pauses {
+            reach(stage, pause).await?;
+            script.post_api(&token, &format!("{task}/confirm"), &json!({})).await?;
+            stage.browser.visit(&page).await?;
+        }
+        reach(stage, "task-done").await.map(|()| task)
+    };
+    let files = json!({
+        "cib_xml": lab.sh_ok(Place::Host(1), "crm_resource --wait && cibadmin --query")?,
+        "corosync_conf": lab.sh_ok(Place::Host(1), "cat /etc/corosync/corosync.conf")?,
+    });
+    let nodes = ["node1", "node2", "node3"].map(|name| json!({ "name": name, "password": RICCI_PASSWORD }));
+    let body = json!({ "files": files, "nodes": nodes });
+    let task = run("import-pacemaker/take-over", body, &["confirm-fingerprints", "confirm-switch"]).await?;
+    lab.sh_ok(Place::Host(3), "! pidof pacemakerd && pidof rgmanager")?;
+    run(&format!("{task}/hand-back"), json!({}), &["confirm-switch"]).await?;
+    expect_pacemaker(stage)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,10 +139,13 @@ async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Resul
         stage.wait_matrix("web on node2", |told| told.owner == "node2").await?;
         window.visit(&format!("{}/clusters/shop/services/service:role", Suite::inner_url())).await?;
         window.pictures("service-replicated").await?;
+        window.visit(&format!("{}/clusters/shop/add-resource?kind=replicated", Suite::inner_url())).await?;
+        window.pictures("resource-replicated").await?;
         lab.sh_ok(Place::Host(3), "! pidof pacemakerd && fence_check")?;
         lab.sh_ok(Place::Host(3), "grep -c 'password=\"secret:' /etc/cluster/cluster.conf | grep -qx 3")?;
         window.visit(&format!("{}{task}", Suite::inner_url())).await?;
         hand_back(stage).await?;
+        repeat_through_the_api(stage).await?;
 
         client.wait_page(SystemTime::now(), FAILOVER, |page| page == "node2")?;
         ensure!(servers() == before, "a server was restarted");
