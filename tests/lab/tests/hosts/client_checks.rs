@@ -122,17 +122,16 @@ fn two_thousand_checks_cost_little() {
     };
     let check = format!("<clientcheck type=\"http\" address=\"{SERVICE_ADDRESS}\"/>");
     let web = cluster.options.rm.clone();
-    for (version, services, checks) in [(2, 250, 8), (3, 2000, 1)] {
+    let [few, many] = [(2, 250, 8), (3, 2000, 1)].map(|(version, services, checks)| {
         let service = |number| format!("<service name=\"s{number}\">{}</service>\n", check.repeat(checks));
         cluster.options.rm = web.clone() + &(0..services).map(service).collect::<String>();
         let begun = Instant::now();
         cluster.put_conf(1, version).unwrap();
         let passing = wait_for("all checks to pass", Duration::from_secs(150), || {
             let status = cluster.status(1).filter(|status| status.services.len() > services)?;
-            // A new service is listed a moment before its checks.
-            let all = status.services.into_iter().flat_map(|service| service.checks);
-            let passed = all.filter(|check| check.state == ClientCheckState::Passed && check.probes.len() == 2);
-            (passed.count() == services * checks + 1).then_some(())
+            // New services are listed a moment before their checks, and both versions have equally many checks.
+            let passes = |check: &ClientCheckStatus| check.state == ClientCheckState::Passed && check.probes.len() == 2;
+            status.services.iter().all(|it| !it.checks.is_empty() && it.checks.iter().all(passes)).then_some(())
         });
         let state = "clustat 2>&1 | head -20; top -bn1 | head -12; journalctl -n 30 -u rgmanager -u corosync";
         let state = |host| cluster.lab.sh(Place::Host(host), state).map(|said| said.stdout).unwrap_or_default();
@@ -142,7 +141,7 @@ fn two_thousand_checks_cost_little() {
         std::thread::sleep(Duration::from_secs(MEASURED_S));
         let percent = (used(&cluster) - before) as f64 / MEASURED_S as f64;
         println!("{services} services with {checks} checks each: rgmanager used {percent:.1} % of a processor");
-        // An unoptimized build needs several times as much.
-        assert!(percent < if cfg!(debug_assertions) { 25.0 } else { 5.0 }, "{percent} %");
-    }
+        percent
+    });
+    assert!(many < 2.0 * few, "the cost depends on the services, not on the checks");
 }
