@@ -174,6 +174,12 @@ async fn stop(setup: &Setup) -> Result<Text, ApiError> {
         postgresql::start_manually(&unit).await?;
     }
     system::run("systemctl", &["disable", "--now", "--", &unit]).await?;
+    // nfsdcld outlives its server. It can then read the closed pipe in an endless loop, and log each attempt.
+    if setup.server == Some(Server::Nfs)
+        && let Some(tracker) = system::unit("nfsdcld.service").await?
+    {
+        system::run("systemctl", &["stop", "--", &tracker.name]).await?;
+    }
     Ok(sentence!("{unit} stopped and disabled at boot", unit).into())
 }
 

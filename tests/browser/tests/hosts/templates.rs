@@ -153,12 +153,6 @@ fn patience(stage: &Stage) -> Duration {
 async fn see_answer(stage: &Stage) -> Result<()> {
     let ended = ["task-done", "task-failed"].map(test).join(", ");
     stage.browser.wait_within(&ended, patience(stage)).await?;
-    // While agents validate a configuration, an emulated host can be too busy for the time limits of rgmanager.
-    let is_busy = stage.suite.lab.has_kernels && stage.browser.page_text().await.contains("then try again");
-    if is_busy {
-        stage.browser.go(&test("retry")).await?;
-        stage.browser.wait_within(&ended, patience(stage)).await?;
-    }
     let end = stage.browser.text_at(&test("task-done")).await.unwrap_or_default();
     ensure!(end.contains(&format!("A client got an answer from {ADDRESS}:")), "the task ended with {end:?}");
     Ok(())
@@ -200,6 +194,10 @@ async fn story(stage: &Stage, server: &Server) -> Result<()> {
     }
     lab.sh_ok(Place::Host(2), server.existing)?;
     let login = create(stage, server).await?;
+    let standby = Place::Host(owner(stage, 1)? % lab.hosts() + 1);
+    let running = lab.sh_ok(standby, "ps -eo comm")?;
+    let servers = ["apache2", "mariadbd", "nfsd", "nfsdcld", "nginx", "postgres", "redis-server", "smbd"];
+    ensure!(!running.lines().any(|name| servers.contains(&name)), "a server is left on the standby:\n{running}");
     // This machine's kernel may lack NFS, so that client is libnfs, which is not part of the hosts' system.
     let client = if lab.has_kernels { Place::Client } else { CLIENT };
     let write = |value: &str| {
