@@ -97,3 +97,25 @@ fn ban_lasts_until_it_is_cleared() {
         ("crm_attribute -l forever -n #banned-db -q", "exit 105"),
     ]);
 }
+
+#[test]
+fn any_words_give_an_answer_or_an_exit_code() {
+    let words: Vec<&str> = "- -- --= = -n -N -v -U -l -t -G -D -Q -q -p -r -W -d -s -1 -Qn -Gqv -é é --name --name= \
+        --node=NODE2 --update --promotion --promotion=db --lifetime --query --delete --xpath --locate --as-xml --include \
+        reboot forever crm_config status node1 db db:0 master-db -INFINITY //node_state \n \0"
+        .split(' ')
+        .collect();
+    let (mut cluster, mut state, mut changed) = (cluster(), 1_u64, 0);
+    let mut below = |limit: usize| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        usize::try_from(state >> 33).unwrap() % limit
+    };
+    for _ in 0..50_000 {
+        let arguments: Vec<String> = (0..below(6)).map(|_| words[below(words.len())].to_owned()).collect();
+        match answer(TOOLS[below(TOOLS.len())], &arguments, &cluster) {
+            Ok(effect) => changed += effect.changes.iter().filter(|it| cluster.attributes.apply(it).is_ok()).count(),
+            Err(Fault(_, text)) => assert!(!text.is_empty(), "{arguments:?}"),
+        }
+    }
+    assert!(changed > 20, "only {changed} calls were valid changes");
+}
