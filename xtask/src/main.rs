@@ -17,6 +17,8 @@ mod lanes;
 mod layers;
 mod licences;
 mod mutants;
+#[path = "../../tests/lab/src/not_begun.rs"]
+mod not_begun;
 mod packages;
 mod python;
 mod releases;

@@ -2,9 +2,7 @@
 
 use anyhow::Result;
 
-/// Output that indicates a safety violation: two holders of an address, all hosts powered off, missing rows. Such a
-/// test is never retried.
-const NEVER: &[&str] = &["Overlap {", "without power at the same time", " lost ["];
+use crate::not_begun::NOT_BEGUN;
 
 #[derive(Default)]
 pub(crate) struct Counts {
@@ -12,8 +10,10 @@ pub(crate) struct Counts {
     pub(crate) failed: u64,
     /// Names of the failed tests.
     pub(crate) names: Vec<String>,
-    /// The output matched an entry of `NEVER`.
-    pub(crate) never: bool,
+    /// The failed tests that had not begun. No other test is repeated.
+    pub(crate) not_begun: Vec<String>,
+    /// The test whose message is being read.
+    quoted: Option<String>,
     /// Why they failed: for each a heading and the first lines of its message.
     pub(crate) messages: Vec<String>,
     /// How many more lines of the last message are kept.
@@ -52,7 +52,6 @@ impl Counts {
 
     /// Adds a line of one program, such as `test result: ok. 12 passed; 0 failed; 0 ignored; …` or `test name ... FAILED`.
     pub(crate) fn read(&mut self, line: &str) {
-        self.never |= NEVER.iter().any(|said| line.contains(said));
         self.is_quoting |= line == "failures:";
         if !self.is_quoting
             && let Some(name) = line.strip_prefix("test ").and_then(|line| line.strip_suffix(" ... FAILED"))
@@ -78,6 +77,11 @@ impl Counts {
 
     /// Keeps the beginning of the output below `---- its_name stdout ----`.
     fn read_message(&mut self, line: &str) {
+        if let Some(name) = line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----")) {
+            self.quoted = Some(name.to_owned());
+        } else if line.contains(NOT_BEGUN) {
+            self.not_begun.extend(self.quoted.take());
+        }
         if line.starts_with("---- ") && line.ends_with(" ----") {
             self.messages.push(line.to_owned());
             self.lines_left = MESSAGE_LINES;

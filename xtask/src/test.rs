@@ -206,15 +206,18 @@ fn test_targets(is_wanted: impl Fn(&str) -> bool) -> Result<BTreeSet<String>> {
     Ok(tests.filter_map(|target| target["name"].as_str().map(str::to_owned)).collect())
 }
 
-/// Counts the tests, and runs those few that failed once more: members that the machine lets wait for seconds are lost
-/// to the others, whatever the programs do. Returns the names of those that passed the second time only.
+/// Counts the tests, and repeats those whose hosts did not start. Returns the names of those that then passed.
 fn count(ended: Vec<(&Program, Counts)>, scratch: Option<&Scratch>, counts: &mut Counts) -> Result<Vec<String>> {
     let mut again = Vec::new();
     let mut left = AGAIN_MAX;
     for (program, mut first) in ended {
         let names = std::mem::take(&mut first.names);
         counts.messages.append(&mut first.messages);
-        if first.never || names.is_empty() || names.len() > left || names.len() as u64 != first.failed {
+        if names.iter().any(|name| !first.not_begun.contains(name))
+            || names.is_empty()
+            || names.len() > left
+            || names.len() as u64 != first.failed
+        {
             counts.failed += first.failed;
         } else {
             left -= names.len();

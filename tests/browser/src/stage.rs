@@ -59,7 +59,7 @@ impl Stage {
         let alone = ONE_AT_A_TIME.lock().await;
         let suite = Suite::with_options(hosts, 0)?;
         let screenshots = screenshots()?;
-        let browser = Chromium::open(&suite.lab, (1280, 900), script, &screenshots).await?;
+        let browser = lab::before_the_test(Chromium::open(&suite.lab, (1280, 900), script, &screenshots).await)?;
         Ok(Self { browser, suite, _alone: alone })
     }
 

@@ -12,7 +12,7 @@ use shared::socket::{Ask, PutConf, Reply, SOCKET_PATH};
 use shared::status::{ClusterStatus, Membership, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 
-use crate::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, bmc_address, host_name, wait_for};
+use crate::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, before_the_test, bmc_address, host_name, wait_for};
 
 /// The address of the service `web` in the samples of this module.
 pub const SERVICE_ADDRESS: &str = "10.77.0.100";
@@ -194,7 +194,7 @@ impl Cluster {
     /// Like `boot`, with a lab made by `lab_options`.
     pub fn boot_named(options: ClusterOptions, lab_options: impl FnOnce(usize) -> LabOptions) -> Result<Self> {
         let cluster = Self::prepare(options, lab_options)?;
-        cluster.lab.power_on_all()?;
+        before_the_test(cluster.lab.power_on_all())?;
         if cluster.options.witness {
             cluster.lab.sh_ok(Place::Luci, START_WITNESS)?;
         }

@@ -20,7 +20,7 @@ use crate::options::{DiskOptions, LabOptions};
 use crate::plan::{CONSOLE, MAX_HOSTS, Nic, Place};
 use crate::protocol::{BmcMode, Cut, LabState, Reply, Request, ask, fingerprint};
 use crate::run::ended_within;
-use crate::{disk, image, inside, netns, plan, process, sweep};
+use crate::{before_the_test, disk, image, inside, netns, plan, process, sweep};
 
 /// A lab shuts down within a second; the margin is for loaded machines.
 const END_LIMIT: Duration = Duration::from_secs(30);
@@ -104,7 +104,7 @@ impl Lab {
         let name = options.name.get_or_insert_with(unique_name).clone();
         let folder = make_folder(&name)?;
         process::write_identity(&folder.join("owner"), std::process::id())?;
-        let started = prepare(&folder, &options).and_then(|()| start_keeper(&folder, owned));
+        let started = prepare(&folder, &options).and_then(|()| before_the_test(start_keeper(&folder, owned)));
         let child = started.inspect_err(|_| {
             let _ = sweep::remove(&folder);
         })?;

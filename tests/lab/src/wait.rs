@@ -4,7 +4,9 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
+
+use crate::not_begun::NOT_BEGUN;
 
 /// Polling interval for conditions without an event.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -29,6 +31,12 @@ pub fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Option
         }
         std::thread::sleep(poll_pause(begun.elapsed(), start.elapsed()));
     }
+}
+
+/// Marks the failure of a step that only starts hosts or a browser, so that the test is repeated. Never use it after
+/// the first check or fault of a test.
+pub fn before_the_test<T>(result: Result<T>) -> Result<T> {
+    result.context(NOT_BEGUN)
 }
 
 /// Unix time in seconds, as in events.log.

@@ -40,12 +40,14 @@ pub struct Overlap {
 struct Record {
     spans: Vec<Span>,
     overlaps: Vec<Overlap>,
+    /// Somebody has read an overlap.
+    is_reported: bool,
     rounds: u64,
     /// The longest gap between polls, which bounds what may have been missed.
     blind: Duration,
 }
 
-/// Monitors one resource; stops when dropped.
+/// Monitors one resource until it is dropped. It then panics if it saw two holders and nobody asked.
 #[derive(Debug)]
 pub struct HolderWatch {
     holding: Holding,
@@ -107,7 +109,9 @@ impl HolderWatch {
 
     /// Moments at which more than one host held it.
     pub fn overlaps(&self) -> Vec<Overlap> {
-        lock(&self.record).overlaps.clone()
+        let mut record = lock(&self.record);
+        record.is_reported |= !record.overlaps.is_empty();
+        record.overlaps.clone()
     }
 
     /// The holders in the last round.
@@ -156,6 +160,12 @@ impl HolderWatch {
 impl Drop for HolderWatch {
     fn drop(&mut self) {
         self.end();
+        let is_reported = lock(&self.record).is_reported;
+        if !is_reported && let Some(first) = self.overlaps().first() {
+            let message = format!("more than one host held {}, first {first:?}; {:?}", self.holding, self.history());
+            assert!(std::thread::panicking(), "{message}");
+            crate::inside::note(&message);
+        }
     }
 }
 

@@ -43,6 +43,16 @@ fn the_watch_flags_two_holders() {
 }
 
 #[test]
+#[should_panic(expected = "more than one host held")]
+fn two_holders_fail_a_test_that_forgets_to_ask() {
+    let lab = lab(2);
+    let watch = lab.watch_address(VIP.into());
+    lab.sh_ok(Place::Host(1), ADD).unwrap();
+    lab.sh_ok(Place::Host(2), ADD).unwrap();
+    lab::wait_for("both holders", SOON, || (watch.holders() == [1, 2]).then_some(())).unwrap();
+}
+
+#[test]
 fn watch_supports_ipv6_addresses() {
     let lab = lab(1);
     let address = "fd00:77::100".parse().unwrap();
