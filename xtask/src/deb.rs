@@ -19,6 +19,12 @@ pub(crate) enum Profile {
     Dist,
 }
 
+impl Profile {
+    fn folder(self) -> PathBuf {
+        run::target().join(if self == Self::Dev { "debug" } else { "dist" })
+    }
+}
+
 pub(crate) struct Package {
     pub(crate) name: &'static str,
     /// Each comes with its manual page and its completions, if it has options.
@@ -183,7 +189,13 @@ pub(crate) fn everything(profile: Profile) -> Result<()> {
 
 /// Builds the packages and returns the paths of the archives.
 pub(crate) fn build(profile: Profile) -> Result<Vec<PathBuf>> {
-    let programs = compile(profile)?;
+    compile(profile)?;
+    pack_built(profile)
+}
+
+/// Makes the packages from the programs that were built last.
+pub(crate) fn pack_built(profile: Profile) -> Result<Vec<PathBuf>> {
+    let programs = profile.folder();
     let archives = run::target().join(if profile == Profile::Dev { "debug/debian" } else { "debian" });
     PACKAGES.iter().map(|package| pack(package, profile, &programs, &archives)).collect()
 }
@@ -212,15 +224,13 @@ impl Revision {
 /// Builds the programs of all packages and returns their folder.
 pub(crate) fn compile(profile: Profile) -> Result<PathBuf> {
     packages::install(packages::BUILD)?;
-    let (words, folder): (&[&str], &str) = match profile {
-        // The same command as before every test, so that nothing is compiled twice.
-        Profile::Dev => (&["build", "--workspace", "--bins"], "debug"),
+    run::cargo(match profile {
+        Profile::Dev => &["build", "--workspace", "--bins"],
         Profile::Dist => {
-            (&["build", "--profile", "dist", "--locked", "--package", "ricci", "--package", "luci", "--bins"], "dist")
+            &["build", "--profile", "dist", "--locked", "--package", "ricci", "--package", "luci", "--bins"]
         }
-    };
-    run::cargo(words)?;
-    Ok(run::target().join(folder))
+    })?;
+    Ok(profile.folder())
 }
 
 fn pack(package: &Package, profile: Profile, programs: &Path, archives: &Path) -> Result<PathBuf> {

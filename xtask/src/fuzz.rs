@@ -72,7 +72,7 @@ fn build(folder: &Path) -> Result<String> {
     let mut cargo = Command::new(run::cargo_path());
     cargo.args(["build", "--release", "--manifest-path", "fuzz/Cargo.toml", "--target", &platform]);
     cargo.arg("--target-dir").arg(folder).env("RUSTFLAGS", FLAGS);
-    ensure!(run::watched(&mut cargo, |_| {})?, "cannot build the fuzz targets");
+    ensure!(cargo.status()?.success(), "cannot build the fuzz targets");
     let corpus = folder.join("corpus").display().to_string();
     run::cargo(&["build", "--workspace", "--bin", "parsers"])?;
     run::program(&run::target().join("debug/parsers").to_string_lossy(), &["--write-samples", &corpus])?;

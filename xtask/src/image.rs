@@ -1,7 +1,7 @@
 //! The Debian system that the lab's hosts boot, in two layers below `target/lab`: Debian with everything that tests
 //! need, and our packages as apt installs them there. The first is made again when a list of packages changes
 //! (minutes), the second whenever our packages do (seconds). The lab finds them by the list `target/lab/image`.
-//! A second list names an image that also has other cluster managers.
+//! Other lists name an image that also has other cluster managers, and one of a second release of Debian.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -15,7 +15,7 @@ use clap::ValueEnum;
 use crate::{deb, packages, run};
 
 /// A release of Debian.
-#[derive(Clone, Copy, Default, ValueEnum)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Suite {
     #[default]
     Bookworm,
@@ -35,6 +35,7 @@ impl Suite {
 const RIVALS: &[&str] = &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"];
 const LIST: &str = "image";
 const LIST_WITH_RIVALS: &str = "image-with-rivals";
+const LIST_BESIDE: &str = "image-of-other-release";
 
 /// What the hosts have beside our packages and what those need.
 const TOOLS: &[&str] = &[
@@ -120,7 +121,7 @@ chroot "$new/root" systemctl disable --quiet sbd_remote
 pub(crate) fn build(suite: Suite, profile: deb::Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    install(suite, &deb::build(profile)?)
+    install(suite, &deb::build(profile)?).map(drop)
 }
 
 /// For benchmarks and take-overs. Returns the path of the list.
@@ -130,9 +131,14 @@ pub(crate) fn build_with_rivals(suite: Suite, profile: deb::Profile) -> Result<P
     install_with_rivals(suite, &deb::build(profile)?)
 }
 
-/// Builds the image from existing archives.
-pub(crate) fn install(suite: Suite, archives: &[PathBuf]) -> Result<()> {
-    install_as(LIST, suite, archives, &[]).map(drop)
+/// Builds the image from existing archives. Returns the path of the list.
+pub(crate) fn install(suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
+    install_as(LIST, suite, archives, &[])
+}
+
+/// Labs use this image only if `LAB_IMAGE` names its list.
+pub(crate) fn install_beside(suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
+    install_as(LIST_BESIDE, suite, archives, &[])
 }
 
 pub(crate) fn install_with_rivals(suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
@@ -151,7 +157,8 @@ fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) ->
     let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
     fs::write(folder.join("image.new"), list)?;
     fs::rename(folder.join("image.new"), folder.join(name))?;
-    let lists = [LIST, LIST_WITH_RIVALS].map(|list| fs::read_to_string(folder.join(list)).unwrap_or_default());
+    let lists =
+        [LIST, LIST_WITH_RIVALS, LIST_BESIDE].map(|list| fs::read_to_string(folder.join(list)).unwrap_or_default());
     let listed = lists.iter().flat_map(|list| list.lines()).filter_map(|tree| Path::new(tree).parent());
     remove_old(&folder, &[base].into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
     Ok(folder.join(name))

@@ -11,21 +11,23 @@ mod coverage;
 mod deb;
 mod demo;
 mod fuzz;
+mod gate;
 mod image;
 mod kernel;
-mod lanes;
 mod layers;
 mod licences;
 mod mutants;
 #[path = "../../tests/lab/src/not_begun.rs"]
 mod not_begun;
 mod packages;
+mod programs;
 mod python;
 mod releases;
 mod rpm;
 mod run;
 mod scratch;
 mod selection;
+mod shell;
 mod stories;
 mod tally;
 mod templates;
@@ -128,7 +130,7 @@ fn main() -> Result<()> {
         Task::Setup => setup(),
         Task::Demo(options) => demo::start(debian, &options),
         Task::Pictures => demo::pictures(debian),
-        Task::Test(selection) => test::everything(debian, selection),
+        Task::Test(selection) => test::everything(debian, &selection),
         Task::Check => check::everything(),
         Task::Tidy => tidy::everything(),
         Task::Sim { arguments } => sim(&arguments),
@@ -149,7 +151,6 @@ fn main() -> Result<()> {
 
 fn setup() -> Result<()> {
     packages::install(packages::EVERYTHING)?;
-    packages::install(packages::PYTHON)?;
     axe::fetch()
 }
 
@@ -184,11 +185,10 @@ fn sim(arguments: &[String]) -> Result<()> {
 fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[String]) -> Result<()> {
     packages::install(packages::EVERYTHING)?;
     image::build(debian, profile)?;
-    if arguments.iter().any(|word| word == "--include-ignored" || word == "--ignored") {
+    if arguments.is_empty() || arguments.iter().any(|name| name.contains("take") || name.contains("pacemaker")) {
         image::build_with_rivals(debian, profile)?;
     }
-    kernel::build()?;
-    let mut words = vec!["test", "--package", package, "--"];
+    let mut words = vec!["test", "--package", package, "--test", "hosts", "--"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)
 }
@@ -203,7 +203,7 @@ fn kernel_tests(debian: Suite, profile: Profile, arguments: &[String]) -> Result
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("release") || name.contains("gfs2")) {
         releases::build()?;
     }
-    let mut words = vec!["test", "--workspace", "--test", "kernel", "--", "--include-ignored", "--test-threads", "1"];
+    let mut words = vec!["test", "--workspace", "--test", "kernel", "--", "--test-threads", "1"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)
 }

@@ -20,7 +20,7 @@ pub(crate) const KERNEL: &[&[&str]] =
     &[&["qemu-system-x86", "busybox-static", "cpio", "kmod", "libnfs-utils", "tgt", "xz-utils"]];
 
 /// All packages, including the browser.
-pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS];
+pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS, LINTERS];
 
 /// libFuzzer is written in C++.
 pub(crate) const FUZZ: &[&[&str]] = &[TOOLCHAIN, &["g++"]];
@@ -69,7 +69,7 @@ const HOSTS: &[&str] = &[
 ];
 
 /// Servers that the tests run as services.
-const SERVERS: &[&str] = &["mariadb-server", "nginx-light", "postgresql", "redis-server"];
+const SERVERS: &[&str] = &["ldirectord", "mariadb-server", "nginx-light", "postgresql", "redis-server"];
 
 const BROWSER: &[&str] = &[
     "chromium",
@@ -81,13 +81,15 @@ const BROWSER: &[&str] = &[
     "prometheus",
 ];
 
-/// Needed to install the checks of Python code.
-pub(crate) const PYTHON: &[&[&str]] = &[&["python3-venv"]];
+/// Needed to check Python and shell code.
+pub(crate) const CHECKS: &[&[&str]] = &[LINTERS];
+
+const LINTERS: &[&str] = &["python3-venv", "shellcheck"];
 
 /// Needed to fetch axe-core if npm is not installed.
 pub(crate) const NPM: &[&[&str]] = &[&["npm"]];
 
-/// Shells for testing completions and formatters for testing manual pages. Tests skip any that are missing.
+/// Shells for testing completions and formatters for testing manual pages.
 const READERS: &[&str] = &["rpm", "zsh", "fish", "groff-base", "mandoc"];
 
 /// Fails with a clear message unless run as root.

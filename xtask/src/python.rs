@@ -24,7 +24,7 @@ pub(crate) fn check() -> Result<()> {
 fn install() -> Result<PathBuf> {
     let folder = run::target().join("python").join(TOOLS.join("-").replace("==", "-"));
     if !folder.join("bin/mypy").exists() {
-        packages::install(packages::PYTHON)?;
+        packages::install(packages::CHECKS)?;
         run::program("/usr/bin/python3", &["-m", "venv", &folder.to_string_lossy()])?;
         run::program(&folder.join("bin/pip").to_string_lossy(), &[&["install", "--quiet"], &TOOLS[..]].concat())?;
     }

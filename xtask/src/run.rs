@@ -3,9 +3,13 @@
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::thread::ScopedJoinHandle;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::process::{Pid, PidfdFlags};
 
 /// The workspace.
 pub(crate) fn root() -> PathBuf {
@@ -60,14 +64,6 @@ pub(crate) fn output(name: &str, words: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Runs a program, shows every line of its standard output, and passes it to `line`. Returns whether it succeeded.
-pub(crate) fn watched(program: &mut Command, mut line: impl FnMut(&str)) -> Result<bool> {
-    heard(program, |text| {
-        println!("{text}");
-        line(text);
-    })
-}
-
 /// Runs a program and passes every line of its standard output to `line`. Returns whether it succeeded.
 pub(crate) fn heard(program: &mut Command, mut line: impl FnMut(&str)) -> Result<bool> {
     let complaint = format!("{} could not be started", program.get_program().to_string_lossy());
@@ -77,4 +73,23 @@ pub(crate) fn heard(program: &mut Command, mut line: impl FnMut(&str)) -> Result
         line(&text.unwrap_or_else(|error| format!("(a line that is not UTF-8: {error})")));
     }
     Ok(child.wait()?.success())
+}
+
+/// Waits for the end of a program, without reaping it.
+pub(crate) fn ends_within(child: &Child, limit: Duration) -> Result<bool> {
+    let process = rustix::process::pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
+    let limit = Timespec::try_from(limit).ok();
+    let mut ends = [PollFd::new(&process, PollFlags::IN)];
+    Ok(rustix::io::retry_on_intr(|| rustix::event::poll(&mut ends, limit.as_ref()))? > 0)
+}
+
+/// Passes the panic of a thread on.
+pub(crate) fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// The files of the repository, also those that are not added yet.
+pub(crate) fn project_files() -> Result<Vec<String>> {
+    let listed = output("git", &["ls-files", "--cached", "--others", "--exclude-standard"])?;
+    Ok(listed.lines().filter(|file| Path::new(file).is_file()).map(str::to_owned).collect())
 }

@@ -1,77 +1,101 @@
-//! Which tests belong to `cargo xtask test`, and which to an area of `cargo xtask test --slow`.
+//! Which tests belong to `cargo xtask test`, and which to `cargo xtask test --slow` and its areas.
 
 use clap::{Args, ValueEnum};
 
-use crate::lanes::Program;
+use crate::programs::Program;
 
 /// A group of slow tests.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Area {
     /// Many seeds, and the exhaustive search.
     Simulation,
-    /// Every page and action of luci in Chromium, with simulated nodes.
+    /// luci in Chromium, with simulated nodes.
     Console,
     /// Clusters on hosts.
     Hosts,
     /// luci in Chromium, with clusters on hosts.
     Browser,
-    /// Hosts with their own kernels. Emulation is slow, so `--slow` alone leaves them out.
+    /// Hosts with their own kernels.
     Kernel,
+    /// One story of each capability on Debian 13.
+    Debian13,
 }
 
 /// The options of `cargo xtask test`.
-#[derive(Args, Clone, Copy)]
+#[derive(Args, Clone, Default)]
+#[command(group = clap::ArgGroup::new("choice").args(["slow", "all", "capability", "matching"]))]
 pub(crate) struct Selection {
-    /// Run the slow tests instead, or those of one area.
+    /// Run the slow tests instead, those on hosts until --minutes have passed; or all tests of one area.
     #[arg(long, value_name = "AREA", num_args = 0..=1)]
     slow: Option<Option<Area>>,
-    /// Run the quick and the slow tests, and the longest ones, which are not needed for a merge.
-    #[arg(long, conflicts_with = "slow")]
-    pub(crate) all: bool,
+    /// The time for --slow. The tests without hosts and the stories about safety always run.
+    #[arg(long, default_value_t = 30, requires = "slow")]
+    minutes: u64,
+    /// Run the tests on hosts of one row of docs/reference/tested.md.
+    #[arg(long, value_name = "NAME")]
+    capability: Option<String>,
+    /// Run the tests on hosts whose names contain this text.
+    #[arg(long, value_name = "TEXT")]
+    matching: Option<String>,
+    /// Run every test, also benchmarks and runs of more than ten minutes. This takes hours.
+    #[arg(long)]
+    all: bool,
+    /// Only print the tests on hosts in their order, each with its reason.
+    #[arg(long)]
+    pub(crate) list: bool,
 }
 
-/// Which tests of a program are slow, by parts of their names.
-enum Slow {
-    Only(&'static [&'static str]),
-    AllBut(&'static [&'static str]),
+/// The tests on hosts that are wanted.
+pub(crate) enum Hosts {
+    None,
+    MainStory,
+    /// As many as fit into these minutes.
+    Budget(u64),
+    Matching(String),
+    Capability(String),
+    All,
 }
 
-/// Package, test program, its slow tests and their area. All other tests are quick.
-const SLOW: [(&str, &str, Slow, Area); 6] = [
-    ("sim", "simulated", Slow::Only(&["exhaustive::"]), Area::Simulation),
-    ("luci", "it", Slow::Only(&["pages::every_page", "actions::every_action", "building::"]), Area::Console),
-    ("lab", "hosts", Slow::AllBut(&[]), Area::Hosts),
-    ("browser", "hosts", Slow::AllBut(&["story::"]), Area::Browser),
-    ("lab", "kernel", Slow::AllBut(&[]), Area::Kernel),
-    ("browser", "kernel", Slow::AllBut(&[]), Area::Kernel),
+/// Package, test program, parts of the names of its slow tests, and their area.
+const SLOW: [(&str, &str, &[&str], Area); 2] = [
+    ("sim", "simulated", &["exhaustive::"], Area::Simulation),
+    ("luci", "it", &["pages::every_page", "actions::every_action", "building::", "states::pages"], Area::Console),
 ];
 
 impl Selection {
-    pub(crate) fn has_quick(self) -> bool {
-        self.slow.is_none()
+    pub(crate) fn has_quick(&self) -> bool {
+        !self.list && self.slow.is_none() && self.capability.is_none() && self.matching.is_none()
     }
 
-    pub(crate) fn has(self, area: Area) -> bool {
-        self.all || self.slow.is_some_and(|wanted| wanted.map_or(area != Area::Kernel, |wanted| wanted == area))
+    pub(crate) fn has(&self, area: Area) -> bool {
+        !self.list && (self.all || self.slow.is_some_and(|wanted| wanted.is_none_or(|wanted| wanted == area)))
     }
 
-    pub(crate) fn needs_hosts(self) -> bool {
-        self.has_quick() || [Area::Hosts, Area::Browser, Area::Kernel].into_iter().any(|area| self.has(area))
+    pub(crate) fn hosts(&self) -> Hosts {
+        let matching = |part: &str| Hosts::Matching(part.to_owned());
+        match (self.slow, &self.capability, &self.matching) {
+            (Some(None), ..) => Hosts::Budget(self.minutes),
+            (Some(Some(Area::Simulation | Area::Console)), ..) => Hosts::None,
+            (Some(Some(Area::Hosts)), ..) => matching("lab/hosts/"),
+            (Some(Some(Area::Browser)), ..) => matching("browser/hosts/"),
+            (Some(Some(Area::Kernel)), ..) => matching("/kernel/"),
+            (Some(Some(Area::Debian13)), ..) => matching("(Debian 13)"),
+            (None, Some(key), _) => Hosts::Capability(key.clone()),
+            (None, None, Some(part)) => matching(part),
+            (None, None, None) if self.all => Hosts::All,
+            (None, None, None) => Hosts::MainStory,
+        }
     }
 
-    /// The arguments that select the tests of a program; `None` if it has nothing to run.
-    pub(crate) fn filter(self, program: &Program) -> Option<Vec<&'static str>> {
+    /// The arguments that select the tests of a program without hosts; `None` if it has nothing to run.
+    pub(crate) fn filter(&self, program: &Program) -> Option<Vec<&'static str>> {
         let row = SLOW.iter().find(|(package, name, ..)| (*package, *name) == (program.package(), &program.name));
-        let Some((_, _, slow, area)) = row else { return self.has_quick().then(Vec::new) };
-        match (self.has_quick(), self.has(*area), slow) {
-            (true, true, _) => Some(Vec::new()),
-            (false, false, _) => None,
-            (true, false, Slow::AllBut(names)) | (false, true, Slow::Only(names)) => {
-                (!names.is_empty()).then(|| names.to_vec())
-            }
-            (true, false, Slow::Only(names)) | (false, true, Slow::AllBut(names)) => {
-                Some(names.iter().flat_map(|name| ["--skip", name]).collect())
-            }
+        match row {
+            _ if program.needs_hosts() || self.list => None,
+            _ if self.all => Some(vec!["--include-ignored"]),
+            None => self.has_quick().then(Vec::new),
+            Some((_, _, slow, _)) if self.has_quick() => Some(slow.iter().flat_map(|name| ["--skip", name]).collect()),
+            Some((_, _, slow, area)) => self.has(*area).then(|| slow.to_vec()),
         }
     }
 }
@@ -82,29 +106,19 @@ mod tests {
 
     #[test]
     fn quick_and_slow_tests_complement_each_other() {
-        let quick = Selection { slow: None, all: false };
-        let slow = |area| Selection { slow: Some(area), all: false };
+        let quick = Selection::default;
+        let slow = |area| Selection { slow: Some(area), ..quick() };
         for (package, name, selection, expected) in [
-            ("shared", "it", quick, Some("")),
+            ("shared", "it", quick(), Some("")),
             ("shared", "it", slow(None), None),
-            ("sim", "simulated", quick, Some("--skip exhaustive::")),
+            ("sim", "simulated", quick(), Some("--skip exhaustive::")),
             ("sim", "simulated", slow(None), Some("exhaustive::")),
-            ("browser", "hosts", quick, Some("story::")),
-            ("browser", "hosts", slow(None), Some("--skip story::")),
-            ("browser", "hosts", slow(Some(Area::Hosts)), None),
-            ("browser", "hosts", Selection { slow: None, all: true }, Some("")),
-            ("lab", "hosts", quick, None),
-            ("lab", "kernel", slow(None), None),
-            ("lab", "kernel", slow(Some(Area::Kernel)), Some("")),
-            ("lab", "hosts", slow(Some(Area::Hosts)), Some("")),
+            ("sim", "simulated", slow(Some(Area::Console)), None),
+            ("sim", "simulated", Selection { all: true, ..quick() }, Some("--include-ignored")),
+            ("lab", "hosts", quick(), None),
+            ("lab", "lab", quick(), Some("")),
         ] {
-            let program = Program {
-                name: name.into(),
-                path: name.into(),
-                folder: package.into(),
-                all: false,
-                filter: Vec::new(),
-            };
+            let program = Program { name: name.into(), path: name.into(), folder: package.into() };
             assert_eq!(selection.filter(&program).map(|words| words.join(" ")).as_deref(), expected, "{package}");
         }
     }

@@ -2,24 +2,14 @@
 
 use anyhow::Result;
 
-use crate::not_begun::NOT_BEGUN;
-
 #[derive(Default)]
 pub(crate) struct Counts {
     pub(crate) passed: u64,
     pub(crate) failed: u64,
-    /// Names of the failed tests.
-    pub(crate) names: Vec<String>,
-    /// The failed tests that had not begun. No other test is repeated.
-    pub(crate) not_begun: Vec<String>,
-    /// The test whose message is being read.
-    quoted: Option<String>,
     /// Why they failed: for each a heading and the first lines of its message.
     pub(crate) messages: Vec<String>,
     /// How many more lines of the last message are kept.
     lines_left: usize,
-    /// The messages of failed tests have begun. They can quote the output of another test program.
-    is_quoting: bool,
 }
 
 /// Lines that are kept of the message of a failed test.
@@ -31,7 +21,7 @@ impl Counts {
             Ok(()) => self.passed += 1,
             Err(error) => {
                 self.failed += 1;
-                println!("FAILED: {name}: {error:#}");
+                self.messages.push(format!("FAILED: {name}: {error:#}"));
             }
         }
     }
@@ -50,14 +40,8 @@ impl Counts {
         }
     }
 
-    /// Adds a line of one program, such as `test result: ok. 12 passed; 0 failed; 0 ignored; …` or `test name ... FAILED`.
+    /// Adds a line of one program, such as `test result: ok. 12 passed; 0 failed; 0 ignored; …`.
     pub(crate) fn read(&mut self, line: &str) {
-        self.is_quoting |= line == "failures:";
-        if !self.is_quoting
-            && let Some(name) = line.strip_prefix("test ").and_then(|line| line.strip_suffix(" ... FAILED"))
-        {
-            self.names.push(name.to_owned());
-        }
         self.read_message(line);
         let Some(rest) = line.trim().strip_prefix("test result:") else { return };
         // The program's own result is the last one.
@@ -77,11 +61,6 @@ impl Counts {
 
     /// Keeps the beginning of the output below `---- its_name stdout ----`.
     fn read_message(&mut self, line: &str) {
-        if let Some(name) = line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----")) {
-            self.quoted = Some(name.to_owned());
-        } else if line.contains(NOT_BEGUN) {
-            self.not_begun.extend(self.quoted.take());
-        }
         if line.starts_with("---- ") && line.ends_with(" ----") {
             self.messages.push(line.to_owned());
             self.lines_left = MESSAGE_LINES;
@@ -91,6 +70,14 @@ impl Counts {
             self.messages.push(line.to_owned());
             self.lines_left -= 1;
         }
+    }
+}
+
+impl std::iter::Sum for Counts {
+    fn sum<I: Iterator<Item = Self>>(parts: I) -> Self {
+        let mut total = Self::default();
+        parts.for_each(|part| total.add(part));
+        total
     }
 }
 
@@ -105,7 +92,7 @@ mod tests {
                        test result: FAILED. 3 passed; 1 failed; 0 ignored";
         let mut counts = Counts::default();
         printed.lines().for_each(|line| counts.read(line));
-        assert_eq!((counts.passed, counts.failed, counts.names), (3, 1, vec!["web::moves".to_owned()]));
+        assert_eq!((counts.passed, counts.failed), (3, 1));
         let kept = ["---- web::moves stdout ----", "thread 'web::moves' panicked at web.rs:7:5:", "no owner"];
         assert_eq!(counts.messages, kept);
     }
@@ -117,6 +104,6 @@ mod tests {
                        test result: FAILED. 199 passed; 1 failed";
         let mut counts = Counts::default();
         printed.lines().for_each(|line| counts.read(line));
-        assert_eq!((counts.passed, counts.failed, counts.names), (199, 1, vec!["story".to_owned()]));
+        assert_eq!((counts.passed, counts.failed), (199, 1));
     }
 }

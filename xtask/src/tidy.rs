@@ -7,7 +7,8 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::test::PROGRAMS_WITH_TESTS;
+use crate::gate::capabilities;
+use crate::programs::PROGRAMS_WITH_TESTS;
 use crate::{citations, layers, run, stories, templates};
 
 /// Each crate, the workspace crates that it may use, and the crates that it must never use.
@@ -56,6 +57,7 @@ pub(crate) fn everything() -> Result<()> {
     }
     layers::check(&engine, &mut complaints)?;
     templates::check(&mut complaints)?;
+    capabilities::check_document(&run::project_files()?, &mut complaints)?;
     check_scenarios(&mut complaints)?;
     check_explained_mutants(&mut complaints)?;
     println!("{}", stories::check(&mut complaints)?);
@@ -123,9 +125,9 @@ fn check_module_doc(path: &Path, text: &str, complaints: &mut Vec<String>) {
 fn check_leftovers(path: &Path, text: &str, complaints: &mut Vec<String>) {
     // Split, so that the check does not flag this file.
     let marks = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X:"), concat!("#[ign", "ore")];
-    // These are run by `cargo xtask test --all`.
-    let slow = concat!("#[ign", "ore = \"`cargo xtask test --all` runs it\"]");
-    for (number, line) in text.lines().enumerate().filter(|(_, line)| *line != slow) {
+    let allowed = ["a benchmark", "over ten minutes"]
+        .map(|reason| format!("{} = \"{reason}; `cargo xtask test --all` runs it\"]", marks[3]));
+    for (number, line) in text.lines().enumerate().filter(|(_, line)| !allowed.iter().any(|one| one == line)) {
         if let Some(mark) = marks.iter().find(|mark| line.contains(**mark)) {
             complaints.push(format!("{}:{}: {mark} is left over", path.display(), number + 1));
         }

@@ -1355,8 +1355,7 @@ async fn every_action(seat: Seat) {
 const WIDE: u32 = 1280;
 const NARROW: u32 = 390;
 
-// Four runs cover every language and every pairing of JavaScript setting, width and theme. The first two cover both
-// JavaScript settings and both widths; `cargo xtask test --all` runs all four.
+// Four runs cover every language and every pairing of JavaScript setting, width and theme.
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_action_does_what_it_says_with_script_in_english_wide_and_light() {
@@ -1371,14 +1370,12 @@ async fn every_action_does_what_it_says_without_script_in_traditional_chinese_na
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn every_action_does_what_it_says_with_script_in_simplified_chinese_narrow_and_dark() {
     let look = Look { width: NARROW, dark: true };
     every_action(Seat { script: true, language: Language::Simplified, look }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn every_action_does_what_it_says_without_script_in_english_wide_and_dark() {
     let look = Look { width: WIDE, dark: true };
     every_action(Seat { script: false, language: Language::English, look }).await;

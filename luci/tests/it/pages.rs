@@ -330,7 +330,7 @@ async fn every_page_is_complete_in_every_language_width_and_theme() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
+#[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
 async fn every_page_is_complete_in_every_combination() {
     every_page_is_complete(COMPLETE).await;
 }

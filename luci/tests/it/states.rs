@@ -55,7 +55,6 @@ async fn walk(luci: &TestApp, state: &str, pages: &[String]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn pages_of_an_empty_cluster_are_complete() {
     let (luci, fake) = (TestApp::new().await, Fake::new());
     let mut browser = luci.login("admin", Role::Administrator).await;
@@ -68,7 +67,6 @@ async fn pages_of_an_empty_cluster_are_complete() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn pages_of_a_healthy_cluster_are_complete() {
     let (luci, fake) = (TestApp::new().await, Fake::new());
     let task = furnish(&luci, &fake).await;
@@ -81,7 +79,6 @@ async fn pages_of_a_healthy_cluster_are_complete() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn pages_during_an_outage_are_complete() {
     let (luci, fake) = (TestApp::new().await, Fake::new());
     let task = furnish(&luci, &fake).await;

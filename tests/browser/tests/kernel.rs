@@ -13,7 +13,6 @@ const SLOW: Duration = Duration::from_secs(300);
 const PAGE: &str = "from the shared disk";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn storage_walkthrough_leads_from_iscsi_to_gfs2() -> Result<()> {
     let hosts = LabOptions::hosts(2).local_disks(100).with_kernels()?;
     tell(Stage::with_service_on(hosts, Script::On, |options| options.token_ms = 10_000), async |stage| {

@@ -37,7 +37,7 @@ pub(crate) fn find() -> Result<Vec<PathBuf>> {
 
 /// Finds the layers of the image that has other cluster managers.
 pub(crate) fn find_with_rivals() -> Result<Vec<PathBuf>> {
-    let missing = "there is no image with Pacemaker yet; run: cargo xtask lab NAME --include-ignored";
+    let missing = "there is no image with Pacemaker yet; run: cargo xtask test --capability take-over";
     read(&beside(&std::env::current_exe()?, LIST_WITH_RIVALS).context(missing)?)
 }
 

@@ -267,14 +267,12 @@ async fn go_through_all(troubles: &[Trouble]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn all_agree_on_six_troubles_of_a_service() -> Result<()> {
     use Trouble::{ClosedFirewall, DuplicateUnit, ErrorAnswer, FullStateDisk, HangingServer, LostDisk};
     go_through_all(&[HangingServer, ClosedFirewall, ErrorAnswer, DuplicateUnit, FullStateDisk, LostDisk]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn all_agree_on_six_troubles_of_the_cluster() -> Result<()> {
     use Trouble::{DeadWitness, LostGateway, StoppedRgmanager, StoppedRicci, UnfencedOwner, WrongFencePassword};
     go_through_all(&[WrongFencePassword, StoppedRicci, StoppedRgmanager, LostGateway, UnfencedOwner, DeadWitness]).await

@@ -111,7 +111,6 @@ fn small_cluster(hosts: usize) -> impl Future<Output = Result<Stage>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn one_form_leads_to_a_first_row_that_the_standby_has() -> Result<()> {
     tell(small_cluster(2), async |stage| {
         let story = async {
@@ -126,7 +125,6 @@ async fn one_form_leads_to_a_first_row_that_the_standby_has() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn from_fresh_hosts_to_a_first_row_that_survives_a_power_cut() -> Result<()> {
     tell(Stage::empty(3), async |stage| {
         let story = async {
@@ -198,7 +196,6 @@ async fn look_after(stage: &Stage) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn copies_are_removed_added_rebuilt_and_restarted_and_a_plain_server_remains() -> Result<()> {
     tell(small_cluster(3), async |stage| Box::pin(look_after(stage)).await.with_context(|| journals(stage))).await
 }

@@ -30,7 +30,6 @@ async fn create(stage: &Stage) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn cluster_is_created_with_two_links_renames_a_service_and_is_destroyed() -> Result<()> {
     tell(Stage::empty(3), async |stage| {
         let (lab, browser, console) = (&stage.suite.lab, &stage.browser, stage.console()?);

@@ -103,7 +103,6 @@ async fn three_nodes_reboot_in_turn_without_fencing_while_a_client_is_served() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn apt_updates_each_node_although_the_update_restarts_ricci() -> Result<()> {
     tell(Stage::with_service(|_| ()), async |stage| {
         let (lab, window) = (&stage.suite.lab, &stage.browser);

@@ -107,7 +107,7 @@ async fn luci_reports_outage_duration() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
+#[ignore = "over ten minutes; `cargo xtask test --all` runs it"]
 async fn luci_is_right_to_0_3_seconds_in_fifty_outages() -> Result<()> {
     hold_against_a_client(50, 0.0).await
 }
@@ -135,7 +135,6 @@ async fn recorded(console: &Console) -> Option<[Vec<(i64, i64)>; 2]> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn ten_outages_keep_their_durations_when_the_token_and_the_number_of_nodes_change() -> Result<()> {
     tell(Stage::with_service_on(LabOptions::hosts(4), Script::On, checked_service), async |stage| {
         let console = stage.console()?;

@@ -98,7 +98,6 @@ fn replace_with_ccs(stage: &Stage) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn witness_is_set_up_replaced_and_removed_while_a_client_is_served() -> Result<()> {
     tell(Stage::with_service_on(LabOptions::hosts(2), Script::On, |_| ()), async |stage| {
         let lab = &stage.suite.lab;

@@ -93,7 +93,6 @@ async fn repeat_through_the_api(stage: &Stage) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn failed_take_over_is_undone_and_a_complete_one_is_handed_back() -> Result<()> {
     tell(Stage::empty_and(LabOptions::hosts(3).with_pacemaker()?, Script::On), async |stage| {
         let (lab, window) = (&stage.suite.lab, &stage.browser);

@@ -263,49 +263,41 @@ async fn redis_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn postgresql_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(POSTGRESQL, LabOptions::hosts(3))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn mariadb_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(MARIADB, LabOptions::hosts(2))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn nginx_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(NGINX, LabOptions::hosts(2))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn apache_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(APACHE, LabOptions::hosts(2))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn samba_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(SAMBA, LabOptions::hosts(2))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn nfs_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(NFS, LabOptions::hosts(2).disk("data", 200).with_kernels()?)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn systemd_unit_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(SYSTEMD, LabOptions::hosts(2))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn init_script_serves_a_client_through_a_move_and_a_power_cut() -> Result<()> {
     Box::pin(show(SCRIPT, LabOptions::hosts(2))).await
 }

@@ -15,7 +15,6 @@ async fn open(stage: &Stage, path: &str, css: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`cargo xtask test --all` runs it"]
 async fn demo_is_healthy_and_survives_a_power_cut_and_a_maintenance() -> Result<()> {
     tell(Stage::empty(3), async |stage| {
         let (window, lab) = (&stage.browser, &stage.suite.lab);

@@ -114,7 +114,6 @@ impl Site {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn playbook_creates_a_cluster_and_changes_it_only_when_needed() {
     let site = Site::boot(3);
     let mut options = ClusterOptions::web(2);

@@ -15,7 +15,6 @@ fn random_faults_cause_no_double_holder_and_services_recover() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn pulled_plugs_cause_no_double_holder_with_watchdogs() {
     let report = lab::chaos::run(SEED, Duration::from_secs(180), Fencing::Both, |line| eprintln!("{line}")).unwrap();
     assert!(report.faults.keys().any(|kind| kind.contains("plug") || kind.contains("BMC")), "{report:?}");

@@ -84,7 +84,6 @@ fn hanging_server_is_repaired_and_unreachable_one_is_only_reported() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn default_check_repairs_within_a_minute_and_measures_a_move_as_a_client_does() {
     let cluster = Cluster::boot(options("")).unwrap();
     let owner = cluster.formed().unwrap();
@@ -109,7 +108,7 @@ fn default_check_repairs_within_a_minute_and_measures_a_move_as_a_client_does() 
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
+#[ignore = "a benchmark; `cargo xtask test --all` runs it"]
 fn two_thousand_checks_cost_little() {
     const MEASURED_S: u64 = 20;
     // A machine that is busy with starting 2,000 services must not lose a member.

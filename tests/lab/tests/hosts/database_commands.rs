@@ -76,7 +76,6 @@ fn story(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn existing_data_is_taken_over_and_nothing_is_lost_without_a_command() -> Result<()> {
     let cluster = Cluster::boot(ClusterOptions::web(3))?;
     story(&cluster).with_context(|| format!("{}\n{}", cluster.clustat(1), cluster.log(1)))

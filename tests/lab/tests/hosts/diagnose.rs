@@ -92,7 +92,6 @@ impl Day {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn diagnose_names_each_cause_and_its_command_repairs_it() {
     let day = Day::begin();
     let watch = day.cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());

@@ -123,7 +123,6 @@ fn certain_failures_skip_the_timeouts_and_a_pause_does_not() {
 
 /// `LAB_PAUSES=200 LAB_SECONDS=1200` for the full length.
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn pauses_and_load_cost_no_member_and_cause_no_hurry() {
     let cluster = boot(3);
     ready(&cluster);
@@ -206,13 +205,11 @@ fn second_faults_fence_no_healthy_node(hosts: usize) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn second_faults_fence_no_healthy_node_of_three() {
     second_faults_fence_no_healthy_node(3);
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn second_faults_fence_no_healthy_node_of_five() {
     second_faults_fence_no_healthy_node(5);
 }

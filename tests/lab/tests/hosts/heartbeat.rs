@@ -118,7 +118,6 @@ fn web_server_with_serial_cable_fails_back() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn nginx_follows_the_gateway_and_ignores_a_cable_that_heartbeat_did_not_use() {
     let pair = Pair::boot("nginx", "192.168.122", 1, |options| options);
     let (is_ok, told) = pair.try_out("ccs --import-heartbeat ha.d -f new.conf");
@@ -155,7 +154,6 @@ const MARIADB: &str = "[mariadbd]\nbind-address=0.0.0.0\ninit_file=/etc/mysql/cl
 const KEEPALIVED: &str = "global_defs {\n}\n";
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn database_moves_with_its_address_and_does_not_fail_back() {
     let pair = Pair::boot("mysql", "192.168.0", 254, |options| {
         options

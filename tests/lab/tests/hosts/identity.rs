@@ -44,7 +44,6 @@ fn name_third(cluster: &Cluster, name: &str, address: &str) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn node_is_reinstalled_restored_renamed_and_cloned() {
     let mut options = ClusterOptions::web(3);
     options.rm = format!("<service name=\"web\"><ip address=\"{SERVICE_ADDRESS}/24\"/></service>\n");

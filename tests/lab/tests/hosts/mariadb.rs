@@ -51,13 +51,11 @@ fn stream_user(db: &Replicated, primary: usize, standby: usize) -> Result<String
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn mariadb_loses_no_commit_in_a_switchover_a_crash_and_a_power_cut() -> Result<()> {
     boot(2)?.story(|line| eprintln!("{line}"))
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn relay_log_is_applied_and_only_unconfirmed_commits_are_taken_back() -> Result<()> {
     let db = boot(2)?;
     let first = db.healthy()?;
@@ -112,7 +110,6 @@ fn relay_log_is_applied_and_only_unconfirmed_commits_are_taken_back() -> Result<
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn only_witnesses_confirm_and_a_restarted_standby_is_not_promoted() -> Result<()> {
     let db = boot(3)?;
     let (primary, writer) = (db.healthy()?, db.writer()?);
@@ -151,7 +148,6 @@ fn only_witnesses_confirm_and_a_restarted_standby_is_not_promoted() -> Result<()
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn existing_mariadb_is_taken_over_with_one_command_and_given_back() -> Result<()> {
     const CCS: &str = "HOME=/root ccs -h node1 -p westos";
     let db = Replicated {

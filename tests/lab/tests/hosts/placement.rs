@@ -9,7 +9,6 @@ use shared::text::ServiceState;
 const SOON: Duration = Duration::from_secs(120);
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn rules_hold_through_standby_and_a_rebalance_moves_only_on_request() {
     let mut options = ClusterOptions::web(2);
     options.rm += r#"<service name="batch"><ocf name="d" provider="heartbeat" type="Dummy"/></service>"#;

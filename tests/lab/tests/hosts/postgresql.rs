@@ -55,13 +55,11 @@ fn database_on_two_nodes_loses_no_commit_in_a_switchover_a_crash_and_a_power_cut
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn database_on_three_nodes_loses_no_commit_in_a_switchover_a_crash_and_a_power_cut() -> Result<()> {
     boot(3)?.story(|line| eprintln!("{line}"))
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() -> Result<()> {
     let db = boot(3)?;
     let first = db.healthy()?;
@@ -143,7 +141,6 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn standby_counts_only_when_commits_wait_for_it_and_a_lost_slot_or_a_total_outage_needs_no_command() -> Result<()> {
     let mut options = POSTGRESQL.options(2);
     let small = [setting("max_slot_wal_keep_size", "32MB"), setting("wal_keep_size", "0")];
@@ -190,7 +187,6 @@ fn standby_counts_only_when_commits_wait_for_it_and_a_lost_slot_or_a_total_outag
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()> {
     let mut options = POSTGRESQL.options(2);
     let service = std::mem::take(&mut options.rm);
@@ -237,7 +233,6 @@ fn existing_server_is_taken_over_with_its_settings_and_given_back() -> Result<()
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Result<()> {
     let mut db = boot(3)?;
     let first = db.healthy()?;
@@ -291,7 +286,6 @@ fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Resu
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn commit_that_waits_for_a_standby_is_not_acknowledged_when_the_primary_stops() -> Result<()> {
     let mut options = POSTGRESQL.options(2);
     options.rm = options.rm.replace("<database ", "<database mode=\"strict\" ");

@@ -85,7 +85,6 @@ fn redis_agent_switches_over_and_survives_a_power_cut() -> Result<()> {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn pgsql_agent_switches_over_and_survives_a_power_cut() -> Result<()> {
     const DATA: &str = "/var/lib/postgresql/ha";
     let rm = with_one_primary(&format!(
@@ -124,7 +123,6 @@ fn pgsql_agent_switches_over_and_survives_a_power_cut() -> Result<()> {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn galera_agent_promotes_every_copy_and_survives_a_power_cut() -> Result<()> {
     let rm = format!(
         "<service name='db' copies='all' autostart='0'><replicated name='db' agent='ocf:heartbeat:galera' \

@@ -9,7 +9,6 @@ use shared::socket::{Ask, PutConf, Reply};
 const SOON: Duration = Duration::from_secs(120);
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn setting_that_changes_while_a_node_is_away_applies_when_it_returns() {
     let cluster = Cluster::boot(ClusterOptions { witness: true, ..ClusterOptions::web(2) }).unwrap();
     let sh = |host, script| cluster.lab.sh_ok(Place::Host(host), script);

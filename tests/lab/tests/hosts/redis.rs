@@ -46,7 +46,6 @@ fn boot(hosts: usize) -> Result<Replicated> {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn redis_primary_that_restarts_empty_does_not_empty_its_standby() -> Result<()> {
     let db = boot(2)?;
     let (primary, writer) = (db.healthy()?, db.writer()?);
@@ -59,7 +58,6 @@ fn redis_primary_that_restarts_empty_does_not_empty_its_standby() -> Result<()> 
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn redis_keeps_writes_that_wait_confirmed_in_a_switchover_a_crash_and_a_power_cut() -> Result<()> {
     let db = boot(3)?;
     db.story(|line| eprintln!("{line}"))?;
@@ -68,7 +66,6 @@ fn redis_keeps_writes_that_wait_confirmed_in_a_switchover_a_crash_and_a_power_cu
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -> Result<()> {
     let db = Replicated::new(Cluster::boot(ClusterOptions::web(2))?, REDIS);
     let lab = &db.cluster.lab;

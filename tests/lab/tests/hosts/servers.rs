@@ -146,7 +146,6 @@ fn write_until_gone(cluster: &Cluster, database: &str) -> Vec<u32> {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn packaged_servers_are_started_checked_killed_and_moved_and_no_committed_row_is_lost() {
     let (maria, postgres) = (Disk::new(), Disk::new());
     let cluster = Arc::new(Cluster::boot(options(&maria, &postgres)).unwrap());

@@ -78,7 +78,6 @@ impl Site {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
     let site = Site::boot(LabOptions::hosts(3).with_pacemaker().unwrap());
     lab::pacemaker::set_up(&site.lab).unwrap();
@@ -147,7 +146,6 @@ fn keepalived_conf(priority: u32) -> String {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn keepalived_pair_is_taken_over_after_its_fencing_answers() {
     let site = Site::boot(LabOptions::hosts(2));
     for (host, priority) in [(1, 100), (2, 150)] {

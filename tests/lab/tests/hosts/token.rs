@@ -75,7 +75,6 @@ fn two_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() 
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn three_busy_nodes_stay_members_while_the_token_is_shortened_and_services_move() {
     busy_nodes_stay_members(3, "6.3", (300, 360));
 }

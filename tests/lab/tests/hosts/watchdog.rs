@@ -92,7 +92,7 @@ fn isolated_owner_resets_before_its_service_starts_elsewhere_and_a_reload_resets
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
+#[ignore = "a benchmark; `cargo xtask test --all` runs it"]
 fn service_is_back_within_25_seconds_after_the_plug_is_pulled() {
     let cluster = boot(Fencing::Both, 3000);
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
@@ -104,7 +104,6 @@ fn service_is_back_within_25_seconds_after_the_plug_is_pulled() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn survivor_of_two_nodes_with_a_witness_takes_over_after_the_plug_is_pulled() {
     let options = ClusterOptions { fencing: Fencing::Both, witness: true, token_ms: 3000, ..ClusterOptions::web(2) };
     let cluster = Cluster::boot(options).unwrap();
@@ -118,7 +117,6 @@ fn survivor_of_two_nodes_with_a_witness_takes_over_after_the_plug_is_pulled() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn slow_fence_agent_does_not_switch_off_a_node_that_has_reset_and_joined() {
     let fence_extra = vec![" delay=\"35\"".to_owned(); 3];
     let options = ClusterOptions { fencing: Fencing::Both, fence_extra, ..ClusterOptions::web(3) };
@@ -134,7 +132,6 @@ fn slow_fence_agent_does_not_switch_off_a_node_that_has_reset_and_joined() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn hung_daemon_resets_only_its_node_and_a_test_proves_the_watchdog() {
     let cluster = boot(Fencing::Watchdog, 2000);
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
@@ -154,7 +151,6 @@ fn hung_daemon_resets_only_its_node_and_a_test_proves_the_watchdog() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn watchdogs_are_added_and_removed_and_the_cluster_stops_without_a_reset() {
     let cluster = boot(Fencing::Device, 2000);
     let stays_up = || {

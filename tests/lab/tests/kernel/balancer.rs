@@ -77,7 +77,6 @@ fn wait_pages(lab: &Lab, what: &str, wanted: impl Fn(&[String]) -> bool) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn load_balancer_survives_its_servers_and_its_node_and_an_open_download_continues() {
     let rm = service();
     let options = ClusterOptions { token_ms: TOKEN_MS, rm, ..ClusterOptions::web(2) };

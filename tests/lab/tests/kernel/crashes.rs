@@ -51,7 +51,6 @@ fn check_owner(cluster: &Cluster, host: usize) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn crashes_lose_no_acknowledged_record_and_leave_clean_file_systems() {
     let mut options = pair(r#"<service name="db" autostart="0"/>"#);
     options.token_ms = 4000;

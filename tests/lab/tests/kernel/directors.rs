@@ -106,7 +106,6 @@ fn wait_owner(lab: &Lab, host: usize) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
     let options = LabOptions::hosts(3)
         .with_kernels()

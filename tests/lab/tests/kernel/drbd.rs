@@ -86,7 +86,6 @@ fn resolve_split_brain(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     // DRBD uses the second link, so its connection can fail alone.
     let cluster = boot(ClusterOptions { two_links: true, ..pair(SERVICE) }, |lab| lab.local_disks(100));
@@ -153,7 +152,6 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn agent_of_linbit_switches_over_and_survives_a_power_cut() {
     let service = "<service name='db' autostart='0'><replicated name='r0' agent='ocf:linbit:drbd' drbd_resource='r0'>\
         <action name='monitor' interval='20' timeout='120'/><fs name='db' device='/dev/drbd0' mountpoint='/srv' \

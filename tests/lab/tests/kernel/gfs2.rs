@@ -13,7 +13,6 @@ fn mounted(cluster: &Cluster, host: usize) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn gfs2_is_written_by_all_nodes_and_goes_on_once_a_failed_one_is_fenced() {
     let cluster = boot(pair(""), |lab| lab.disk("shared", 900));
     let lab = &cluster.lab;
@@ -52,7 +51,6 @@ fn gfs2_is_written_by_all_nodes_and_goes_on_once_a_failed_one_is_fenced() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn added_node_gets_a_journal_and_mounts_gfs2() {
     let cluster = boot(pair(""), |_| LabOptions::hosts(3).disk("shared", 500));
     // node3 has only the packages.
@@ -80,7 +78,6 @@ fn added_node_gets_a_journal_and_mounts_gfs2() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn gfs2_of_release_0_2_0_works_with_members_of_both_releases() {
     let daemon = released_daemon("7efc9eb8").unwrap();
     let options = ClusterOptions { daemons: vec![(1, OLD_DAEMON.to_owned())], ..pair(r#"<service name="app"/>"#) };

@@ -64,7 +64,6 @@ fn fail_over_and_back(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn nfs_client_keeps_its_lock_on_ext4() {
     let service = format!(
         r#"<lvm name="old" vg_name="old" vg_access_mode="system_id"/>
@@ -74,7 +73,6 @@ fn nfs_client_keeps_its_lock_on_ext4() {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn nfs_client_keeps_its_lock_on_gfs2() {
     let service = format!(
         r#"<clusterfs name="nfs" device="/dev/old/data" mountpoint="/srv/nfs" fstype="gfs2" options="localflocks"

@@ -101,7 +101,6 @@ fn unnoticed(lab: &Lab, (owner, page): (usize, &str), command: &str) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn pacemaker_cluster_with_a_file_system_is_taken_over_and_handed_back() {
     let options = LabOptions::hosts(2).disk("data", 64).with_pacemaker().unwrap().with_kernels().unwrap();
     let lab = Lab::create(options).unwrap();

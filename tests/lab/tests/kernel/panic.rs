@@ -7,7 +7,6 @@ use lab::{BMC_PASSWORD, BMC_USER, Lab, LabOptions, Place, wait_for};
 use crate::{NODE1, NODE2};
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn host_panics_and_is_power_cycled_by_its_bmc() {
     let options = LabOptions::hosts(2).mask("corosync.service").disk("shared", 64);
     let lab = Lab::create(options.with_kernels().unwrap()).unwrap();

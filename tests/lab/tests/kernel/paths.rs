@@ -27,7 +27,6 @@ fn logins(cluster: &Cluster) -> String {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn used_disk_is_kept_second_portal_needs_multipath_and_lost_disk_is_noticed() {
     let options = ClusterOptions { hosts: 1, ..pair(SERVICES) };
     let equip = |hosts| LabOptions::hosts(hosts).disk("first", 150).disk("second", 150).with_kernels().unwrap();

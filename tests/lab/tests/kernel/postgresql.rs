@@ -30,7 +30,6 @@ fn boot() -> Result<Replicated> {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn power_cuts_lose_no_commit_but_a_single_copy_without_fsync_does() -> Result<()> {
     let db = boot()?;
     let mut primary = db.healthy()?;

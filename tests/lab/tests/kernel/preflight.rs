@@ -14,7 +14,6 @@ fn assert_refused(cluster: &Cluster, expected: &[&str]) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn unsafe_setups_are_refused_and_ext4_refuses_a_second_mount() {
     let service = r#"<service name="db" autostart="0"><systemd name="redis" unit="redis-server.service"/></service>"#;
     let cluster = boot(pair(service), |lab| lab.disk("data", 400));

@@ -41,7 +41,6 @@ fn wait_complete(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn two_nodes_with_a_witness_survive_a_power_cut_and_a_split_without_a_fence_device() {
     let mut options = pair(SERVICE);
     options.token_ms = 5000;

@@ -35,7 +35,6 @@ fn assert_ready(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn sbd_fences_after_a_split_and_a_pulled_plug() {
     let options = ClusterOptions { fencing: Fencing::Absent, ..pair(SERVICE) };
     let cluster = boot(options, |lab| lab.disk("a", 8).disk("b", 8).disk("c", 8));

@@ -5,7 +5,6 @@ use lab::wait_for;
 use crate::{SOON, boot, ccs, pair, power_cuts, sh, wait_sh};
 
 #[test]
-#[ignore = "`cargo xtask test --all` runs it"]
 fn softdog_and_i6300esb_reset_a_node_whose_rgmanager_hangs() {
     let mut options = pair("");
     options.fence_password = "wrong".to_owned();

@@ -1,0 +1,155 @@
+//! `tests/capabilities.toml`: which tests on hosts prove each capability, and which sources it consists of. The table
+//! in `docs/reference/tested.md` is made from it.
+
+use std::fs;
+
+use anyhow::{Context, Result, bail, ensure};
+use serde::Deserialize;
+
+const SOURCE: &str = "tests/capabilities.toml";
+const DOCUMENT: &str = "docs/reference/tested.md";
+const HEADING: &str = "| capability | NAME | tested on | not tested |\n|---|---|---|---|\n";
+
+/// The file explains its keys.
+#[derive(Deserialize, Default)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Table {
+    pub(super) quick: Vec<String>,
+    pub(super) always: Vec<String>,
+    pub(super) alone: Vec<String>,
+    pub(super) with_pacemaker: Vec<String>,
+    pub(super) with_releases: Vec<String>,
+    #[serde(rename = "capability")]
+    pub(super) capabilities: Vec<Capability>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Capability {
+    pub(super) key: String,
+    name: String,
+    pub(super) sources: Vec<String>,
+    pub(super) foundation: Vec<String>,
+    pub(super) tests: Vec<String>,
+    pub(super) debian13: Option<String>,
+    with: Option<String>,
+    not_tested: String,
+}
+
+impl Table {
+    pub(super) fn read() -> Result<Self> {
+        toml::from_str(&fs::read_to_string(SOURCE)?).with_context(|| format!("cannot read {SOURCE}"))
+    }
+
+    pub(super) fn capability(&self, key: &str) -> Result<&Capability> {
+        self.capabilities.iter().find(|one| one.key == key).with_context(|| format!("{DOCUMENT} has no NAME {key}"))
+    }
+
+    /// The capabilities that a change to this file can break.
+    pub(super) fn touched_by(&self, file: &str) -> Vec<&Capability> {
+        let is_text = file.starts_with("docs/") || file.starts_with("locales/") || file.ends_with(".md");
+        // Tests without hosts always run.
+        let is_other_test = file.contains("/tests/") && !file.starts_with("tests/") || file.ends_with("/tests.rs");
+        if is_text || is_other_test {
+            return Vec::new();
+        }
+        let naming = |parts: fn(&Capability) -> &Vec<String>| -> Vec<&Capability> {
+            self.capabilities.iter().filter(|one| parts(one).iter().any(|part| file.contains(part))).collect()
+        };
+        if let Some(module) = test_module(file) {
+            return self.capabilities.iter().filter(|one| one.tests.iter().any(|t| t.starts_with(&module))).collect();
+        }
+        Some(naming(|one| &one.sources))
+            .filter(|found| !found.is_empty())
+            .unwrap_or_else(|| naming(|one| &one.foundation))
+    }
+
+    /// Fails if a test belongs to no capability, or if an entry names no test.
+    pub(super) fn check(&self, tests: &[&str]) -> Result<()> {
+        let listed: Vec<&String> = self.capabilities.iter().flat_map(|one| &one.tests).collect();
+        let unlisted: Vec<_> = tests.iter().filter(|test| !listed.iter().any(|one| test.starts_with(*one))).collect();
+        ensure!(unlisted.is_empty(), "add these tests to a capability in {SOURCE}: {unlisted:?}");
+        let lists = [&self.quick, &self.always, &self.alone, &self.with_pacemaker, &self.with_releases];
+        let stories = self.capabilities.iter().filter_map(|one| one.debian13.as_ref());
+        let all = listed.into_iter().chain(lists.into_iter().flatten()).chain(stories);
+        let unused: Vec<_> = all.filter(|one| !tests.iter().any(|test| test.starts_with(*one))).collect();
+        ensure!(unused.is_empty(), "no test matches these entries of {SOURCE}: {unused:?}");
+        Ok(())
+    }
+}
+
+/// `tests/lab/tests/hosts/split.rs` has the tests `lab/hosts/split`.
+fn test_module(file: &str) -> Option<String> {
+    let (package, inner) = file.strip_prefix("tests/")?.split_once("/tests/")?;
+    let module: Vec<&str> = inner.strip_suffix(".rs")?.split('/').take(2).collect();
+    Some(format!("{package}/{}", module.join("/")))
+}
+
+impl Capability {
+    fn row(&self) -> String {
+        let runs_on = |program: &str| self.tests.iter().any(|test| test.contains(program));
+        let systems = [
+            runs_on("/hosts/").then_some(if self.debian13.is_some() { "Debian 12 and 13" } else { "Debian 12" }),
+            runs_on("/kernel/").then_some("true kernels"),
+        ];
+        let systems = systems.into_iter().flatten().collect::<Vec<_>>().join(", ");
+        let with = self.with.as_ref().map(|with| format!("; {with}")).unwrap_or_default();
+        format!("| {} | `{}` | {systems}{with} | {} |\n", self.name, self.key, self.not_tested)
+    }
+}
+
+/// Checks that the document has the current table, and that every source exists. `UPDATE_EXPECT=1` rewrites the table.
+pub(crate) fn check_document(files: &[String], complaints: &mut Vec<String>) -> Result<()> {
+    let table = Table::read()?;
+    let sources = table.capabilities.iter().flat_map(|one| one.sources.iter().chain(&one.foundation));
+    for part in sources.filter(|part| !files.iter().any(|file| file.contains(*part))) {
+        complaints.push(format!("{SOURCE}: no path contains {part}"));
+    }
+    let text = fs::read_to_string(DOCUMENT)?;
+    let Some((before, rest)) = text.split_once(HEADING) else { bail!("{DOCUMENT} lacks the heading of its table") };
+    let after: String = rest.split_inclusive('\n').skip_while(|line| line.starts_with('|')).collect();
+    let rows: String = table.capabilities.iter().map(Capability::row).collect();
+    let wanted = [before, HEADING, &rows, &after].concat();
+    if wanted != text && std::env::var_os("UPDATE_EXPECT").is_some() {
+        fs::write(DOCUMENT, wanted)?;
+    } else if wanted != text {
+        complaints.push(format!("{DOCUMENT} differs from {SOURCE}; run: UPDATE_EXPECT=1 cargo xtask tidy"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_file_selects_the_capabilities_that_consist_of_it() {
+        let table: Table = toml::from_str(include_str!("../../../tests/capabilities.toml")).unwrap();
+        for (file, expected) in [
+            ("ricci/rgmanager/src/databases/mariadb/standby.rs", "mariadb"),
+            ("ricci/rgmanager/src/databases/keeper.rs", "failover postgresql mariadb redis"),
+            ("ricci/src/agent/take_over/record.rs", "take-over"),
+            ("ricci/src/agent/witness/mod.rs", "witness"),
+            ("packaging/witness/cluster-witness", "witness"),
+            ("ricci/src/agent/storage/lvm.rs", "storage"),
+            ("ricci/src/agent/storage/drbd.rs", "storage drbd"),
+            ("engine/src/law.rs", "failover"),
+            ("tests/lab/tests/hosts/redis.rs", "redis"),
+            ("docs/operating/mariadb.md", ""),
+            ("luci/tests/it/witness.rs", ""),
+        ] {
+            let keys: Vec<&str> = table.touched_by(file).iter().map(|one| &*one.key).collect();
+            assert_eq!(keys.join(" "), expected, "{file}");
+        }
+    }
+
+    #[test]
+    fn unlisted_test_and_entry_without_a_test_are_refused() {
+        let capability = Capability { tests: vec!["lab/hosts/split::".into()], ..Capability::default() };
+        let table = Table { capabilities: vec![capability], ..Table::default() };
+        assert!(table.check(&["lab/hosts/split::halves"]).is_ok());
+        let unlisted = table.check(&["lab/hosts/split::halves", "lab/hosts/new::test"]).unwrap_err();
+        assert!(unlisted.to_string().ends_with(r#"["lab/hosts/new::test"]"#));
+        assert!(table.check(&[]).unwrap_err().to_string().starts_with("no test matches"));
+    }
+}

@@ -1,0 +1,140 @@
+//! Compiles the workspace for `cargo xtask test`, and runs its test programs.
+//!
+//! clippy is the compiler of our own crates, so one pass gives the programs and the lints.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use crate::run;
+use crate::scratch::Scratch;
+use crate::tally::Counts;
+
+/// The programs that have tests in their own files. Those of others would not run: see `tidy`.
+pub(crate) const PROGRAMS_WITH_TESTS: [&str; 2] = ["xtask", "bench"];
+
+/// Its tests only compute, so they run optimised, with this profile.
+pub(crate) const SIMULATOR: &str = "sim";
+pub(crate) const SIMULATOR_PROFILE: &str = "checked";
+
+/// A built program of tests.
+#[derive(Clone)]
+pub(crate) struct Program {
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
+    /// Of its package, where it runs.
+    pub(crate) folder: PathBuf,
+}
+
+/// The result of a build.
+#[derive(Default)]
+pub(crate) struct Built {
+    pub(crate) programs: Vec<Program>,
+    pub(crate) warnings: usize,
+}
+
+/// Builds the programs that the hosts install. Their warnings are counted with those of the tests.
+pub(crate) fn build_product() -> Result<()> {
+    compile(linting().args(["build", "--workspace", "--bins"])).map(drop)
+}
+
+/// Builds all tests and examples.
+pub(crate) fn build_tests() -> Result<Built> {
+    let mut cargo = linting();
+    cargo.args(["test", "--no-run", "--workspace", "--lib", "--examples", "--test", "*"]);
+    compile(cargo.args(PROGRAMS_WITH_TESTS.iter().flat_map(|program| ["--bin", program])))
+}
+
+/// Builds the simulator and its tests, optimised.
+pub(crate) fn build_simulator() -> Result<Vec<Program>> {
+    let mut cargo = Command::new(run::cargo_path());
+    cargo.args(["test", "--no-run", "--package", SIMULATOR, "--lib", "--test", "*", "--profile", SIMULATOR_PROFILE]);
+    Ok(compile(&mut cargo)?.programs)
+}
+
+fn linting() -> Command {
+    let mut cargo = Command::new(run::cargo_path());
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", Path::new(&run::cargo_path()).with_file_name("clippy-driver"));
+    cargo
+}
+
+/// cargo repeats the warnings of crates that it does not compile again.
+fn compile(cargo: &mut Command) -> Result<Built> {
+    let mut built = Built::default();
+    let succeeded = run::heard(cargo.args(["--locked", "--message-format", "json"]), |line| {
+        let Ok(told) = serde_json::from_str::<Value>(line) else { return };
+        if let Some(text) = told["message"]["rendered"].as_str() {
+            print!("{text}");
+            built.warnings += usize::from(told["message"]["level"] == "warning");
+        }
+        built.programs.extend(Program::from_artifact(&told));
+    })?;
+    ensure!(succeeded, "the workspace does not compile");
+    Ok(built)
+}
+
+impl Program {
+    fn from_artifact(artifact: &Value) -> Option<Self> {
+        let path = PathBuf::from(artifact["executable"].as_str()?);
+        let folder = Path::new(artifact["manifest_path"].as_str()?).parent()?.to_owned();
+        let name = artifact["target"]["name"].as_str()?.to_owned();
+        (artifact["profile"]["test"] == true).then_some(Self { name, path, folder })
+    }
+
+    pub(crate) fn command(&self) -> Command {
+        let mut command = Command::new(&self.path);
+        // As cargo starts it.
+        command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
+        command
+    }
+
+    /// The folder of a package has its name.
+    pub(crate) fn package(&self) -> &str {
+        self.folder.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    }
+
+    /// Its tests boot hosts.
+    pub(crate) fn needs_hosts(&self) -> bool {
+        ["hosts", "kernel"].contains(&self.name.as_str())
+    }
+
+    /// The names of the tests that these arguments select.
+    pub(crate) fn tests(&self, arguments: &[&str]) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        let listed = run::heard(self.command().arg("--list").args(arguments), |line| {
+            names.extend(line.strip_suffix(": test").map(str::to_owned));
+        })?;
+        ensure!(listed, "cannot list the tests of {}", self.path.display());
+        Ok(names)
+    }
+
+    /// What it prints is shown when it has ended.
+    fn run(&self, arguments: &[&str], scratch: Option<&Scratch>) -> Result<Counts> {
+        let began = Instant::now();
+        let (mut counts, mut printed) = (Counts::default(), String::new());
+        let succeeded = run::heard(self.command().args(arguments).envs(scratch.map(Scratch::environment)), |line| {
+            counts.read(line);
+            printed.extend([line, "\n"]);
+        })?;
+        println!("== {} {}: {:.0} s\n{printed}", self.package(), self.name, began.elapsed().as_secs_f64());
+        counts.note_bad_end(succeeded);
+        Ok(counts)
+    }
+}
+
+/// A program with the arguments that select its tests.
+pub(crate) type Selected<'a> = (&'a Program, Vec<&'static str>);
+
+/// Runs the lanes side by side, and the programs of a lane one after another.
+pub(crate) fn run_lanes(lanes: &[Vec<Selected<'_>>], scratch: Option<&Scratch>) -> Result<Counts> {
+    std::thread::scope(|scope| {
+        let work = |lane: &Vec<Selected<'_>>| -> Result<Counts> {
+            lane.iter().map(|(program, arguments)| program.run(arguments, scratch)).sum()
+        };
+        let lanes: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || work(lane))).collect();
+        lanes.into_iter().map(run::join).sum()
+    })
+}
