@@ -40,17 +40,26 @@ fn all_members(cluster: &Cluster) {
     }
 }
 
+/// The parts share a cluster. Only the last one fences.
 #[test]
-fn a_daemon_killed_on_the_owner_takes_its_running_service_over_and_no_request_fails() {
+fn service_survives_killed_and_stopped_daemons() {
     let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+    a_daemon_killed_on_the_owner_takes_its_running_service_over_and_no_request_fails(&cluster);
+    relocation_completes_when_the_coordinator_is_killed(&cluster);
+    relocation_ends_when_any_involved_daemon_dies(&cluster);
+    a_stopped_daemon_moves_its_service_away_and_no_node_is_fenced(&cluster);
+    a_node_whose_corosync_is_killed_stops_its_service_and_is_fenced_before_another_starts_it(&cluster);
+}
+
+fn a_daemon_killed_on_the_owner_takes_its_running_service_over_and_no_request_fails(cluster: &Cluster) {
     let owner = cluster.formed().unwrap();
-    let (watch, poller) = (watch(&cluster), poll(&cluster));
+    let (watch, poller) = (watch(cluster), poll(cluster));
     let name = format!("node{owner}");
     poller.wait_page(SystemTime::UNIX_EPOCH, SOON, |page| page == name).unwrap();
     let boot = cluster.lab.boot_id(owner).unwrap();
 
-    let at = kill(&cluster, owner);
-    all_members(&cluster);
+    let at = kill(cluster, owner);
+    all_members(cluster);
     cluster.wait_owner(owner, "web", owner, SOON).unwrap();
 
     // Wait for a check by the new daemon, and for pages served after it.
@@ -95,16 +104,14 @@ fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fai
     assert_eq!(watch.finish().unwrap().len(), 1, "the address stayed where it was");
 }
 
-#[test]
-fn relocation_completes_when_the_coordinator_is_killed() {
-    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+fn relocation_completes_when_the_coordinator_is_killed(cluster: &Cluster) {
     let owner = cluster.formed().unwrap();
     // The lowest node id is the coordinator, which must be neither source nor target of the move.
     if owner != 2 {
         cluster.lab.sh_ok(Place::Host(2), "clusvcadm -r web -m node2").unwrap();
     }
     cluster.wait_owner(2, "web", 2, SOON).unwrap();
-    let watch = watch(&cluster);
+    let watch = watch(cluster);
     let log = cluster.lab.folder().join("clusvcadm.out");
     let mut asked = cluster.lab.spawn(Place::Host(3), &["clusvcadm", "-r", "web", "-m", "node3"], &log).unwrap();
     wait_for("the relocation to be under way", SOON, || {
@@ -112,21 +119,19 @@ fn relocation_completes_when_the_coordinator_is_killed() {
         (state != ServiceState::Started).then_some(())
     })
     .unwrap();
-    kill(&cluster, 1);
+    kill(cluster, 1);
     let ended = asked.wait(SOON).unwrap();
     assert!(ended.success(), "{}\n{}", std::fs::read_to_string(&log).unwrap(), cluster.log(3));
     cluster.wait_owner(3, "web", 3, SOON).unwrap();
-    all_members(&cluster);
+    all_members(cluster);
     cluster.wait_owner(1, "web", 3, SOON).unwrap();
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new(), "{}", cluster.log(2));
     watch.finish().unwrap();
 }
 
-#[test]
-fn a_stopped_daemon_moves_its_service_away_and_no_node_is_fenced() {
-    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+fn a_stopped_daemon_moves_its_service_away_and_no_node_is_fenced(cluster: &Cluster) {
     let owner = cluster.formed().unwrap();
-    let watch = watch(&cluster);
+    let watch = watch(cluster);
     cluster.lab.sh_ok(Place::Host(owner), "systemctl stop rgmanager").unwrap();
     let others = cluster.others(owner);
     for &host in &others {
@@ -138,6 +143,8 @@ fn a_stopped_daemon_moves_its_service_away_and_no_node_is_fenced() {
     assert!(cluster.log(owner).contains("has left the cluster"));
     let status = cluster.status(now).unwrap();
     assert!(status.waits_for_fencing_of.is_empty(), "{status:?}");
+    cluster.lab.sh_ok(Place::Host(owner), "systemctl start rgmanager").unwrap();
+    all_members(cluster);
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
     watch.finish().unwrap();
 }
@@ -157,11 +164,9 @@ enum Role {
     Target,
 }
 
-#[test]
-fn relocation_ends_when_any_involved_daemon_dies() {
-    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+fn relocation_ends_when_any_involved_daemon_dies(cluster: &Cluster) {
     let mut source = cluster.formed().unwrap();
-    let watch = watch(&cluster);
+    let watch = watch(cluster);
     let logs = || (1..=3).map(|host| format!("node{host}:\n{}", cluster.log(host))).collect::<String>();
     for (role, state, after_ms) in KILLS {
         let others = cluster.others(source);
@@ -176,8 +181,8 @@ fn relocation_ends_when_any_involved_daemon_dies() {
             Role::Target => target,
         };
         let story = format!("node{source} -> node{target}, {role:?} killed {after_ms} ms after {}", state.name());
-        kill(&cluster, killed);
-        all_members(&cluster);
+        kill(cluster, killed);
+        all_members(cluster);
         let ended = asked.wait(SOON);
         ended.unwrap_or_else(|error| panic!("{story}: clusvcadm waits on: {error:#}\n{}", logs()));
         cluster
@@ -221,12 +226,10 @@ fn running_and_disabled_services_survive_a_kill_of_all_daemons() {
     assert_eq!(watch.finish().unwrap().len(), 1, "the address stayed where it was");
 }
 
-#[test]
-fn a_node_whose_corosync_is_killed_stops_its_service_and_is_fenced_before_another_starts_it() {
-    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+fn a_node_whose_corosync_is_killed_stops_its_service_and_is_fenced_before_another_starts_it(cluster: &Cluster) {
     let owner = cluster.formed().unwrap();
     let survivor = cluster.others(owner)[0];
-    let watch = watch(&cluster);
+    let watch = watch(cluster);
     watch.wait_holder(owner, SOON).unwrap();
     let boot = cluster.lab.boot_id(owner).unwrap();
     cluster.lab.sh_ok(Place::Host(owner), "kill -9 $(pidof corosync)").unwrap();
@@ -236,7 +239,7 @@ fn a_node_whose_corosync_is_killed_stops_its_service_and_is_fenced_before_anothe
     cluster.wait_state(survivor, "web", ServiceState::Started, SOON).unwrap();
     assert!(!cluster.fencings().unwrap().is_empty(), "{}", logs());
     // Fencing power-cycles the node, so it rejoins automatically.
-    all_members(&cluster);
+    all_members(cluster);
     assert_ne!(cluster.lab.boot_id(owner).unwrap(), boot);
     watch.finish().unwrap();
 }
