@@ -29,7 +29,7 @@ fn lacks(at: &str, before: &Value, now: &Value, found: &mut Vec<String>) {
 fn messages_of_each_release_are_read_whole() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/released");
     let read = |release| std::fs::read_to_string(folder.join(release).join("messages.jsonl")).expect("fixture");
-    let text = ["0.1.0", "0.2.0"].map(read).concat();
+    let text = ["0.1.0", "0.2.0", "0.3.0"].map(read).concat();
     assert!(text.lines().count() > 200);
     for line in text.lines() {
         let mut bytes = vec![WIRE];

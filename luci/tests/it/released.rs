@@ -15,6 +15,7 @@ use crate::support::TestApp;
 /// The administrator's password in the backup.
 const PASSWORD: &str = "admin-of-the-demo";
 
+/// Their fixtures show the same cluster. That of 0.3.0 has databases, a drill and a maintenance.
 const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
 
 fn fixture(release: &str, name: &str) -> PathBuf {
@@ -98,7 +99,7 @@ async fn history_of_each_release_is_converted_to_incidents() {
 
 #[tokio::test]
 async fn api_of_each_release_is_still_there() {
-    for release in RELEASES {
+    for release in RELEASES.into_iter().chain(["0.3.0"]) {
         let luci = TestApp::new().await;
         let answer = luci.browser().get("/api/v1/openapi.json").await;
         let now: Value = serde_json::from_str(&answer.body).expect("JSON");
@@ -121,6 +122,46 @@ async fn outages_channels_and_metrics_of_0_2_0_are_kept() {
     assert!(outages.iter().any(|down| (down.from_at, down.until_at) == (1_798_302_186_706, Some(1_798_302_191_338))));
     let metrics = admin.get("/metrics").await.body;
     let before = std::fs::read_to_string(fixture("0.2.0", "luci-metrics.txt")).expect("fixture");
+    let gone: Vec<_> = before.lines().filter(|line| line.starts_with("# TYPE") && !metrics.contains(line)).collect();
+    assert!(gone.is_empty(), "{gone:#?}");
+}
+
+#[tokio::test]
+async fn backup_of_0_3_0_opens_whole() {
+    let dir = tempfile::tempdir().expect("folder");
+    backup::restore(dir.path(), &fixture("0.3.0", "luci-backup")).await.expect("restored");
+    let luci = TestApp::on(dir).await;
+    let repo = &luci.app.repo;
+    let cluster = repo.clusters().await.expect("clusters").pop().expect("the cluster demo");
+    assert_eq!(repo.confs(cluster.id).await.expect("versions").len(), 10);
+    assert_eq!(repo.events(cluster.id, &EventFilter::default(), 1000).await.expect("events").len(), 170);
+    let outages = repo.downtimes(cluster.id, 0).await.expect("downtimes");
+    assert!(outages.iter().any(|down| (down.from_at, down.until_at) == (1_798_515_510_241, Some(1_798_515_515_413))));
+    assert_eq!(luci.app.incidents_since(&cluster, 0, 100).await.expect("incidents").len(), 2);
+
+    let mut admin = luci.browser();
+    let token = admin.get("/login").await.hidden("csrf").expect("token");
+    admin.post("/login", &[("csrf", token.as_str()), ("name", "admin"), ("password", PASSWORD)]).await;
+    for (page, words) in [
+        ("/clusters", &["demo", "berlin"][..]),
+        ("/clusters/demo", &["orders", "reports", "sessions", "shares"]),
+        ("/clusters/demo/services/service:web", &["shop"]),
+        ("/clusters/demo/services/service:reports", &["PostgreSQL"]),
+        ("/clusters/demo/draft", &["drafted"]),
+        ("/clusters/demo/drills/5343da40-da95-4334-ad91-d97ca5d8f7eb", &["web"]),
+        ("/tasks/cfbe967f-2ae6-48bd-a2b2-28f417a978c5", &["node3"]),
+        ("/notifications", &["pager"]),
+        ("/users", &["viewer1"]),
+        ("/account", &["fixture-admin"]),
+    ] {
+        let answer = admin.get(page).await;
+        assert_eq!(answer.status, StatusCode::OK, "{page}: {}", answer.text());
+        for word in words {
+            assert!(answer.text().contains(word), "{page} does not show {word}: {}", answer.text());
+        }
+    }
+    let metrics = admin.get("/metrics").await.body;
+    let before = std::fs::read_to_string(fixture("0.3.0", "luci-metrics.txt")).expect("fixture");
     let gone: Vec<_> = before.lines().filter(|line| line.starts_with("# TYPE") && !metrics.contains(line)).collect();
     assert!(gone.is_empty(), "{gone:#?}");
 }

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use engine::Intents;
+use engine::database::SavedRoster;
 use rgmanager::files::{Files, Paths};
 use rgmanager::started::Started;
 use shared::ids::{ConfVersion, NodeId, ServiceName};
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 
+/// Their fixtures show the same cluster. That of 0.3.0 has databases.
 const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
 
 fn fixture(release: &str, name: &str) -> PathBuf {
@@ -65,5 +67,28 @@ fn status_of_each_release_is_read_whole() {
         ];
         assert_eq!(states, BTreeMap::from(expected));
         assert_eq!(status.nodes.len(), 3);
+    }
+}
+
+#[test]
+fn node_of_0_3_0_is_read_whole() {
+    let files = Files::open(Paths::below(&fixture("0.3.0", "node")));
+    assert_eq!(files.versions().iter().map(|(version, _)| version.0).collect::<Vec<_>>(), Vec::from_iter(1..=10));
+    let loaded = shared::conf::load(&String::from_utf8(files.cluster_conf().unwrap().unwrap()).unwrap());
+    assert!(!loaded.has_errors(), "{:?}", loaded.findings);
+    let intents: Intents = serde_json::from_slice(&files.intents().unwrap().unwrap()).unwrap();
+    assert!(intents.services[&ServiceName::parse("api")].disabled && intents.standby.contains(&NodeId(3)));
+    assert_eq!(intents.proofs[&NodeId(2)]["power"].devices, ["bmc-node2"]);
+    let started = Started::new(fixture("0.3.0", "node/run/cluster/started")).read();
+    assert_eq!(started.keys().map(ServiceName::as_str).collect::<Vec<_>>(), ["service:reports", "service:web"]);
+
+    let read = |name: &str| std::fs::read_to_string(fixture("0.3.0", name)).unwrap();
+    let status: ClusterStatus = serde_json::from_str(&read("status.json")).unwrap();
+    for (database, term, primary) in [("orders", 3, 1), ("reports", 2, 2), ("sessions", 3, 1)] {
+        let saved: SavedRoster =
+            serde_json::from_str(&read(&format!("node/var/lib/cluster/databases/{database}.roster"))).unwrap();
+        let again = serde_json::to_value(saved).unwrap();
+        assert_eq!([&again["roster"]["term"], &again["roster"]["primary"]], [term, primary], "{database}");
+        assert_eq!(status.service(&ServiceName::parse(database)).unwrap().database.as_ref().unwrap().copies.len(), 3);
     }
 }

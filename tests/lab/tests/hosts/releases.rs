@@ -5,8 +5,10 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, SERVICE_ADDRESS, released_daemon};
+use lab::database::{Dialect, MARIADB, POSTGRESQL, Replicated};
 use lab::{HttpPoller, LabOptions, Place, wait_for};
 
+use crate::redis::REDIS;
 use crate::support::SOON;
 
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -19,6 +21,56 @@ fn cluster_with_members_of_release_0_1_0_works() {
 #[test]
 fn cluster_with_members_of_release_0_2_0_works() {
     upgrade("7efc9eb8", ClusterOptions::web(3).with_overlap("always")).unwrap();
+}
+
+#[test]
+fn cluster_with_members_of_release_0_3_0_works() {
+    upgrade("0402d2d9", ClusterOptions::web(3).with_overlap("always")).unwrap();
+}
+
+#[test]
+fn postgresql_of_release_0_3_0_keeps_its_commits() -> Result<()> {
+    upgrade_database(POSTGRESQL)
+}
+
+#[test]
+fn mariadb_of_release_0_3_0_keeps_its_commits() -> Result<()> {
+    upgrade_database(MARIADB)
+}
+
+#[test]
+fn redis_of_release_0_3_0_keeps_its_commits() -> Result<()> {
+    upgrade_database(REDIS)
+}
+
+/// The release creates the database and gives it a history. Then one node after the other gets this build, under a
+/// writer, and the primary loses its power.
+fn upgrade_database(dialect: Dialect) -> Result<()> {
+    let old = released_daemon("0402d2d9")?;
+    let daemons = (1..=2).map(|host| (host, OLD_DAEMON.to_owned())).collect();
+    let options = ClusterOptions { daemons, ..dialect.options(2) };
+    let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(old, OLD_DAEMON))?;
+    let db = Replicated::new(cluster, dialect);
+    let mut primary = db.healthy()?;
+    ensure!(db.cluster.runs_release(1) && db.cluster.runs_release(2));
+    let (watch, writer) = (db.cluster.lab.watch_address(SERVICE_ADDRESS.parse()?), db.writer()?);
+    for host in [1, 2] {
+        primary = db.cluster.others(primary)[0];
+        db.switch_over(primary)?;
+        db.explained(writer.wait_commit(SystemTime::now(), db.limit))?;
+        db.healthy()?;
+        db.sh(host, &format!("rm {FIRST_DAEMON} && systemctl daemon-reload && systemctl reload rgmanager"))?;
+        wait_for("the new daemon", SOON, || (!db.cluster.runs_release(host)).then_some(()))?;
+        ensure!(db.wait_copies(&[host, 3 - host])? == primary, "the upgrade of node{host} moved the primary");
+    }
+    ensure!(db.cluster.fencings()?.is_empty(), "{:?}", db.cluster.fencings());
+    db.healthy()?;
+    db.cluster.lab.power_off(primary)?;
+    db.explained(writer.wait_commit(SystemTime::now(), db.limit))?;
+    db.cluster.lab.restore(primary)?;
+    db.healthy()?;
+    db.verify(writer)?;
+    watch.finish().map(drop)
 }
 
 /// node1 and node3 run the release, node2 this build. The member with the lowest ID is the coordinator.
