@@ -25,7 +25,7 @@ fn web_server(page: &'static str) -> u16 {
     port
 }
 
-/// Runs ldirectord if it is installed; this needs no LVS support in the kernel.
+/// Runs ldirectord, which `cargo xtask setup` installs; this needs no LVS support in the kernel.
 #[tokio::test]
 async fn real_servers_are_tested_by_ldirectord_and_nothing_stays_behind() {
     let node = Node::start();
@@ -39,10 +39,7 @@ async fn real_servers_are_tested_by_ldirectord_and_nothing_stays_behind() {
             real=127.0.0.1:1 masq\n    fallbackcommand=/bin/false\n    service=http\n    receive=\"fine\"\n"
     );
     let answer = manager.post(&node, path::BALANCER_TEST, &json!({ "config": config })).await;
-    if !std::path::Path::new("/usr/sbin/ldirectord").exists() {
-        assert_eq!(answer.status(), StatusCode::NOT_FOUND);
-        return;
-    }
+    assert_eq!(answer.status(), StatusCode::OK, "is ldirectord installed?");
     let servers: Vec<TestedServer> = answer.json().await.unwrap();
     let told: Vec<(Option<bool>, &str)> = servers.iter().map(|one| (one.responds, one.reason.as_str())).collect();
     let expected = [

@@ -254,7 +254,7 @@ fn completion_names_fall_back_to_the_file_without_error_messages() {
 }
 
 /// Runs a shell with the commands under test first in its path.
-fn shell(fake: &FakeRgmanager, program: &str, script: &str) -> Option<String> {
+fn shell(fake: &FakeRgmanager, program: &str, script: &str) -> String {
     let programs = Path::new(env!("CARGO_BIN_EXE_clustat")).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     let ran = Command::new(program)
@@ -264,9 +264,9 @@ fn shell(fake: &FakeRgmanager, program: &str, script: &str) -> Option<String> {
         .env("PATH", path)
         .stdin(Stdio::null())
         .output()
-        .ok()?;
+        .expect("the shell starts; `cargo xtask setup` installs it");
     assert_eq!(String::from_utf8_lossy(&ran.stderr), "", "{script}");
-    Some(String::from_utf8(ran.stdout).unwrap())
+    String::from_utf8(ran.stdout).unwrap()
 }
 
 const LINES: &[(&str, &str)] = &[
@@ -303,7 +303,7 @@ fn bash_completes_members_services_and_words() {
             "source bash/{program}; COMP_LINE='{line}' COMP_POINT={}; _{program}; echo \"${{COMPREPLY[*]}}\"",
             line.len()
         );
-        shell(&fake, "bash", &script).unwrap()
+        shell(&fake, "bash", &script)
     };
     for (line, expected) in LINES {
         assert_eq!(complete(line).trim_end(), *expected, "{line}");
@@ -317,10 +317,7 @@ fn fish_completes_members_services_and_words() {
     let fake = with_conf();
     for (line, expected) in LINES {
         let program = line.split(' ').next().unwrap();
-        let Some(told) = shell(&fake, "fish", &format!("source fish/{program}.fish; complete -C '{line}'")) else {
-            // Skip this shell if it is not installed.
-            return;
-        };
+        let told = shell(&fake, "fish", &format!("source fish/{program}.fish; complete -C '{line}'"));
         let words: Vec<&str> = told.lines().filter_map(|line| line.split('\t').next()).collect();
         assert_eq!(words.join(" "), *expected, "{line}");
     }
@@ -374,10 +371,6 @@ fn between<'t>(text: &'t str, begin: &str) -> Vec<&'t str> {
 #[test]
 fn zsh_completes_members_services_and_words() {
     let fake = with_conf();
-    if shell(&fake, "zsh", "").is_none() {
-        // Skip this shell if it is not installed.
-        return;
-    }
     let lines = LINES.iter().chain(LINES_OF_DAEMONS);
     let typed = lines.clone().map(|(line, _)| format!("{line}\n")).collect();
     let folder = fake.socket().parent().unwrap().to_owned();
@@ -388,7 +381,7 @@ fn zsh_completes_members_services_and_words() {
     // A hung completion is reported as having no candidates.
     let script =
         "INSIDE=$0/inside.zsh timeout 120 zsh $0/outside.zsh < $0/typed".replace("$0", folder.to_str().unwrap());
-    let told = shell(&fake, "bash", &script).unwrap();
+    let told = shell(&fake, "bash", &script);
     let offered: Vec<Vec<&str>> = told.split("\x02end\x03").map(|part| between(part, "\x02hit ")).collect();
     assert_eq!(offered.len(), lines.clone().count() + 1, "{told:?}");
     for ((line, expected), offered) in lines.zip(offered) {
@@ -407,19 +400,19 @@ fn bash_and_fish_complete_the_daemons_commands() {
             "source bash/{program}; COMP_WORDS=({line}); COMP_CWORD={}; _{program} {program} '{current}' '{before}'; echo \"${{COMPREPLY[*]}}\"",
             words.len() - 1,
         );
-        assert_eq!(shell(&fake, "bash", &script).unwrap().trim_end(), *expected, "bash: {line}");
-        if let Some(told) = shell(&fake, "fish", &format!("source fish/{program}.fish; complete -C '{line}'")) {
-            // fish uses its own sort order.
-            let words: BTreeSet<&str> = told.lines().filter_map(|line| line.split('\t').next()).collect();
-            assert_eq!(words, expected.split(' ').collect(), "fish: {line}");
-        }
+        assert_eq!(shell(&fake, "bash", &script).trim_end(), *expected, "bash: {line}");
+        let told = shell(&fake, "fish", &format!("source fish/{program}.fish; complete -C '{line}'"));
+        // fish uses its own sort order.
+        let words: BTreeSet<&str> = told.lines().filter_map(|line| line.split('\t').next()).collect();
+        assert_eq!(words, expected.split(' ').collect(), "fish: {line}");
     }
 }
 
 /// The formatter's warnings for this page. There must be none.
-fn complaints(program: &str, arguments: &[&str], page: &Path) -> Option<String> {
-    let ran = Command::new(program).args(arguments).arg(page).stdin(Stdio::null()).output().ok()?;
-    Some(String::from_utf8(ran.stderr).unwrap() + &String::from_utf8(ran.stdout).unwrap())
+fn complaints(program: &str, arguments: &[&str], page: &Path) -> String {
+    let ran = Command::new(program).args(arguments).arg(page).stdin(Stdio::null()).output();
+    let ran = ran.expect("the formatter starts; `cargo xtask setup` installs it");
+    String::from_utf8(ran.stderr).unwrap() + &String::from_utf8(ran.stdout).unwrap()
 }
 
 #[test]
@@ -427,9 +420,8 @@ fn manual_pages_have_no_formatter_warnings() {
     for entry in std::fs::read_dir(root().join("docs/man")).unwrap() {
         let page = entry.unwrap().path();
         let groff = complaints("groff", &["-mdoc", "-ww", "-z", "-Tutf8"], &page);
-        assert_eq!(groff.unwrap_or_default(), "", "groff -ww {}", page.display());
-        // If one formatter is not installed, only the other is used.
+        assert_eq!(groff, "", "groff -ww {}", page.display());
         let mandoc = complaints("mandoc", &["-Tlint", "-Wwarning"], &page);
-        assert_eq!(mandoc.unwrap_or_default(), "", "mandoc -Tlint {}", page.display());
+        assert_eq!(mandoc, "", "mandoc -Tlint {}", page.display());
     }
 }

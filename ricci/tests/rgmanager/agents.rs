@@ -1,7 +1,5 @@
 //! Resource agents as real processes: a faulty agent must affect only its own service.
 
-#![expect(clippy::print_stderr, reason = "tests panic on errors and print what they skip")]
-
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -520,15 +518,8 @@ async fn a_grouping_runs_nothing_and_is_started_between_its_start_and_its_stop()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn start_runs_in_the_resource_cgroup_and_check_does_not() {
-    let Some(root) = Cgroups::default_root() else {
-        eprintln!("skipped: no cgroup v2 is mounted here");
-        return;
-    };
-    let root = root.join(format!("test-{}", std::process::id()));
-    let Ok(cgroups) = Cgroups::open(root.clone()) else {
-        eprintln!("skipped: cgroups cannot be made here");
-        return;
-    };
+    let root = Cgroups::default_root().expect("cgroup v2 is mounted").join(format!("test-{}", std::process::id()));
+    let cgroups = Cgroups::open(root.clone()).expect("the test runs as root");
     let mut stage = Stage::with(Some(cgroups.clone()));
     stage.agent("env | cut -d= -f1; exit 0");
     let names = stage.run(spec(Operation::Monitor)).await.output;

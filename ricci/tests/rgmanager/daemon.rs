@@ -5,7 +5,7 @@
 //! isolated, and everything it started ends with its pid namespace. Needs root, corosync and the packaged resource
 //! agents.
 
-#![expect(clippy::print_stdout, reason = "tests panic on errors and print what they skip")]
+#![expect(clippy::print_stdout, reason = "the times are results")]
 
 mod mounts;
 

@@ -1,8 +1,6 @@
 //! Fence agents as real processes. The agents here stand in for the device only: they record their input and return a
 //! preset result.
 
-#![expect(clippy::print_stderr, reason = "tests panic on errors and print what they skip")]
-
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
@@ -186,10 +184,6 @@ async fn the_packaged_fence_dummy_speaks_our_protocol() {
     let file = status.path().to_str().unwrap();
     let off = [device("d", "fence_dummy", &[("type", "file"), ("status_file", file), ("action", "off")])];
     let runs = agents.run(&off, FenceAction::Fence, CancellationToken::new()).await;
-    if runs[0].output.contains("not installed") {
-        eprintln!("skipped: fence_dummy is not installed here");
-        return;
-    }
     assert!(succeeded(&off, &runs), "{runs:?}");
     assert_eq!(std::fs::read_to_string(file).unwrap().trim(), "off");
 }
