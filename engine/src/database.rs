@@ -66,7 +66,8 @@ pub enum Role {
     Erase { keeps_folder: bool },
 }
 
-/// What a standby does if it has no data, or cannot follow its source. It never touches foreign data.
+/// What a standby does if it has no data, or cannot follow its source. It never touches foreign data, and never deletes
+/// a stray copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Repair {
     /// Nothing: it reports `Empty` or `Diverged`.
@@ -78,12 +79,29 @@ pub enum Repair {
 }
 
 /// The end of a copy's log. Of two copies, the one with the greater position has every acknowledged commit of the
-/// other.
+/// other, unless it is a stray.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Position {
     /// Increases with every promotion in the history of this log.
     pub timeline: u64,
     pub offset: u64,
+}
+
+/// The last timeline of a log, for servers that number their timelines themselves. Two promotions can get one number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+pub struct Timeline {
+    pub number: u64,
+    /// Where it left the previous timeline, if the promotion kept everything that the copy had received.
+    pub fork: Option<Position>,
+    /// A random number of the promotion; 0 if an administrator or an earlier release made it.
+    pub mark: u64,
+}
+
+/// A copy that was promoted or written to outside of the cluster. The fields are those of `Condition::Standby`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Stray {
+    pub position: Position,
+    pub is_complete: bool,
 }
 
 /// The state of a copy, as its driver sees it under the current job. Changes of only the position, the lag or the
@@ -94,6 +112,12 @@ pub struct Observation {
     /// The server was started with other settings than the configured ones.
     pub needs_restart: bool,
     pub figures: CopyFigures,
+    /// Of a primary or a standby.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<Timeline>,
+    /// Comes with `Condition::Diverged`, which members of every release refuse to promote.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stray: Option<Stray>,
 }
 
 /// What a copy is. Every condition but `Primary` and `Failed` states that the copy cannot acknowledge a commit.
@@ -141,7 +165,7 @@ pub struct Link {
 
 impl From<Condition> for Observation {
     fn from(condition: Condition) -> Self {
-        Self { condition, needs_restart: false, figures: CopyFigures::default() }
+        Self { condition, needs_restart: false, figures: CopyFigures::default(), timeline: None, stray: None }
     }
 }
 
@@ -174,6 +198,9 @@ pub struct Roster {
     pub is_synchronous: bool,
     /// Copies that were absent when a loss was accepted. They may have commits that the primary lacks.
     pub doubtful: BTreeSet<NodeId>,
+    /// The timeline of this term, from the first change after the promotion. The cluster has created no later one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<Timeline>,
 }
 
 /// What a member keeps on disk about a database.

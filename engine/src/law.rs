@@ -231,7 +231,8 @@ fn one_user(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(
 }
 
 /// Law 9: a copy that may lack an acknowledged commit is not promoted, unless an operator has accepted the loss. For
-/// that, every acknowledged commit stays on a witness.
+/// that, every acknowledged commit stays on a witness. A history that the cluster did not create proves nothing, however
+/// long it is.
 fn no_commit_lost(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
     let Proposal::Decide(_, Decide { decision, .. }) = proposal else { return Ok(()) };
     match decision {
@@ -240,6 +241,9 @@ fn no_commit_lost(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Re
             match database.and_then(|database| database.obstacle()) {
                 Some(why) => unlawful(9, why.sentence().text()),
                 None if database.is_some_and(|database| database.candidates().contains(on)) => Ok(()),
+                None if database.is_some_and(|database| database.replication.is_stray(*on)) => {
+                    unlawful(9, format!("the copy on node ID {on} has a history that the cluster did not create"))
+                }
                 None => unlawful(9, format!("the copy on node ID {on} may lack acknowledged commits")),
             }
         }

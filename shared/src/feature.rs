@@ -6,8 +6,8 @@ use crate::conf::client_check;
 use crate::conf::model::Conf;
 use crate::placement::rules;
 
-/// The protocol of this release. Earlier releases have 2 and 7.
-pub const PROTOCOL: u8 = 8;
+/// The protocol of this release. Earlier releases have 2, 7 and 8.
+pub const PROTOCOL: u8 = 9;
 
 /// A message, or a meaning of the shared state, that older members lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +48,8 @@ pub enum Feature {
     ClientChecks,
     /// `<database>`.
     Databases,
+    /// The roster of a database names its timeline, and copies report histories that the cluster did not create.
+    StrayCopies,
     /// The watchdog as a fence method.
     Watchdog,
     /// `<apart>`, `<together>`, `<require>`, `<prefer>`, `after`, capacity, several `depend`, `recovery="fence"`.
@@ -79,6 +81,7 @@ impl Feature {
             | Self::PlacementRules
             | Self::Promotion
             | Self::UpgradeRequired => 8,
+            Self::StrayCopies => 9,
         }
     }
 

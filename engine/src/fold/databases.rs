@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use shared::conf::database::{ELEMENT, ReplicationMode};
 use shared::conf::model::Conf;
+use shared::feature::Feature;
 use shared::ids::{NodeId, ResourceName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -41,11 +42,14 @@ impl Replicated {
         at: Time,
         conf: &Conf,
         from: NodeId,
-        (database, news): (&str, DatabaseNews),
+        (database, mut news): (&str, DatabaseNews),
         folded: &mut Folded,
     ) {
         let has_it = |name: &&ServiceName| self.database(conf, name).is_some_and(|it| it.replication.name == database);
         let Some(service) = conf.services_with_database().iter().find(has_it) else { return };
+        if !self.supports(Feature::StrayCopies) {
+            news.forget_strays();
+        }
         self.change_database((at, conf, service), folded, |replication, step| match news {
             DatabaseNews::Disk(saved) => replication.note_disk(from, saved),
             DatabaseNews::Saved { roster, failed } if replication.roster.as_ref() == Some(&roster) => {
@@ -129,7 +133,7 @@ impl Replicated {
     ) {
         let Some(view) = self.database(conf, name) else { return };
         let Some(mut roster) = view.replication.roster.clone() else { return };
-        let position = view.replication.position(on).unwrap_or_default();
+        let position = view.replication.waiting_log(on).map(|log| log.position).unwrap_or_default();
         let is_forced = !view.is_complete(on);
         if is_forced {
             let may_have_more = |node: &NodeId| view.replication.position(*node).is_none_or(|own| own > position);
@@ -139,7 +143,7 @@ impl Replicated {
         roster.acknowledgers = &view.first_acknowledgers(on) - &roster.doubtful;
         roster.witnesses = roster.acknowledgers.iter().copied().chain([on]).collect();
         roster.is_synchronous = view.database.mode != ReplicationMode::Async;
-        (roster.primary, roster.term) = (on, roster.term.saturating_add(1));
+        (roster.primary, roster.term, roster.timeline) = (on, roster.term.saturating_add(1), None);
         self.change_database((at, conf, name), folded, |replication, step| {
             let (database, node, term) = (&replication.name, step.name_of(on), roster.term);
             let (severity, text) = if is_forced {
@@ -187,7 +191,8 @@ impl Replicated {
                 let text = sentence!("Every commit of database {database} is on two nodes", database);
                 step.fact(FactSeverity::Info, FactKind::DatabaseChanged, text, None);
             }
-            replication.write(Roster { witnesses, acknowledgers, is_synchronous, doubtful, ..before });
+            let timeline = before.timeline.or(replication.unrecorded_timeline());
+            replication.write(Roster { witnesses, acknowledgers, is_synchronous, doubtful, timeline, ..before });
         });
     }
 
@@ -240,6 +245,17 @@ impl Replicated {
     }
 }
 
+impl DatabaseNews {
+    /// Makes the message equal to what an older member reads.
+    fn forget_strays(&mut self) {
+        match self {
+            Self::Disk(saved) => saved.iter_mut().for_each(|saved| saved.roster.timeline = None),
+            Self::Saved { roster, .. } => roster.timeline = None,
+            Self::Copy(report) => report.observation.forget_strays(),
+        }
+    }
+}
+
 /// Each consequence removes its own cause, so one change has only a few. The rest would follow with the next change.
 const CONSEQUENCES_MAX: usize = 32;
 
@@ -247,6 +263,8 @@ const CONSEQUENCES_MAX: usize = 32;
 enum Consequence {
     /// Nodes that are no longer members have reports.
     Departure,
+    /// A member lacks `Feature::StrayCopies`.
+    OlderMember,
     /// The primary has failed.
     Crash(Failure),
     Vacancy {
@@ -270,6 +288,8 @@ impl Consequence {
         let mut nodes = replication.disks.keys().chain(replication.reports.keys());
         let consequence = if nodes.any(|node| !view.state.members.contains_key(node)) {
             Some(Self::Departure)
+        } else if !view.state.supports(Feature::StrayCopies) && replication.tracks_strays() {
+            Some(Self::OlderMember)
         } else {
             Self::of_primary(view).or_else(|| Self::of_roster(view))
         };
@@ -333,6 +353,7 @@ impl Replication {
                 self.reports.retain(|node, _| members.contains(node));
                 self.erasures.retain(|node, _| members.contains(node));
             }
+            Consequence::OlderMember => self.forget_strays(),
             Consequence::Crash(_) => self.vacancy = Some(Vacancy { has_crashed: true, ..Vacancy::default() }),
             Consequence::Vacancy { has_crashed } => self.vacancy = Some(Vacancy { has_crashed, ..Vacancy::default() }),
             Consequence::Withdrawal => self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = false),
@@ -384,6 +405,7 @@ impl Replication {
             acknowledgers: BTreeSet::new(),
             is_synchronous: true,
             doubtful: BTreeSet::new(),
+            timeline: None,
         };
         let roster = self.newest().cloned().unwrap_or_else(first);
         let own = self.disks.get(&roster.primary).and_then(Option::as_ref);
@@ -416,10 +438,12 @@ impl Replication {
                 roster.version.forced = roster.version.forced.max(theirs.version.forced);
                 let leads = from == roster.primary && self.vacancy.is_none();
                 roster.doubtful.extend((has_parted && !leads).then_some(from));
+                // It may have started terms without the others.
+                roster.timeline.take_if(|_| from == roster.primary);
                 self.propose(roster);
             } else if *is_sole && roster.is_sole() && self.vacancy.is_some() && theirs.term > roster.term {
                 // A sole witness starts new terms without the others.
-                self.propose(Roster { term: theirs.term, ..roster });
+                self.propose(Roster { term: theirs.term, timeline: None, ..roster });
             }
         }
         self.disks.insert(from, saved);
@@ -452,7 +476,14 @@ impl Replication {
         if *condition == Condition::Empty {
             self.erasures.remove(&from);
         }
+        let was_stray = self.is_stray(from);
         self.reports.insert(from, report);
+        if self.is_stray(from) && !was_stray {
+            let (name, node) = (&self.name, step.name_of(from));
+            let text =
+                sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
+            step.fact(FactSeverity::Warning, FactKind::DatabaseChanged, text, None);
+        }
         self.count_position(from);
     }
 
@@ -460,18 +491,15 @@ impl Replication {
     fn count_position(&mut self, node: NodeId) {
         let (Some(roster), Some(report)) = (&self.roster, self.report(node)) else { return };
         let position = match (report.purpose, &report.observation.condition) {
-            (Purpose::Freeze, Condition::Standby { position, is_complete })
-                if *is_complete || !roster.is_synchronous =>
-            {
-                *position
-            }
+            (Purpose::Freeze, _) => self.confirmed_at_most(node, roster.is_synchronous),
             (Purpose::Demote | Purpose::Stop, Condition::Stopped { position: Some(position) })
                 if node == roster.primary =>
             {
-                *position
+                Some(*position)
             }
-            _ => return,
+            _ => None,
         };
+        let Some(position) = position else { return };
         if let Some(vacancy) = self.vacancy.as_mut().filter(|_| !roster.doubtful.contains(&node)) {
             vacancy.positions.entry(node).or_insert(position);
         }

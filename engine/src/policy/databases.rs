@@ -85,7 +85,9 @@ impl ServiceView<'_> {
         let has_data = |node: &NodeId| replication.condition(*node) != Some(&Condition::Empty);
         let doubtful = roster.doubtful.iter().copied().filter(has_data).collect();
         let change = RosterChange { after: roster.version, witnesses, acknowledgers, is_synchronous, doubtful };
-        let decision = (change != RosterChange::none(roster)).then(|| Decision::Roster {
+        // Every change records the timeline. A roster of an earlier release may have had its last one.
+        let lacks_timeline = !roster.witnesses.contains(&roster.primary) && replication.unrecorded_timeline().is_some();
+        let decision = (lacks_timeline || change != RosterChange::none(roster)).then(|| Decision::Roster {
             service: self.name.clone(),
             epoch: self.record.epoch,
             change: Box::new(change),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use shared::conf::database::ReplicationMode;
 use shared::ids::{NodeId, NodeName};
-use shared::status::{CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
+use shared::status::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
 
 use crate::database::{Condition, Link, Observation, Position, Role};
 use crate::message::DatabaseNews;
@@ -83,6 +83,7 @@ impl DatabaseView<'_> {
                 _ => CopyRole::Starting,
             },
         };
+        let figures = observation.map(|observation| observation.figures.clone()).unwrap_or_default();
         CopyStatus {
             node: name,
             role,
@@ -94,7 +95,7 @@ impl DatabaseView<'_> {
                 Some(Condition::Failed(why)) => Some(why.clone()),
                 _ => None,
             },
-            figures: observation.map(|observation| observation.figures.clone()).unwrap_or_default(),
+            figures: CopyFigures { is_stray: figures.is_stray || self.replication.is_stray(node), ..figures },
         }
     }
 
@@ -109,6 +110,9 @@ impl DatabaseView<'_> {
         }
         let (role, purpose) = self.role(node).filter(|_| self.involves(node))?;
         let before = replication.reports.get(&node);
+        if let Some(before) = before.filter(|_| purpose == Purpose::Freeze && replication.is_stray(node)) {
+            return (before.purpose != purpose).then(|| DatabaseNews::Copy(CopyReport { purpose, ..before.clone() }));
+        }
         let standby = |position| Condition::Standby { position, is_complete: true };
         let condition = match (&role, before.map(|report| (report.purpose, &report.observation.condition))) {
             (Role::Watch, _) => return None,

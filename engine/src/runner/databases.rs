@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use shared::conf::model::{Conf, Service};
+use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, Time};
 
 use crate::database::{Condition, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
@@ -381,6 +382,7 @@ impl LocalCopy {
         // With the position of this copy the others could continue, although its disk says that they cannot.
         if self.disk.may_be_sole && wanted.is_none_or(|wanted| !wanted.roster.is_sole() || wanted.roster.primary != me)
         {
+            report.observation.stray = None;
             match &mut report.observation.condition {
                 Condition::Stopped { position } => *position = None,
                 condition @ Condition::Standby { .. } => *condition = Condition::Starting,
@@ -392,6 +394,10 @@ impl LocalCopy {
             (report.purpose, &mut report.observation.condition)
         {
             *position = Position::default();
+        }
+        // The report is sent again when the last older member has left.
+        if !view.state.supports(Feature::StrayCopies) {
+            report.observation.forget_strays();
         }
         if self.told.report.as_ref() == Some(&report) {
             return None;

@@ -212,7 +212,8 @@ impl DatabaseView<'_> {
             None => replication.report(node).is_some_and(|report| report.purpose == Purpose::CatchUp),
         };
         let ahead = replication.best().filter(|&(best, position)| {
-            best != node && is_behind(position) && !replication.is_doubtful(node) && self.candidates().contains(&best)
+            let may_follow = !replication.is_doubtful(node) && !replication.is_stray(node);
+            best != node && is_behind(position) && may_follow && self.candidates().contains(&best)
         });
         Some(match ahead {
             Some((best, _)) => {
@@ -238,6 +239,7 @@ impl DatabaseView<'_> {
     pub(crate) fn needs_repair(&self, node: NodeId) -> bool {
         self.replication.erasures.contains_key(&node)
             || self.replication.is_doubtful(node)
+            || self.replication.is_stray(node)
             || matches!(
                 self.replication.condition(node),
                 Some(Condition::Empty | Condition::Diverged | Condition::Foreign)

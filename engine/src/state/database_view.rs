@@ -157,7 +157,12 @@ impl DatabaseView<'_> {
         let is_accepted = complete.is_empty()
             && self.replication.vacancy.as_ref().is_some_and(|vacancy| vacancy.accepts_loss)
             && self.awaited().is_empty();
-        let Some((best, position)) = self.replication.best().filter(|_| is_accepted) else { return complete };
+        if !is_accepted {
+            return complete;
+        }
+        let Some((best, position)) = self.replication.best() else {
+            return self.replication.best_stray().into_iter().collect();
+        };
         let is_doubtful = |node| self.replication.is_doubtful(node);
         let is_as_good = |node: &NodeId| {
             self.replication.position(*node) == Some(position) && is_doubtful(*node) == is_doubtful(best)
@@ -193,9 +198,10 @@ impl DatabaseView<'_> {
             let is_counted = self.replication.vacancy.as_ref().is_some_and(|it| it.positions.contains_key(node));
             is_counted && self.replication.position(*node).is_some()
         };
-        // Waiting for a copy without data is useless.
+        // Waiting for a copy without usable data is useless.
         let is_gone = |node: &NodeId| {
-            roster.term > 0 && matches!(self.replication.condition(*node), Some(Condition::Empty | Condition::Foreign))
+            let is_empty = matches!(self.replication.condition(*node), Some(Condition::Empty | Condition::Foreign));
+            roster.term > 0 && (is_empty || self.replication.is_stray(*node))
         };
         let mut nodes = self.names(roster.informants().into_iter().filter(|node| !is_there(node) && !is_gone(node)));
         if nodes.is_empty() {
@@ -213,7 +219,7 @@ impl DatabaseView<'_> {
         let is_useful = match self.obstacle() {
             Some(DatabaseReason::TooFewMembers) => true,
             Some(DatabaseReason::NewerRecord { .. } | DatabaseReason::MissingCopies { .. }) => {
-                self.replication.best().is_some()
+                self.replication.best().is_some() || self.replication.best_stray().is_some()
             }
             _ => false,
         };

@@ -21,4 +21,5 @@ pub(crate) mod replicated;
 pub(crate) mod replication;
 pub(crate) mod rivals;
 pub(crate) mod services;
+mod strays;
 pub(crate) mod watchdogs;

@@ -127,16 +127,13 @@ impl Replication {
     pub(crate) fn is_unusable(&self, node: NodeId) -> bool {
         use Condition::{Copying, Diverged, Empty, Failed, Foreign, Rewinding};
         self.is_doubtful(node)
+            || self.is_stray(node)
             || matches!(self.condition(node), Some(Failed(_) | Empty | Foreign | Diverged | Copying | Rewinding))
     }
 
-    /// The position of a standby that waits for the next promotion.
+    /// The position of a standby that waits for the next promotion. A stray has none.
     pub(crate) fn position(&self, node: NodeId) -> Option<Position> {
-        let report = self.report(node).filter(|it| matches!(it.purpose, Purpose::Freeze | Purpose::CatchUp))?;
-        match report.observation.condition {
-            Condition::Standby { position, .. } => Some(position),
-            _ => None,
-        }
+        self.waiting_log(node).filter(|_| !self.is_stray(node)).map(|log| log.position)
     }
 
     /// The copy that is furthest ahead. A doubtful copy counts only if there is no other.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::database::{Condition, Position, Roster, RosterVersion};
+use engine::database::{Condition, Observation, Position, Roster, RosterVersion, Stray, Timeline};
 use engine::law::{Proposal, check};
 use engine::{
     AfterStop, Branch, Claim, ConfText, CopyReport, Decide, Decision, Incarnation, Lost, Member, Offer, Order, Purpose,
@@ -352,6 +352,7 @@ fn roster() -> Roster {
         acknowledgers: BTreeSet::from([N2, N3]),
         is_synchronous: true,
         doubtful: BTreeSet::new(),
+        timeline: Some(Timeline { number: 1, fork: None, mark: 7 }),
     }
 }
 
@@ -389,6 +390,36 @@ fn copy_is_promoted_only_with_every_acknowledged_commit() {
     assert_eq!(broken(&vacant(demoted(), &[(N1, 7), (N3, 7)]), start(N3)), 0, "the old primary has reported");
     let still_runs = report(Purpose::Demote, Condition::Failed("it does not stop".into()));
     assert_eq!(broken(&vacant(still_runs, &[(N2, 5), (N3, 7)]), start(N3)), 9);
+}
+
+#[test]
+fn history_that_the_cluster_did_not_create_is_promoted_only_by_an_operator_and_only_as_the_last_copy() {
+    let at = |timeline, offset| Position { timeline, offset };
+    let standby = |position| Observation::from(Condition::Standby { position, is_complete: true });
+    let on =
+        |number| Observation { timeline: Some(Timeline { number, fork: None, mark: 0 }), ..standby(at(number, 9)) };
+    let stray = Some(Stray { position: at(1, 9), is_complete: true });
+    for (case, stray) in [
+        ("a later timeline", on(2)),
+        ("the same number from another promotion", on(1)),
+        ("reported by its driver", Observation { stray, ..Condition::Diverged.into() }),
+    ] {
+        let vacant = |second: Observation, counted: &[NodeId], accepts_loss| {
+            let frozen = |observation| CopyReport { observation, ..report(Purpose::Freeze, Condition::Empty) };
+            let reports = [(N1, Condition::Empty.into()), (N2, second), (N3, stray.clone())];
+            let reports = reports.into_iter().map(|(node, observation)| (node, frozen(observation))).collect();
+            let positions = counted.iter().map(|node| (*node, at(1, 5))).collect();
+            let vacancy = Some(Vacancy { positions, accepts_loss, ..Vacancy::default() });
+            let replication = Replication { vacancy, reports, ..Replication::default() };
+            let state = with_database(ServiceState::Recovering, None, replication);
+            [N2, N3].map(|node| broken(&state, start(node)))
+        };
+        assert_eq!(vacant(standby(at(1, 5)), &[N2, N3], false), [0, 9], "{case}");
+        assert_eq!(vacant(standby(at(1, 5)), &[N2], false), [9, 9], "{case}");
+        assert_eq!(vacant(standby(at(1, 5)), &[N2], true), [0, 9], "{case}");
+        assert_eq!(vacant(Condition::Empty.into(), &[N3], false), [9, 9], "{case}");
+        assert_eq!(vacant(Condition::Empty.into(), &[N3], true), [9, 0], "{case}");
+    }
 }
 
 #[test]

@@ -97,6 +97,10 @@ pub struct CopyFigures {
     pub set_aside: Option<String>,
     /// A fault that does not stop the copy, such as a setting that the server ignores.
     pub warning: Option<String>,
+    /// The copy was promoted or written to outside of the cluster, and is not replaced yet.
+    pub is_stray: bool,
+    /// A folder in which such a copy is kept, for as long as it exists.
+    pub stray_folder: Option<String>,
 }
 
 /// Why a database waits, or why it is changed.

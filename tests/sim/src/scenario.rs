@@ -310,6 +310,9 @@ impl Stage<'_> {
             ["database", word @ ("emptied" | "foreign"), "on", node] => {
                 sim.replace_database_data(parse_node(node)?, word == "foreign")
             }
+            ["database", "promoted", "on", node, ref how @ ..] => {
+                sim.promote_by_hand(parse_node(node)?, how == ["unseen"])
+            }
             ["database", "cut", "on", node, time] => {
                 sim.cut_replication(parse_node(node)?, time.parse::<u64>()? * 1000)
             }

@@ -3,6 +3,9 @@
 //!
 //! The mark in the folder names the database and its lineage. `FOLDER.unfinished` beside it exists during a rewind, and
 //! from the end of a copy until the server has started. A new copy grows in `FOLDER.new`.
+//!
+//! `rgmanager.standby` is in the folder from the time it runs as a standby until the cluster promotes it. If the server
+//! accepts writes meanwhile, the file becomes `rgmanager.stray`; a rename also works on a full disk.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -15,6 +18,10 @@ use super::server::Outcome;
 
 /// PostgreSQL's backups contain it. A restored backup has our mark, but may lack commits that this copy has confirmed.
 const BACKUP_LABEL: &str = "backup_label";
+const STANDBY: &str = "rgmanager.standby";
+const STRAY: &str = "rgmanager.stray";
+/// In the name of a stray copy that is set aside.
+pub(super) const STRAY_SUFFIX: &str = "stray";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Holds {
@@ -62,8 +69,45 @@ impl Folder {
     }
 
     pub(super) async fn unmark(&self) -> Outcome<()> {
-        let mark = self.path.join(MARK);
-        off_loop(move || files::remove(&mark).map(drop).map_err(text)).await
+        self.allow_writes().await?;
+        remove(self.path.join(MARK)).await
+    }
+
+    /// From now on, a server that accepts writes makes this copy a stray.
+    pub(super) async fn forbid_writes(&self) -> Outcome<()> {
+        if self.is_standby() || self.is_stray() {
+            return Ok(());
+        }
+        write_owned(self.path.clone(), STANDBY, String::new()).await
+    }
+
+    /// The cluster has chosen this history.
+    pub(super) async fn allow_writes(&self) -> Outcome<()> {
+        remove(self.path.join(STANDBY)).await?;
+        remove(self.path.join(STRAY)).await
+    }
+
+    /// The server accepts writes, or did so. Returns whether that has made the copy a stray.
+    pub(super) async fn note_writes(&self) -> Outcome<bool> {
+        if !self.is_standby() {
+            return Ok(false);
+        }
+        let (from, to) = (self.path.join(STANDBY), self.path.join(STRAY));
+        off_loop(move || rename(&from, &to)).await.map(|()| true)
+    }
+
+    pub(super) fn is_standby(&self) -> bool {
+        self.path.join(STANDBY).exists()
+    }
+
+    pub(super) fn is_stray(&self) -> bool {
+        self.path.join(STRAY).exists()
+    }
+
+    /// A stray copy that was set aside.
+    pub(super) fn kept_stray(&self) -> Option<PathBuf> {
+        let first = beside(&self.path, STRAY_SUFFIX).display().to_string();
+        databases::entries(self.path.parent()?).into_iter().rfind(|path| path.display().to_string().starts_with(&first))
     }
 
     pub(super) async fn set_unfinished(&self, is_unfinished: bool) -> Outcome<()> {
@@ -86,16 +130,16 @@ impl Folder {
         Ok(new)
     }
 
-    /// Puts a complete new copy in place. Returns the new path of earlier data that is kept.
-    pub(super) async fn replace(&self, job: &Job, keeps: bool) -> Outcome<Option<PathBuf>> {
+    /// Puts a complete new copy in place. With `kept_as`, an earlier copy gets that suffix, and its path is returned.
+    pub(super) async fn replace(&self, job: &Job, kept_as: Option<&str>) -> Outcome<Option<PathBuf>> {
         let new = beside(&self.path, "new");
         write_mark(new.clone(), job).await?;
-        let kept = match self.holds {
-            Holds::Fresh => Some(self.set_aside("distribution")?),
-            Holds::Copy if keeps => Some(self.set_aside("diverged")?),
-            Holds::Copy => rename(&self.path, &beside(&self.path, "replaced")).map(|()| None)?,
+        let kept = match (self.holds, kept_as) {
+            (Holds::Fresh, _) => Some(self.set_aside("distribution")?),
+            (Holds::Copy, Some(suffix)) => Some(self.set_aside(suffix)?),
+            (Holds::Copy, None) => rename(&self.path, &beside(&self.path, "replaced")).map(|()| None)?,
             // The rename below replaces only an empty folder.
-            Holds::Nothing | Holds::Unfinished | Holds::Foreign => None,
+            (Holds::Nothing | Holds::Unfinished | Holds::Foreign, _) => None,
         };
         self.set_unfinished(true).await?;
         rename(&new, &self.path)?;
@@ -122,10 +166,13 @@ impl Folder {
 }
 
 async fn write_mark(folder: PathBuf, job: &Job) -> Outcome<()> {
-    let mark = format!("{}\n{}\n", job.database.name, job.lineage);
+    write_owned(folder, MARK, format!("{}\n{}\n", job.database.name, job.lineage)).await
+}
+
+async fn write_owned(folder: PathBuf, name: &'static str, content: String) -> Outcome<()> {
     off_loop(move || {
-        let path = folder.join(MARK);
-        files::write_atomic(&path, mark.as_bytes(), 0o644).map_err(text)?;
+        let path = folder.join(name);
+        files::write_atomic(&path, content.as_bytes(), 0o644).map_err(text)?;
         // The server opens all its files for writing when it syncs them.
         let owned = folder.metadata().and_then(|it| std::os::unix::fs::lchown(&path, Some(it.uid()), Some(it.gid())));
         owned.map_err(|error| format!("cannot change the owner of {}: {error}", path.display()))

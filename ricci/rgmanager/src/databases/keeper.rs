@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use engine::database::{Condition, Job, JobId, Position, Repair, Role};
+use engine::database::{Condition, Job, JobId, Observation, Position, Repair, Role, Stray};
 use shared::conf::database::Database;
 use shared::ids::NodeName;
 use tokio::sync::watch;
 
-use super::folder::{self, Folder, Holds};
+use super::folder::{self, Folder, Holds, STRAY_SUFFIX};
 use super::lags::Lags;
 use super::reporter::Reporter;
 use super::server::{Context, Fit, Outcome, Seen, Server, State, Surroundings, run_folder};
@@ -133,7 +133,7 @@ impl<S: Server> Keeper<S> {
                 let is_harmless =
                     |seen: Seen| matches!(seen.state, State::Down | State::Starting | State::Standby { .. });
                 // A server that does not respond must be stopped, too.
-                let looked = tokio::time::timeout(CALM, self.server.look(ctx)).await;
+                let looked = tokio::time::timeout(CALM, self.look(ctx)).await;
                 let position = match looked.is_ok_and(|seen| seen.is_ok_and(is_harmless)) {
                     true => None,
                     false => self.server.demote(ctx).await?,
@@ -156,11 +156,29 @@ impl<S: Server> Keeper<S> {
         Ok(Folder::judge(&path, &contents, job))
     }
 
+    /// Looks at the server, and notes in its folder if it accepts writes that the cluster has not allowed.
+    async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
+        let seen = self.server.look(ctx).await?;
+        let is_writable = match seen.state {
+            State::Primary { .. } | State::Promoting => true,
+            State::Down => self.server.has_left_standby(),
+            State::Starting | State::Standby { .. } => false,
+        };
+        let folder = self.folder(&ctx.job)?;
+        if is_writable && folder.holds == Holds::Copy && folder.note_writes().await? {
+            tracing::warn!("database {}: this copy was made writable outside of the cluster", ctx.job.database.name);
+        }
+        let is_stray = folder.is_stray() || seen.has_local_writes;
+        let kept = folder.kept_stray().map(|path| path.display().to_string());
+        ctx.reporter.note(|figures| (figures.is_stray, figures.stray_folder) = (is_stray, kept));
+        Ok(Seen { has_local_writes: is_stray, ..seen })
+    }
+
     /// `stopped`: the end of the log after a clean stop.
     async fn watch(&mut self, ctx: &Context, stopped: Option<Position>) -> Outcome<()> {
         loop {
-            let (folder, seen) = (self.folder(&ctx.job)?, self.server.look(ctx).await?);
-            let condition = match (seen.state, folder.holds) {
+            let (folder, seen) = (self.folder(&ctx.job)?, self.look(ctx).await?);
+            let condition = match (seen.state.clone(), folder.holds) {
                 (State::Promoting, _) => Condition::Primary { is_settled: false, standbys: Default::default() },
                 (State::Primary { offset, standbys }, _) => Condition::Primary {
                     is_settled: false,
@@ -174,7 +192,7 @@ impl<S: Server> Keeper<S> {
                     Condition::Standby { position, is_complete }
                 }
             };
-            ctx.reporter.observe(condition, seen.needs_restart, false);
+            ctx.reporter.observe(observation(condition, &seen), false);
             self.server.pause(CALM).await;
         }
     }
@@ -188,6 +206,7 @@ impl<S: Server> Keeper<S> {
         ctx.reporter.tell(Condition::Starting);
         self.server.stop(ctx).await?;
         self.server.claim(ctx).await?;
+        folder.allow_writes().await?;
         self.server.create(ctx).await?;
         folder.mark(&ctx.job).await
     }
@@ -229,11 +248,15 @@ impl<S: Server> Keeper<S> {
         if folder.holds != Holds::Copy {
             self.server.stop(ctx).await?;
             return match source.filter(|_| repair != Repair::Never && folder.holds != Holds::Foreign) {
-                Some(source) => self.copy(ctx, source, false).await,
+                Some(source) => self.copy(ctx, source, None).await,
                 None => self.await_other_data(ctx, folder.holds).await,
             };
         }
         let seen = self.run_as_standby(ctx, may_restart).await?;
+        // On a full disk, the copy must still report its position.
+        if let Err(why) = folder.forbid_writes().await {
+            tracing::warn!("database {}: {why}", ctx.job.database.name);
+        }
         let Some(source) = source else {
             self.server.freeze(ctx).await?;
             loop {
@@ -242,16 +265,20 @@ impl<S: Server> Keeper<S> {
             }
         };
         let receives = matches!(&seen.state, State::Standby { receives_from: Some(node), .. } if node == source);
-        let fit = self.follow(ctx, source, receives).await?;
+        let fit = if folder.is_stray() { Fit::Stray } else { self.follow(ctx, source, receives).await? };
+        // The server may have been promoted during the comparison.
+        let seen = self.look(ctx).await?;
+        let fit = if seen.has_local_writes { Fit::Stray } else { fit };
         if repair == Repair::Never {
-            ctx.reporter.tell(Condition::Diverged);
-            while self.server.look(ctx).await?.state != State::Down {
-                self.server.pause(CALM).await;
-            }
-            return Err(ended(ctx));
+            return self.await_repair(ctx).await;
         }
         let name = &ctx.job.database.name;
+        let kept_as = match fit {
+            Fit::Stray => Some(STRAY_SUFFIX),
+            _ => (repair == Repair::SetAside).then_some("diverged"),
+        };
         let why = match fit {
+            Fit::Stray => "it has a history that the cluster did not create".to_owned(),
             Fit::NeedsCopy(why) => why,
             _ if repair == Repair::SetAside => format!("it has commits that {source} lacks"),
             _ => match self.rewind(ctx, folder, source).await {
@@ -260,7 +287,19 @@ impl<S: Server> Keeper<S> {
             },
         };
         tracing::warn!("database {name} needs a new copy on this node: {why}");
-        self.copy(ctx, source, repair == Repair::SetAside).await
+        self.copy(ctx, source, kept_as).await
+    }
+
+    /// Reports a standby that cannot follow, until the next job.
+    async fn await_repair(&mut self, ctx: &Context) -> Outcome<()> {
+        loop {
+            let seen = self.look(ctx).await?;
+            let State::Standby { position, is_complete, .. } = seen.state else { return Err(left(ctx, &seen.state)) };
+            let standby = observation(Condition::Standby { position, is_complete }, &seen);
+            ctx.reporter
+                .observe(Observation { condition: Condition::Diverged, needs_restart: false, ..standby }, false);
+            self.server.pause(CALM).await;
+        }
     }
 
     /// An administrator may move the data away, or back.
@@ -276,7 +315,7 @@ impl<S: Server> Keeper<S> {
     async fn run_as_standby(&mut self, ctx: &Context, may_restart: bool) -> Outcome<Seen> {
         let mut has_started = false;
         loop {
-            let seen = match self.server.look(ctx).await {
+            let seen = match self.look(ctx).await {
                 Err(why) if !has_started => {
                     tracing::warn!("database {}: {why}; restarting it", ctx.job.database.name);
                     Seen::from(State::Promoting)
@@ -301,6 +340,8 @@ impl<S: Server> Keeper<S> {
             }
             if seen.state != State::Down {
                 self.server.stop(ctx).await?;
+                // A server that did not respond may have been promoted. The start would remove the evidence.
+                self.look(ctx).await?;
             }
             ctx.reporter.tell(Condition::Starting);
             self.server.claim(ctx).await?;
@@ -317,13 +358,19 @@ impl<S: Server> Keeper<S> {
 
     /// Reports a standby, and returns its position and the node from which it receives.
     async fn observe_standby(&mut self, ctx: &Context, is_urgent: bool) -> Outcome<(Position, Option<NodeName>)> {
-        let Seen { state, needs_restart, last_commit } = self.server.look(ctx).await?;
-        let State::Standby { position, is_complete, receives_from } = state else {
-            return Err(if state == State::Down { ended(ctx) } else { "the server is no longer a standby".into() });
+        let seen = self.look(ctx).await?;
+        let State::Standby { position, is_complete, receives_from } = seen.state.clone() else {
+            return Err(left(ctx, &seen.state));
         };
+        // A server keeps running on deleted files, and would confirm commits that it cannot keep.
+        let folder = self.folder(&ctx.job)?;
+        if folder.holds != Holds::Copy {
+            unit::signal(&unit::name(&ctx.job.database), "SIGKILL").await;
+            return Err(lacks_data(&folder));
+        }
         self.measure(ctx);
-        ctx.reporter.note(|figures| figures.last_commit = last_commit.or(figures.last_commit));
-        ctx.reporter.observe(Condition::Standby { position, is_complete }, needs_restart, is_urgent);
+        ctx.reporter.note(|figures| figures.last_commit = seen.last_commit.or(figures.last_commit));
+        ctx.reporter.observe(observation(Condition::Standby { position, is_complete }, &seen), is_urgent);
         Ok((position, receives_from))
     }
 
@@ -334,6 +381,10 @@ impl<S: Server> Keeper<S> {
         let (mut logged, mut goal) = (String::new(), None);
         loop {
             if fitted.is_none_or(|at| at.elapsed() >= STREAM_WAIT) {
+                // A driver would make a server that was promoted during the pause a standby again, without a trace.
+                if let state @ (State::Primary { .. } | State::Promoting) = self.look(ctx).await?.state {
+                    return Err(left(ctx, &state));
+                }
                 match self.server.follow(ctx, source).await? {
                     Fit::Follows { behind } => (fitted, goal) = (Some(Instant::now()), behind),
                     Fit::Later(why) if why == logged || begun.elapsed() < QUICK_FOR => {}
@@ -363,8 +414,8 @@ impl<S: Server> Keeper<S> {
         folder.set_unfinished(false).await
     }
 
-    /// The earlier data stays until the new copy is complete. `keeps`: it is renamed then, instead of deleted.
-    async fn copy(&mut self, ctx: &Context, source: &NodeName, keeps: bool) -> Outcome<()> {
+    /// The earlier data stays until the new copy is complete. With `kept_as`, it is renamed then, instead of deleted.
+    async fn copy(&mut self, ctx: &Context, source: &NodeName, kept_as: Option<&str>) -> Outcome<()> {
         tracing::info!("database {}: copying the data from {source}", ctx.job.database.name);
         ctx.reporter.tell(Condition::Copying);
         self.server.stop(ctx).await?;
@@ -379,7 +430,7 @@ impl<S: Server> Keeper<S> {
             folder::remove(new).await?;
             return Err(format!("cannot copy the data from {source}: {why}"));
         }
-        if let Some(kept) = folder.replace(&ctx.job, keeps).await? {
+        if let Some(kept) = folder.replace(&ctx.job, kept_as).await? {
             ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
         }
         self.server.start(ctx).await?;
@@ -388,10 +439,13 @@ impl<S: Server> Keeper<S> {
 
     async fn become_primary(&mut self, ctx: &Context, folder: &Folder, promote: Option<Position>) -> Outcome<()> {
         if folder.holds != Holds::Copy {
-            return Err(format!("{} does not contain the data of this database", folder.path.display()));
+            return Err(lacks_data(folder));
         }
+        let was_standby = folder.is_standby() || folder.is_stray();
         match (self.server.look(ctx).await?.state, promote) {
-            (State::Primary { .. }, _) => return Ok(()),
+            // An administrator was faster, at the position that the cluster has chosen.
+            (State::Primary { .. }, Some(_)) if was_standby => {}
+            (State::Primary { .. }, _) => return folder.allow_writes().await,
             (State::Promoting, _) => {}
             (State::Standby { .. }, Some(needed)) => {
                 if self.server.freeze(ctx).await? < needed {
@@ -402,6 +456,7 @@ impl<S: Server> Keeper<S> {
             (State::Standby { .. } | State::Starting, _) => return Err("the server is not the primary".into()),
         }
         self.lags = Lags::default();
+        folder.allow_writes().await?;
         self.server.promote(ctx).await
     }
 
@@ -411,9 +466,9 @@ impl<S: Server> Keeper<S> {
         // Only standbys report this time, and an old one would mislead an operator who accepts a loss.
         ctx.reporter.note(|figures| figures.last_commit = None);
         loop {
-            let Seen { state, needs_restart, .. } = self.server.look(ctx).await?;
-            let State::Primary { offset, standbys } = state else {
-                return Err(if state == State::Down {
+            let seen = self.look(ctx).await?;
+            let State::Primary { offset, standbys } = seen.state.clone() else {
+                return Err(if seen.state == State::Down {
                     ended(ctx)
                 } else {
                     "the server is no longer the primary".into()
@@ -426,7 +481,7 @@ impl<S: Server> Keeper<S> {
             let standbys = self.lags.judge(Instant::now(), offset, &standbys);
             let is_calm =
                 is_settled && standbys.values().filter(|link| link.is_current).count() + 1 >= ctx.job.copies.len();
-            ctx.reporter.observe(Condition::Primary { is_settled, standbys }, needs_restart, false);
+            ctx.reporter.observe(observation(Condition::Primary { is_settled, standbys }, &seen), false);
             if needed.is_none() {
                 needed = Some(self.server.require(ctx).await?);
                 self.server.configure(ctx).await?;
@@ -472,6 +527,26 @@ impl<S: Server> Keeper<S> {
             reporter.note(|figures| figures.size_bytes = Some(size));
         });
     }
+}
+
+/// A stray is never reported as a standby.
+fn observation(condition: Condition, seen: &Seen) -> Observation {
+    let (condition, stray) = match condition {
+        Condition::Standby { position, is_complete } if seen.has_local_writes => {
+            (Condition::Diverged, Some(Stray { position, is_complete }))
+        }
+        other => (other, None),
+    };
+    Observation { needs_restart: seen.needs_restart, timeline: seen.timeline, stray, ..condition.into() }
+}
+
+fn lacks_data(folder: &Folder) -> String {
+    format!("{} does not contain the data of this database", folder.path.display())
+}
+
+/// Why a standby is none any more.
+fn left(ctx: &Context, state: &State) -> String {
+    if *state == State::Down { ended(ctx) } else { "the server is no longer a standby".into() }
 }
 
 fn ended(ctx: &Context) -> String {

@@ -56,16 +56,16 @@ impl Reporter {
     }
 
     pub(super) fn tell(&self, condition: Condition) {
-        self.observe(condition, false, false);
+        self.observe(condition.into(), false);
     }
 
-    /// `is_urgent`: a change of the numbers is reported at once, too.
-    pub(super) fn observe(&self, condition: Condition, needs_restart: bool, is_urgent: bool) {
+    /// Adds the figures. `is_urgent`: a change of the numbers is reported at once, too.
+    pub(super) fn observe(&self, observation: Observation, is_urgent: bool) {
         let mut inner = self.lock();
-        if condition != Condition::Copying {
+        if observation.condition != Condition::Copying {
             inner.figures.copied_bytes = None;
         }
-        let observation = Observation { condition, needs_restart, figures: inner.figures.clone() };
+        let observation = Observation { figures: inner.figures.clone(), ..observation };
         let is_due = inner.last.as_ref().is_none_or(|(at, last)| {
             *last != observation && (is_urgent || at.elapsed() >= NUMBERS_EVERY || gist(last) != gist(&observation))
         });
@@ -86,7 +86,7 @@ impl Reporter {
 }
 
 /// An observation without its moving numbers.
-fn gist(observation: &Observation) -> (Condition, bool) {
+fn gist(observation: &Observation) -> Observation {
     let mut condition = observation.condition.clone();
     match &mut condition {
         Condition::Primary { standbys, .. } => {
@@ -97,7 +97,7 @@ fn gist(observation: &Observation) -> (Condition, bool) {
         Condition::Standby { position, .. } => *position = Position::default(),
         _ => {}
     }
-    (condition, observation.needs_restart)
+    Observation { condition, figures: CopyFigures::default(), ..*observation }
 }
 
 #[cfg(test)]

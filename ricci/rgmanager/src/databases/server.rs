@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use engine::database::{Job, Position};
+use engine::database::{Job, Position, Timeline};
 use node::addresses::Addresses;
 use node::databases::Contents;
 use node::secrets::Secrets;
@@ -47,6 +47,11 @@ pub(super) trait Server: Send + 'static {
 
     /// Never changes the role of the server. Fails if the server has processes but does not respond for long.
     fn look(&mut self, ctx: &Context) -> impl Future<Output = Outcome<Seen>> + Send;
+
+    /// Whether the files of a stopped server show that it has accepted writes since its last start as a standby.
+    fn has_left_standby(&self) -> bool {
+        false
+    }
 
     /// Returns after `limit`, or at once when the server ends.
     fn pause(&mut self, limit: Duration) -> impl Future<Output = ()> + Send;
@@ -95,6 +100,9 @@ pub(super) struct Seen {
     pub(super) state: State,
     pub(super) needs_restart: bool,
     pub(super) last_commit: Option<Time>,
+    pub(super) timeline: Option<Timeline>,
+    /// The log of a standby ends with writes that no primary has made.
+    pub(super) has_local_writes: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,7 +117,7 @@ pub(super) enum State {
         /// The node from which it receives now.
         receives_from: Option<NodeName>,
     },
-    /// It may become the primary at any moment.
+    /// It may become the primary at any moment, or accepts writes without being one.
     Promoting,
     Primary {
         /// The end of its saved log.
@@ -120,7 +128,7 @@ pub(super) enum State {
 
 impl From<State> for Seen {
     fn from(state: State) -> Self {
-        Self { state, needs_restart: false, last_commit: None }
+        Self { state, needs_restart: false, last_commit: None, timeline: None, has_local_writes: false }
     }
 }
 
@@ -146,6 +154,8 @@ pub(super) enum Fit {
     NeedsRewind,
     /// With the reason.
     NeedsCopy(String),
+    /// It has a history that the cluster did not create.
+    Stray,
 }
 
 /// The paths of this daemon.

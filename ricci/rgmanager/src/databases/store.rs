@@ -147,6 +147,7 @@ mod tests {
             acknowledgers: [NodeId(2)].into(),
             is_synchronous: true,
             doubtful: [].into(),
+            timeline: None,
         };
         SavedRoster { roster, is_sole: false }
     }
@@ -159,6 +160,13 @@ mod tests {
         answered.notified().await;
         assert_eq!(store.answers(), vec![Event::RosterSaved { database: "a.b".into(), result: Ok(()) }; 3]);
         assert_eq!(store.load(), BTreeMap::from([("a.b".to_owned(), saved(3))]));
+    }
+
+    #[test]
+    fn roster_without_a_timeline_is_stored_as_before() {
+        let text = r#"{"roster":{"lineage":7,"round":1,"version":{"forced":0,"round":0,"change":0},"term":3,"primary":1,"witnesses":[2],"acknowledgers":[2],"is_synchronous":true,"doubtful":[]},"is_sole":false}"#;
+        assert_eq!(serde_json::from_str::<SavedRoster>(text).unwrap(), saved(3));
+        assert_eq!(encode(&saved(3)), text.as_bytes());
     }
 
     #[tokio::test]

@@ -239,6 +239,20 @@ impl Account {
         written.map(|()| true).map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 
+    /// Appends to a file of this account, or creates it. The file is not synced.
+    pub(super) fn append(self, path: &Path, content: &str) -> Outcome<()> {
+        if path.symlink_metadata().is_err() {
+            return self.write(path, content).map(drop);
+        }
+        let appended = std::fs::OpenOptions::new().append(true).open(path).and_then(|mut file| {
+            match file.metadata()?.uid() == self.uid {
+                true => file.write_all(content.as_bytes()),
+                false => Err(std::io::ErrorKind::PermissionDenied.into()),
+            }
+        });
+        appended.map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+
     /// Reads a file of this account. A link must not make root read a file that the account cannot.
     pub(super) fn read(self, path: &Path) -> Option<String> {
         let (mut file, mut bytes) = (std::fs::File::open(path).ok()?, Vec::new());

@@ -16,6 +16,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         problems.extend(unprotected(service, database));
         problems.extend(warning(service, database));
         problems.extend(database.copies.iter().filter_map(|copy| unusable(service, copy)));
+        problems.extend(database.copies.iter().filter_map(|copy| stray(service, copy)));
     }
 }
 
@@ -96,5 +97,20 @@ fn unusable(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
         _ => return None,
     };
     let problem = problem.cause(copy.failure.clone().unwrap_or_default());
+    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}
+
+fn stray(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
+    let (name, node) = (service.name.bare(), &copy.node);
+    let summary = sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
+    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/{node}/stray", service.name), summary);
+    let problem = if copy.figures.is_stray {
+        problem
+            .next(sentence!("This copy is not promoted. The primary sends a new one, and the old folder is kept."))
+            .advice(sentence!("To switch the primary, use only: clusvcadm -r {name} -m NODE", name))
+    } else {
+        let folder = copy.figures.stray_folder.as_ref()?;
+        problem.advice(sentence!("Its data is kept in {folder}. Save what you need, then delete that folder.", folder))
+    };
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
 }

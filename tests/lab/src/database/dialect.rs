@@ -24,6 +24,8 @@ pub struct Dialect {
     pub list: &'static str,
     /// A shell command that kills the main process of the server on a host.
     pub kill: &'static str,
+    /// The data folder on a host, as a pattern of the shell.
+    pub folder: &'static str,
 }
 
 pub const DIALECTS: &[Dialect] = &[POSTGRESQL, MARIADB];
@@ -40,6 +42,7 @@ pub const POSTGRESQL: Dialect = Dialect {
     insert: |number| format!("insert into numbers values ({number}) returning n;"),
     list: "select n from numbers;",
     kill: "pkill -KILL -o -x postgres",
+    folder: "/var/lib/postgresql/*/main",
 };
 
 pub const MARIADB: Dialect = Dialect {
@@ -55,6 +58,7 @@ pub const MARIADB: Dialect = Dialect {
     insert: |number| format!("insert into numbers values ({number}); select {number};"),
     list: "select n from numbers;",
     kill: "pkill -KILL -o -x mariadbd",
+    folder: "/var/lib/mysql",
 };
 
 /// The connection string of the tests' account.

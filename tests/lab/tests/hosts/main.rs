@@ -9,6 +9,7 @@ mod commands;
 mod copies;
 mod corosync;
 mod database_commands;
+mod database_habits;
 mod diagnose;
 mod fast_detection;
 mod faults;

@@ -23,6 +23,7 @@ pub(crate) const REDIS: Dialect = Dialect {
     insert: |number| format!("SADD numbers {number}\nWAIT 1 0\nECHO {number}"),
     list: "SMEMBERS numbers",
     kill: "pkill -KILL -x redis-server",
+    folder: "/var/lib/redis",
 };
 
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
@@ -39,7 +40,7 @@ fn diverged(db: &Replicated, host: usize) -> Result<usize> {
     Ok(db.sh(host, "ls /var/lib")?.matches("redis.diverged").count())
 }
 
-fn boot(hosts: usize) -> Result<Replicated> {
+pub(crate) fn boot(hosts: usize) -> Result<Replicated> {
     let mut options = REDIS.options(hosts);
     options.rm = options.rm.replace("clients=\"10.77.0.0/24\"", "");
     Ok(Replicated::new(Cluster::boot(options)?, REDIS))

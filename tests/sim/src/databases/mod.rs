@@ -32,6 +32,8 @@ pub enum Shortcut {
     WipedWitness,
     /// After a total outage, the newest roster of the present nodes is used.
     TrustDisks,
+    /// A standby that an administrator has promoted counts by its position.
+    TrustStrays,
 }
 
 /// How the servers behave.
@@ -52,6 +54,8 @@ pub struct Habits {
     pub fails_permille: u64,
     /// A standby loses its last records in a restart, as MariaDB does.
     pub forgets: bool,
+    /// An administrator promotes standbys by hand.
+    pub has_strays: bool,
     pub is_ever_async: bool,
     pub shortcut: Option<Shortcut>,
 }
@@ -67,6 +71,7 @@ impl Default for Habits {
             cascade_permille: 0,
             fails_permille: 0,
             forgets: false,
+            has_strays: false,
             is_ever_async: false,
             shortcut: None,
         }
@@ -270,6 +275,20 @@ impl Sim {
         let habits = self.databases.habits;
         self.databases.models.entry(DATABASE.to_owned()).or_default().replace_data(id, is_foreign, habits);
         self.plan_database_steps();
+    }
+
+    /// An administrator promotes the standby of `DATABASE` on a node, and writes to it. `is_hidden`: the server runs as
+    /// a standby again before its driver notices.
+    pub fn promote_by_hand(&mut self, id: NodeId, is_hidden: bool) {
+        let (habits, commits) = (self.databases.habits, self.rng.below(30));
+        let is_hidden = is_hidden || habits.shortcut == Some(Shortcut::TrustStrays);
+        if self.databases.models.get_mut(DATABASE).is_some_and(|it| it.promote_by_hand(id, commits, is_hidden, habits))
+        {
+            self.tell(|| format!("world: an administrator promotes the standby on n{id}"));
+            // It may have been the only standby with some commit.
+            self.databases.is_damaged = true;
+            self.plan_database_steps();
+        }
     }
 
     /// A node loses what rgmanager has saved about databases.

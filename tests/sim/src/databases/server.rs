@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::database::{Condition, Job, JobId, Link, Observation, Position, Repair, Role};
+use engine::database::{Condition, Job, JobId, Link, Observation, Position, Repair, Role, Stray, Timeline};
 use shared::conf::database::ReplicationMode;
 use shared::ids::{NodeId, NodeName};
 
@@ -87,6 +87,8 @@ pub(super) struct Server {
     /// It has received records that `Habits::forgets` loses in a restart.
     has_received: bool,
     is_incomplete: bool,
+    /// The driver has noticed a promotion by hand.
+    is_stray: bool,
     settings: BTreeMap<String, String>,
 }
 
@@ -130,6 +132,16 @@ impl Server {
     fn position(&self, habits: Habits) -> Position {
         let timeline = self.entries().last().filter(|_| habits.shortcut != Some(Shortcut::NoTimeline));
         Position { timeline: timeline.map_or(0, |entry| entry.timeline), offset: self.entries().len() as u64 }
+    }
+
+    /// The record of a promotion stands for its mark.
+    fn timeline(&self, habits: Habits) -> Option<Timeline> {
+        let entries = self.entries();
+        let is_shown = !matches!(habits.shortcut, Some(Shortcut::NoTimeline | Shortcut::TrustStrays));
+        let number = entries.last().filter(|_| is_shown && self.runs())?.timeline;
+        let start = entries.partition_point(|entry| entry.timeline < number);
+        let fork = entries[..start].last().map(|last| Position { timeline: last.timeline, offset: start as u64 });
+        Some(Timeline { number, fork, mark: entries[start].id })
     }
 
     pub(super) fn is_primary(&self) -> bool {
@@ -222,6 +234,19 @@ impl Model {
         (server.data, server.end) = (if is_foreign { Data::Foreign } else { Data::Empty }, None);
     }
 
+    /// Returns whether the copy was a standby. Nothing that is written to it is promised.
+    pub(super) fn promote_by_hand(&mut self, id: NodeId, commits: u64, is_hidden: bool, habits: Habits) -> bool {
+        let server = self.server(id);
+        let (Process::Standby { .. }, Some(last)) = (&server.process, server.entries().last().copied()) else {
+            return false;
+        };
+        server.has_received = false;
+        server.is_stray |= !is_hidden;
+        (0..=commits).for_each(|_| self.append(id, Some(last.timeline + 1)));
+        self.crash(id, habits);
+        true
+    }
+
     /// One step of the copy on a node. Returns whether others may have something to do now.
     pub(super) fn step(&mut self, id: NodeId, around: &mut Around<'_>) -> bool {
         let before = self.server(id).process.clone();
@@ -306,7 +331,7 @@ impl Model {
         let timeline = server.entries().last().map_or(0, |entry| entry.timeline) + 1;
         let acknowledged = server.entries().len();
         server.process = Process::Primary(Primary { acknowledged, ..Primary::default() });
-        (server.has_received, server.is_incomplete) = (false, false);
+        (server.has_received, server.is_incomplete, server.is_stray) = (false, false, false);
         let has: BTreeSet<u64> = server.entries().iter().map(|entry| entry.id).collect();
         self.append(id, Some(timeline));
         let lost = self.promised.difference(&has).count();
@@ -335,6 +360,7 @@ impl Model {
             (Process::Repairing { .. }, _) if !may_repair => self.halt(id, around.habits),
             (Process::Repairing { until }, Some((data, _))) if *until <= now => {
                 (server.data, server.process, server.is_incomplete) = (data, Process::Stopped, false);
+                server.is_stray = false;
             }
             (Process::Repairing { .. }, _) => {}
             (_, Some(_)) if server.data == Data::Empty && may_repair => server.process = Process::Repairing { until },
@@ -423,6 +449,7 @@ impl Model {
             Data::Log { lineage, .. } => lineage != job.lineage && job.lineage != 0,
             _ => server.data == Data::Foreign,
         };
+        let mut stray = None;
         let condition = match (&server.failure, &server.process) {
             (Some(failure), _) => Condition::Failed(failure.clone()),
             (_, Process::Primary(primary)) => {
@@ -446,6 +473,10 @@ impl Model {
                 }
                 _ => Condition::Empty,
             },
+            (_, Process::Standby { .. }) if server.is_stray => {
+                stray = Some(Stray { position: server.position(habits), is_complete: !server.is_incomplete });
+                Condition::Diverged
+            }
             _ if server.is_diverged => Condition::Diverged,
             (_, Process::Standby { source }) => {
                 let follows_primary =
@@ -460,6 +491,8 @@ impl Model {
         };
         Some(Observation {
             needs_restart: server.runs() && server.settings != job.database.settings,
+            timeline: server.timeline(habits),
+            stray,
             ..condition.into()
         })
     }

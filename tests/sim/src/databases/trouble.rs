@@ -102,7 +102,7 @@ impl Spec {
 }
 
 fn needs_cascade(shortcut: Option<Shortcut>) -> bool {
-    matches!(shortcut, Some(Shortcut::AcceptFirst | Shortcut::NoBarrier | Shortcut::NoTimeline))
+    matches!(shortcut, Some(Shortcut::AcceptFirst | Shortcut::NoBarrier | Shortcut::NoTimeline | Shortcut::TrustStrays))
 }
 
 impl Habits {
@@ -117,6 +117,7 @@ impl Habits {
             lag_permille: [0, 300, 700][rng.index(3)],
             fails_permille: if rng.chance(200) { 100 } else { 0 },
             forgets: shortcut.is_none() && rng.chance(100),
+            has_strays: shortcut.is_none() && rng.chance(300),
             is_ever_async: false,
             shortcut,
         }
@@ -141,6 +142,7 @@ const BLOWS: [Blow; 8] =
 pub(super) enum Fault {
     Cut(NodeId),
     Crash(NodeId),
+    PromotionByHand(NodeId),
     EndOfPrimary,
 }
 
@@ -174,6 +176,7 @@ impl Sim {
         match fault {
             Fault::Cut(node) => self.cut_replication(node, 8_000),
             Fault::Crash(node) => self.crash_database(node),
+            Fault::PromotionByHand(node) => self.stray(node),
             Fault::EndOfPrimary => {
                 let blow = if self.rng.chance(700) { Blow::Server } else { Blow::Power };
                 self.primary().into_iter().for_each(|primary| self.strike(primary, blow));
@@ -184,7 +187,7 @@ impl Sim {
 
     /// Faults in quick succession that leave the copies at different positions, each with the pause after it.
     fn draw_cascade(&mut self) -> Option<Vec<(Fault, Range)>> {
-        use Fault::{Crash, Cut, EndOfPrimary};
+        use Fault::{Crash, Cut, EndOfPrimary, PromotionByHand};
         let primary = self.primary()?;
         let servers = self.databases.models.get(DATABASE)?.servers.iter();
         let mut standbys: Vec<NodeId> =
@@ -192,7 +195,11 @@ impl Sim {
         let first = self.rng.index(standbys.len().max(1));
         standbys.rotate_left(first);
         let (&slow, &fast) = standbys.first().zip(standbys.last())?;
+        let habits = self.databases.habits;
+        let has_stray = habits.shortcut == Some(Shortcut::TrustStrays) || (habits.has_strays && self.rng.chance(400));
         let mut cascade = match self.rng.below(3) {
+            // The stray may or may not have left the witnesses.
+            _ if has_stray => vec![(Cut(slow), (0, 1_500)), (PromotionByHand(slow), (0, 4_000))],
             // The standby that has confirmed the last commits leaves the witnesses.
             0 => vec![(Cut(slow), (600, 1_300)), (Crash(fast), (50, 700))],
             // A standby that has just returned is ahead of the witness.
@@ -212,6 +219,7 @@ impl Sim {
         let (service, name) = (ServiceName::parse(DATABASE), NodeName(format!("n{any}")));
         let shortcut = self.databases.habits.shortcut;
         let command = match self.rng.below(30) {
+            0..=2 if self.databases.habits.has_strays => return self.stray(any),
             0..=5 => return self.crash_database(node),
             6..=10 => {
                 let blow = BLOWS[self.rng.index(BLOWS.len())];
@@ -248,6 +256,18 @@ impl Sim {
         if let Some(on) = self.some_daemon() {
             self.request(on, command);
         }
+    }
+
+    fn stray(&mut self, id: NodeId) {
+        let is_hidden = self.rng.chance(400) && self.is_timeline_recorded();
+        self.promote_by_hand(id, is_hidden);
+    }
+
+    /// Only the roster exposes a stray that its driver has not noticed. A last primary is trusted with its own history.
+    fn is_timeline_recorded(&self) -> bool {
+        let own = self.databases.rosters.iter().filter(|((_, name), _)| name == DATABASE);
+        let newest = own.map(|(_, saved)| &saved.roster).max_by_key(|roster| roster.version);
+        newest.is_some_and(|roster| roster.timeline.is_some() && self.primary() == Some(roster.primary))
     }
 
     /// One disk is lost, while another node has a copy.

@@ -211,6 +211,7 @@ fn every_shortcut_of_the_database_protocol_loses_a_commit() {
             Shortcut::NoTimeline => 4,
             Shortcut::WipedWitness => 26,
             Shortcut::TrustDisks => 18,
+            Shortcut::TrustStrays => 4,
         };
         let mut violations = (known..1_000).filter_map(|seed| run_seed(seed, options).violation);
         assert!(violations.any(|violation| violation.contains("is promoted without")), "{shortcut:?} is not detected");

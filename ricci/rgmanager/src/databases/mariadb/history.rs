@@ -85,7 +85,12 @@ impl History {
 
     /// An account with the privilege to ignore `read_only` has written to a standby.
     pub(super) fn has_local_writes(&self) -> bool {
-        self.ends().values().any(|(_, server)| *server < FIRST_TERM)
+        !self.local_domains().is_empty()
+    }
+
+    /// The domains that end with such a write.
+    pub(super) fn local_domains(&self) -> Vec<u64> {
+        self.ends().into_iter().filter(|(_, (_, server))| *server < FIRST_TERM).map(|(domain, _)| domain).collect()
     }
 }
 

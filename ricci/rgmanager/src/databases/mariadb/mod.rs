@@ -46,6 +46,8 @@ const SUCCESSOR_WAIT: Duration = Duration::from_secs(3);
 /// Makes a crash recovery roll back the commits that had not completed. Older releases need the second option.
 const TAKE_BACK: [&str; 2] = ["--init-rpl-role=SLAVE", "--rpl-semi-sync-slave-enabled=1"];
 
+const READ_ONLY: &str = "SET STATEMENT lock_wait_timeout = 1 FOR SET GLOBAL read_only = 1";
+
 /// In the error of a server that has transactions whose outcome its binary log does not tell.
 const UNDECIDED: &str = "prepared transactions";
 
@@ -96,6 +98,8 @@ pub(super) struct Mariadb {
     tended: Option<Instant>,
     /// The standby has a source, which can lock its account at any time.
     has_source: bool,
+    /// The stream flows, and the source has the writes of other servers with which the log of this standby ends.
+    has_vouched: bool,
     probes: BTreeMap<NodeName, Probe>,
     /// False for a primary that an earlier daemon has promoted, until its standbys have been queried.
     knows_standbys: bool,
@@ -215,10 +219,16 @@ impl Mariadb {
         self.admit(ctx, files).await?;
         self.admit_clients(ctx, files).await?;
         // A standby without any GTID would accept the start of every binary log as the start of the data.
-        let first = format!("SET SESSION sql_log_bin = 1, server_id = {FIRST_TERM}");
-        for statement in ["SET GLOBAL gtid_slave_pos = ''", &first, "DROP TABLE IF EXISTS mysql.rgmanager_start"] {
-            self.query(files, statement, ANSWER_WAIT).await?;
-        }
+        self.query(files, "SET GLOBAL gtid_slave_pos = ''", ANSWER_WAIT).await?;
+        self.log_nothing(files, FIRST_TERM, "@@gtid_domain_id").await
+    }
+
+    /// Writes a transaction without an effect to the binary log.
+    async fn log_nothing(&mut self, files: &Files, server: u64, domain: &str) -> Outcome<()> {
+        let statement = format!("SET SESSION sql_log_bin = 1, server_id = {server}, gtid_domain_id = {domain}");
+        self.query(files, &statement, ANSWER_WAIT).await?;
+        self.query(files, "DROP TABLE IF EXISTS mysql.rgmanager_start", ANSWER_WAIT).await?;
+        self.session = None;
         Ok(())
     }
 
@@ -240,16 +250,22 @@ impl Mariadb {
     }
 
     async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
-        let Log { has_term, history } = self.log(files).await?;
+        let Log { has_term, is_writable, history } = self.log(files).await?;
         self.has_source = false;
+        // The primary can itself replicate from a server outside of the cluster.
+        let has_local_writes = !has_term && history.has_local_writes() && !self.has_vouched;
         let state = if !has_term {
+            if is_writable && !matches!(ctx.job.role, Role::Watch) {
+                tracing::warn!("database {}: read_only was off on this standby; enabling it", ctx.job.database.name);
+                // A client's lock can prevent that until the next look.
+                drop(self.query(files, READ_ONLY, ANSWER_WAIT).await);
+            }
             let stream = self.stream(files).await?;
             self.has_source = stream.is_some();
             let host = stream.as_ref().filter(|stream| stream.flows()).map(|stream| stream.host());
             State::Standby {
                 position: history.position(),
-                // Local writes raise the position without a commit of the primary.
-                is_complete: files.has(Note::Complete) && !history.has_local_writes(),
+                is_complete: files.has(Note::Complete),
                 receives_from: host.and_then(|host| ctx.job.copies.values().find(|it| ctx.host(it) == host)).cloned(),
             }
         } else if files.has(Note::Promoted) {
@@ -257,7 +273,7 @@ impl Mariadb {
         } else {
             State::Promoting
         };
-        Ok(Seen { state, needs_restart: files.has(Note::NeedsRestart), last_commit: None })
+        Ok(Seen { needs_restart: files.has(Note::NeedsRestart), has_local_writes, ..Seen::from(state) })
     }
 }
 

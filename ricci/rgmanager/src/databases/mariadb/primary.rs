@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::files::{Files, Note};
 use super::history::primary_id;
 use super::session::{Peer, Row, STREAM, Session, Stream};
-use super::{ANSWER_WAIT, Mariadb, POLL, Patience};
+use super::{ANSWER_WAIT, Mariadb, POLL, Patience, READ_ONLY};
 use crate::databases::server::{Context, Follower, Outcome};
 
 /// How long a look waits for a standby that has a session. A later answer counts in the next look.
@@ -141,6 +141,10 @@ impl Mariadb {
         self.ask(files, &format!("SET GLOBAL server_id = {}", primary_id(ctx.job.term))).await?;
         // A session keeps the server ID with which it began.
         self.end_sessions(files).await?;
+        // After an accepted loss, writes to this standby become a part of the cluster's history.
+        for domain in self.log(files).await?.history.local_domains() {
+            self.log_nothing(files, primary_id(ctx.job.term), &domain.to_string()).await?;
+        }
         self.admit(ctx, files).await?;
         if acknowledgers(&ctx.job).1 {
             self.ask(files, WAIT_FOR_STANDBYS).await?;
@@ -207,8 +211,7 @@ impl Mariadb {
     /// Ends the writes, and lets the standbys receive the last one. Returns whether the server can shut down: a
     /// shutdown would complete the commits that no standby has confirmed, whereas a crash recovery can take them back.
     pub(super) async fn step_down(&mut self, ctx: &Context, files: &Files) -> bool {
-        let statement = "SET STATEMENT lock_wait_timeout = 1 FOR SET GLOBAL read_only = 1";
-        if self.query(files, statement, STOP_ANSWER_WAIT).await.is_err() {
+        if self.query(files, READ_ONLY, STOP_ANSWER_WAIT).await.is_err() {
             return self.semi_sync(files, STOP_ANSWER_WAIT).await.is_ok_and(|(_, has_waiting)| !has_waiting);
         }
         let sent = async {

@@ -27,8 +27,8 @@ const OWN_SETTINGS: &str =
     "SET sql_log_bin = 0, autocommit = 1, sql_mode = 'STRICT_ALL_TABLES', max_statement_time = 0";
 
 /// A new copy has only `gtid_slave_pos`, and a primary does not advance it.
-pub(super) const LOG: &str =
-    "SELECT @@global.server_id AS id, CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids";
+pub(super) const LOG: &str = "SELECT @@global.server_id AS id, @@global.read_only = 0 AS writable, \
+    CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids";
 
 pub(super) const STREAM: &str = "SHOW ALL SLAVES STATUS";
 
@@ -50,13 +50,18 @@ impl Row {
 pub(super) struct Log {
     /// The server is the primary, or about to become it.
     pub(super) has_term: bool,
+    pub(super) is_writable: bool,
     pub(super) history: History,
 }
 
 impl Log {
     pub(super) fn read(rows: &[Row]) -> Outcome<Self> {
         let row = rows.first().ok_or("the server did not report its position")?;
-        Ok(Self { has_term: row.number("id") >= Some(FIRST_TERM), history: History::read(row.text("gtids")) })
+        Ok(Self {
+            has_term: row.number("id") >= Some(FIRST_TERM),
+            is_writable: row.text("writable") == "1",
+            history: History::read(row.text("gtids")),
+        })
     }
 }
 

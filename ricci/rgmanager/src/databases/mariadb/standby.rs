@@ -28,7 +28,7 @@ impl Mariadb {
 
     /// Stops receiving, applies the relay log and forgets the source. Returns the error if the log cannot be applied.
     pub(super) async fn halt(&mut self, files: &Files) -> Outcome<Option<String>> {
-        self.goal = None;
+        (self.goal, self.has_vouched) = (None, false);
         let Some(stream) = self.stream(files).await? else { return Ok(None) };
         if !stream.applies() && stream.0.text("Slave_IO_Running") != "No" {
             self.ask(files, "START SLAVE SQL_THREAD").await?;
@@ -85,12 +85,13 @@ impl Mariadb {
             return Ok(Fit::NeedsCopy(format!("it cannot apply a commit: {error}")));
         }
         let own = self.log(files).await?.history;
-        let Log { has_term, history } = match peer.ask(None, LOG).await {
+        let Log { has_term, history, .. } = match peer.ask(None, LOG).await {
             Ok((_, rows)) => Log::read(&rows)?,
             Err(why) => return Ok(Fit::Later(why)),
         };
         match (history.contains(&own), has_term) {
             (false, false) => return Ok(Fit::Later("it is not promoted, and lacks commits of this copy".into())),
+            (false, true) if own.has_local_writes() => return Ok(Fit::Stray),
             (false, true) => return Ok(Fit::NeedsCopy(format!("it has commits that {source} lacks"))),
             (true, true) if is_refused => return Ok(Fit::NeedsCopy(format!("{source} no longer has the log"))),
             (true, _) => {}
@@ -108,6 +109,9 @@ impl Mariadb {
             self.halt(files).await?;
             return self.connect(ctx, files, stream.host(), confirms).await;
         }
+        if stream.flows() && !self.has_vouched {
+            self.check_local_writes(ctx, files, source).await?;
+        }
         if stream.flows() && !files.has(Note::Complete) {
             // The primary has every commit that this copy has ever confirmed.
             if self.goal.is_none() {
@@ -123,6 +127,20 @@ impl Mariadb {
             if let Err(why) = self.keep_house(ctx, files).await {
                 tracing::warn!("database {}: {why}", ctx.job.database.name);
             }
+        }
+        Ok(())
+    }
+
+    /// Ends the stream of a standby that was written to. Otherwise it would flow until the next commit.
+    async fn check_local_writes(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
+        let own = self.log(files).await?.history;
+        if !own.has_local_writes() {
+            return Ok(());
+        }
+        match Peer::of(ctx, source)?.ask(None, LOG).await.and_then(|(_, rows)| Log::read(&rows)) {
+            Ok(theirs) if theirs.history.contains(&own) => self.has_vouched = true,
+            Ok(_) => drop(self.halt(files).await?),
+            Err(_) => {}
         }
         Ok(())
     }

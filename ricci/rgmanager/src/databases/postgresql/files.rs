@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use engine::database::Timeline;
 use node::databases::entries;
 use node::databases::postgresql::Layout;
 use shared::conf::database::Database;
 
+use super::history;
 use super::session::lsn;
 use super::settings::{self, Part, REPLICATOR, Sources};
 use crate::databases::folder::{self, text};
@@ -90,6 +92,12 @@ impl Files {
     /// A file in the data folder.
     pub(super) fn read(&self, name: &str) -> Option<String> {
         self.account.read(&self.layout.data.join(name))
+    }
+
+    /// `None`: its history file is missing.
+    pub(super) fn timeline(&self, number: u64) -> Option<Timeline> {
+        let text = if number == 1 { String::new() } else { self.read(&history::file(number))? };
+        Some(history::timeline(number, &text))
     }
 
     /// A generated file; empty if it is missing.

@@ -51,12 +51,13 @@ const LOOK: &str = "select pg_is_in_recovery(), \
         exists (select from pg_settings where pending_restart \
             and (source = 'configuration file' or lower(name) in (select lower(name) from pg_file_settings))), \
         (extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::bigint, \
-        current_setting('synchronous_standby_names'); \
+        current_setting('synchronous_standby_names'), \
+        case when not pg_is_in_recovery() then left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) end; \
     select application_name, flush_lsn, replay_lsn, (extract(epoch from replay_lag) * 1e6)::bigint \
         from pg_stat_replication where usename = 'rgmanager_replication' and state = 'streaming' order by backend_start";
 
 /// Whether the standby receives nothing and waits for more log, and its positions.
-const REPLAY: &str = "select current_setting('primary_conninfo') = '' \
+const REPLAY: &str = "select not pg_is_in_recovery() or current_setting('primary_conninfo') = '' \
         and not exists (select from pg_stat_activity where backend_type = 'walreceiver') \
         and exists (select from pg_stat_activity where backend_type = 'startup' \
             and wait_event = 'RecoveryRetrieveRetryInterval'), \
@@ -284,13 +285,14 @@ impl Postgresql {
         // This function shows the unsigned identifier as a signed number.
         let system = row.text(0).parse::<i64>().map_err(text)?.cast_unsigned().to_string();
         // The server replays towards its latest history file, even if it has no record of that timeline yet.
-        let histories = (timeline.max(2)..u64::from(u32::MAX))
-            .map_while(|number| files.read(&format!("pg_wal/{number:08X}.history")));
+        let histories = (timeline.max(2)..u64::from(u32::MAX)).map_while(|number| files.read(&history::file(number)));
+        let latest = histories.last().unwrap_or_default();
         Ok(History {
             system,
             timeline,
             end: self.frozen.map_or(offset, |(_, replayed)| replayed),
-            forks: history::forks(&histories.last().unwrap_or_default()),
+            forks: history::forks(&latest),
+            marks: history::marks(&latest),
             promotions: row.text(1).split_whitespace().map(str::to_owned).collect(),
         })
     }
@@ -327,7 +329,12 @@ impl Postgresql {
                 State::Standby { position, is_complete: true, receives_from: own.number(2).and(source) }
             }
         };
-        Ok(Seen { state, needs_restart, last_commit: own.number(4).map(Time) })
+        let number = match &state {
+            State::Standby { position, .. } => Some(position.timeline),
+            _ => u64::from_str_radix(own.text(6), 16).ok(),
+        };
+        let timeline = number.and_then(|number| files.timeline(number));
+        Ok(Seen { needs_restart, last_commit: own.number(4).map(Time), timeline, ..Seen::from(state) })
     }
 }
 
@@ -436,6 +443,10 @@ impl Server for Postgresql {
             sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
         }
         Ok(Seen::from(State::Down))
+    }
+
+    fn has_left_standby(&self) -> bool {
+        self.files.as_ref().is_some_and(|files| !files.layout.data.join("standby.signal").exists())
     }
 
     async fn pause(&mut self, limit: Duration) {
@@ -547,7 +558,9 @@ impl Server for Postgresql {
 
     async fn promote(&mut self, ctx: &Context) -> Outcome<()> {
         let files = self.files(&ctx.job.database).await?;
-        self.frozen = None;
+        if let Some((position, _)) = self.frozen.take() {
+            files.account.append(&files.layout.data.join(history::file(position.timeline)), &history::new_mark())?;
+        }
         self.set_acknowledgers(ctx, &files, Part::Promoting).await?;
         self.ask(&files, "select pg_promote(false) where pg_is_in_recovery()").await?;
         let promoted = format!("select not pg_is_in_recovery(), {PROMOTIONS}");

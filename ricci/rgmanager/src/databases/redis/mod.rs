@@ -214,7 +214,8 @@ impl Redis {
 
     /// Keeps the record close behind the server. After a power failure of all nodes, it decides on the primary.
     async fn update_record(&mut self, files: &Files, info: &Info) {
-        if !info.is_logged() {
+        // The server runs on after its folder was emptied.
+        if !info.is_logged() || !files.layout.has_log() {
             self.unsynced = None;
             return;
         }
@@ -339,6 +340,8 @@ impl Server for Redis {
         let state = if info.is_primary() {
             let followers = info.followers().into_iter().filter(|(node, _)| is_copy(node));
             State::Primary { offset: info.offset(), standbys: followers.map(|(node, it)| (node, it.0)).collect() }
+        } else if info.accepts_writes() {
+            State::Promoting
         } else if info.is_loading() && info.source().is_none() {
             State::Starting
         } else {

@@ -107,6 +107,11 @@ impl Info {
         self.text("role") == "master"
     }
 
+    /// Whether a standby was made writable. Such writes do not change its offset.
+    pub(super) fn accepts_writes(&self) -> bool {
+        self.text("slave_read_only") == "0"
+    }
+
     pub(super) fn is_loading(&self) -> bool {
         self.number("loading") != 0
     }
