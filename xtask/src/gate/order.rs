@@ -11,6 +11,10 @@ use crate::image::{self, Suite};
 /// After the tests of the newest change, one in so many places belongs to the test that has waited longest.
 const TURN_EVERY: usize = 8;
 
+/// A test on emulated hosts costs as much as twenty others. It comes so many rounds later, unless its capability is the
+/// only one that changed.
+const EMULATED_DELAY: usize = 3;
+
 /// Why a test has its place.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Reason {
@@ -97,7 +101,7 @@ fn alternate<'a>(
         own.sort_by_key(|test| (test.suite == Suite::Trixie, test.is_emulated(), entry(test), &test.path));
         rounds.extend(own.into_iter().enumerate().map(|(round, test)| (round, test, capability.key.clone())));
     }
-    rounds.sort_by_key(|(round, test, _)| (*round, test.is_emulated()));
+    rounds.sort_by_key(|(round, test, _)| round + if test.is_emulated() { EMULATED_DELAY } else { 0 });
     rounds.into_iter().map(|(_, test, key)| (test, key)).collect()
 }
 

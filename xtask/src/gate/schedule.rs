@@ -22,7 +22,7 @@ use crate::{kernel, releases};
 
 /// The expected time of a test that has no record.
 const USUAL: Duration = Duration::from_secs(90);
-const USUAL_EMULATED: Duration = Duration::from_secs(300);
+const USUAL_EMULATED: Duration = Duration::from_mins(8);
 
 /// A test that takes longer hangs, and fails. Ignored tests have no limit.
 const LIMIT: Duration = Duration::from_mins(30);
