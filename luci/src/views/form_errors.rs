@@ -4,11 +4,26 @@ use shared::conf::Finding;
 use shared::sentence;
 use shared::sentence::Text;
 
+use super::fields::Field;
+use crate::language::filters;
+
 /// Form errors, for single fields and for the whole form.
 #[derive(Debug, Clone, Default)]
 pub struct FormErrors(pub Vec<(String, Text)>);
 
+/// Fields that come from metadata, each with its error.
+#[derive(Debug, askama::Template)]
+#[template(path = "components/field_list.html")]
+pub struct FieldList<'a> {
+    list: &'a [Field],
+    errors: &'a FormErrors,
+}
+
 impl FormErrors {
+    pub fn beside<'a>(&'a self, list: &'a [Field]) -> FieldList<'a> {
+        FieldList { list, errors: self }
+    }
+
     /// The error of this field.
     pub fn of(&self, field: &str) -> Option<&Text> {
         self.0.iter().find(|(name, _)| name == field).map(|(_, text)| text)
@@ -24,7 +39,7 @@ impl FormErrors {
     }
 
     /// Whether any of these fields has an error; the part with the fields is then expanded.
-    pub fn in_fields(&self, fields: &[super::fields::Field]) -> bool {
+    pub fn in_fields(&self, fields: &[Field]) -> bool {
         fields.iter().any(|field| self.of(&field.id()).is_some())
     }
 

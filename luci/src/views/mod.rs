@@ -93,6 +93,18 @@ impl Shell {
         language::spoken().tag()
     }
 
+    pub fn frame(&self) -> Frame<'_> {
+        Frame { shell: self }
+    }
+
+    pub fn flash_panel(&self) -> Option<FlashPanel> {
+        self.flash.clone().map(|flash| FlashPanel { flash })
+    }
+
+    pub fn draft_strip<'a>(&'a self, cluster: &'a str) -> Option<DraftStrip<'a>> {
+        self.draft.as_ref().map(|draft| DraftStrip { draft, cluster })
+    }
+
     pub fn operator(&self) -> bool {
         self.who.may(Role::Operator)
     }
@@ -100,6 +112,22 @@ impl Shell {
     pub fn administrator(&self) -> bool {
         self.who.may(Role::Administrator)
     }
+}
+
+/// The menu and the top bar. askama compiles a layout or a macro again for each page that uses it, so large parts of
+/// many pages are templates of their own.
+#[derive(Debug, askama::Template)]
+#[template(path = "layout/frame.html")]
+pub struct Frame<'a> {
+    shell: &'a Shell,
+}
+
+/// The reminder of a draft.
+#[derive(Debug, askama::Template)]
+#[template(path = "layout/draft_strip.html")]
+pub struct DraftStrip<'a> {
+    draft: &'a drafts::DraftLine,
+    cluster: &'a str,
 }
 
 /// A message from the previous action.
