@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::app::checks::CHECK_HOUR;
+use crate::app::CHECK_HOUR;
 use crate::proxies::Proxies;
 use crate::repo::retention::{KEEP_AUDIT_DAYS, KEEP_DAYS};
 use crate::repo::users::Role;

@@ -1,5 +1,6 @@
 //! The layers of `engine` and `luci`: a file imports only from its own layer and from those above it in the list. In
-//! `engine`, no files import each other in a circle; in any crate, no folders of `src` do. Called by `tidy`.
+//! `engine`, and in luci's `app` and `http`, no files import each other in a circle; in any crate, no folders of `src`
+//! do. Only the tables of routes import a file with handlers. Called by `tidy`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -53,8 +54,11 @@ const LUCI: Layered = Layered {
 };
 
 /// The crates of the product.
-const CRATES: [&str; 10] = [
+const CRATES: [&str; 13] = [
     "shared",
+    "shared/calls",
+    "shared/client",
+    "shared/procedures",
     "shared/management",
     "shared/imports",
     "engine",
@@ -77,6 +81,7 @@ type Imports = BTreeMap<String, BTreeSet<String>>;
 pub(crate) fn check(engine: &[(PathBuf, String)], complaints: &mut Vec<String>) -> Result<()> {
     check_crate(&ENGINE, engine, complaints)?;
     check_crate(&LUCI, &sources("luci")?, complaints)?;
+    check_handlers(&sources("luci")?, complaints)?;
     CRATES.into_iter().try_for_each(|name| check_folders(name, &sources(name)?, complaints))
 }
 
@@ -98,7 +103,7 @@ fn check_folders(name: &str, sources: &[(PathBuf, String)], complaints: &mut Vec
     let mut imports = Imports::new();
     for (path, text) in sources.iter().filter(|(path, _)| !module_of(path).is_empty() && !path.ends_with("tests.rs")) {
         let file = syn::parse_file(text).with_context(|| format!("{name}/src/{} cannot be read", path.display()))?;
-        let mut found = Found { module: module_of(path), modules: &modules, imports: BTreeSet::new() };
+        let mut found = Found::new(module_of(path), &modules);
         found.visit_file(&file);
         imports.entry(top(&found.module)).or_default().extend(found.imports.iter().map(|import| top(import)));
     }
@@ -110,6 +115,32 @@ fn check_folders(name: &str, sources: &[(PathBuf, String)], complaints: &mut Vec
                 return Ok(());
             }
         }
+    }
+    Ok(())
+}
+
+/// Reports a circle in luci's `app` or `http`, and a file that takes more than routes from a file with handlers.
+fn check_handlers(sources: &[(PathBuf, String)], complaints: &mut Vec<String>) -> Result<()> {
+    let modules: BTreeSet<String> = sources.iter().map(|(path, _)| module_of(path)).collect();
+    let (mut imports, mut handlers) = (Imports::new(), Imports::new());
+    for (path, text) in sources.iter().filter(|(path, _)| path.starts_with("app") || path.starts_with("http")) {
+        let file = syn::parse_file(text).with_context(|| format!("luci/src/{} cannot be read", path.display()))?;
+        let mut found = Found::new(module_of(path), &modules);
+        found.visit_file(&file);
+        found.imports.extend(found.children);
+        found.imports.remove(&found.module);
+        imports.insert(found.module.clone(), found.imports);
+        handlers.insert(found.module, found.handlers);
+    }
+    for (module, imported) in imports.iter().filter(|(module, _)| !["http", "http::api"].contains(&module.as_str())) {
+        let has_handlers = |import: &&String| handlers.values().any(|routed| routed.contains(*import));
+        for import in imported.iter().filter(has_handlers).filter(|import| !handlers[module].contains(*import)) {
+            complaints
+                .push(format!("luci: {module} imports the handlers of {import}; move what they share to http::parts"));
+        }
+    }
+    if let Some(circle) = circle(&imports) {
+        complaints.push(format!("luci: files import each other in a circle: {}", circle.join(" → ")));
     }
     Ok(())
 }
@@ -139,7 +170,7 @@ fn check_crate(layered: &Layered, sources: &[(PathBuf, String)], complaints: &mu
             continue;
         }
         let file = syn::parse_file(text).with_context(|| format!("{name}/src/{} cannot be read", path.display()))?;
-        let mut found = Found { module: module.clone(), modules: &modules, imports: BTreeSet::new() };
+        let mut found = Found::new(module.clone(), &modules);
         found.visit_file(&file);
         let Some(own) = layer_of(layered, &module) else {
             complaints
@@ -180,19 +211,24 @@ struct Found<'a> {
     module: String,
     modules: &'a BTreeSet<String>,
     imports: BTreeSet<String>,
+    /// What it takes from the modules that it declares.
+    children: BTreeSet<String>,
+    /// The files whose functions it gives a route.
+    handlers: BTreeSet<String>,
 }
 
-impl Found<'_> {
+impl<'a> Found<'a> {
+    fn new(module: String, modules: &'a BTreeSet<String>) -> Self {
+        Self { module, modules, imports: BTreeSet::new(), children: BTreeSet::new(), handlers: BTreeSet::new() }
+    }
+
     /// Resolves a path to a file by its longest prefix that names a module.
-    fn note(&mut self, path: &[String]) {
-        let mut names: Vec<&str> = match path.first().map(String::as_str) {
-            Some("crate") => Vec::new(),
-            Some("super") => self.module.split("::").collect(),
-            _ => return,
-        };
+    fn resolve(&self, path: &[String]) -> String {
+        let mut names: Vec<&str> = self.module.split("::").collect();
         for name in path {
             match name.as_str() {
-                "crate" | "self" => {}
+                "crate" => names.clear(),
+                "self" => {}
                 "super" => drop(names.pop()),
                 other => names.push(other),
             }
@@ -200,7 +236,16 @@ impl Found<'_> {
         while !names.is_empty() && !self.modules.contains(&names.join("::")) {
             names.pop();
         }
-        self.imports.insert(names.join("::"));
+        names.join("::")
+    }
+
+    fn note(&mut self, path: &[String]) {
+        let file = self.resolve(path);
+        match path.first().map(String::as_str) {
+            Some("crate" | "super") => drop(self.imports.insert(file)),
+            _ if path.len() > 1 => drop(self.children.insert(file)),
+            _ => {}
+        }
     }
 
     fn note_tree(&mut self, before: &[String], tree: &syn::UseTree) {
@@ -224,6 +269,22 @@ impl<'ast> Visit<'ast> for Found<'_> {
         let names: Vec<String> = path.segments.iter().map(|segment| segment.ident.to_string()).collect();
         self.note(&names);
         visit::visit_path(self, path);
+    }
+
+    /// `get(path, rule, handler)`. The handler is in this file, in a child, or in a sibling that the file imports.
+    fn visit_expr_call(&mut self, call: &'ast syn::ExprCall) {
+        if let (syn::Expr::Path(verb), Some(syn::Expr::Path(handler)), 3) =
+            (&*call.func, call.args.last(), call.args.len())
+            && ["get", "post", "put", "delete"].iter().any(|name| verb.path.is_ident(name))
+        {
+            let names: Vec<String> = handler.path.segments.iter().map(|segment| segment.ident.to_string()).collect();
+            let mut file = self.resolve(&names);
+            if names.len() > 1 && file == self.module {
+                file = self.resolve(&[&["super".to_owned()], names.as_slice()].concat());
+            }
+            self.handlers.insert(file);
+        }
+        visit::visit_expr_call(self, call);
     }
 
     /// `pub(crate)` imports nothing.
@@ -320,6 +381,23 @@ mod tests {
         };
         assert_eq!(found("use super::b::two;"), ["ricci: folders import each other in a circle: a → list → b → a"]);
         assert_eq!(found(""), Vec::<String>::new());
+    }
+
+    #[test]
+    fn handlers_share_code_only_through_files_without_handlers() {
+        let found = |nodes: &str, parts: &str| {
+            let table = "fn routes() { get(A, R, nodes::list); post(B, R, tasks::retry); }";
+            let sources =
+                [("http/mod.rs", table), ("http/nodes.rs", nodes), ("http/tasks.rs", ""), ("http/parts.rs", parts)];
+            let mut complaints = Vec::new();
+            check_handlers(&sources.map(|(path, text)| (PathBuf::from(path), text.to_owned())), &mut complaints)
+                .unwrap();
+            complaints
+        };
+        assert_eq!(found("use super::parts::panel;", ""), Vec::<String>::new());
+        assert!(found("use super::tasks::panel;", "")[0].contains("http::nodes imports the handlers of http::tasks"));
+        let circle = found("use super::parts::panel;", "use super::Table;");
+        assert_eq!(circle, ["luci: files import each other in a circle: http → http::nodes → http::parts → http"]);
     }
 
     #[test]

@@ -16,6 +16,13 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
     ("shared", &[], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
     ("imports", &["shared"], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
     ("management", &["shared"], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
+    ("calls", &["shared", "imports", "management"], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
+    ("client", &["shared", "calls", "pinning"], &["axum", "sqlx"]),
+    (
+        "procedures",
+        &["shared", "imports", "management", "calls"],
+        &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"],
+    ),
     ("engine", &["shared"], &["tokio", "axum", "sqlx", "reqwest", "rustix", "time", "uuid"]),
     ("pam", &[], &["axum", "sqlx", "askama", "reqwest", "rustls"]),
     ("pinning", &[], &["tokio", "axum", "sqlx", "reqwest"]),
@@ -25,15 +32,45 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
     ("rgmanager", &["shared", "pinning", "engine", "node"], &["axum", "sqlx", "askama", "reqwest"]),
     (
         "commands",
-        &["shared", "imports", "management", "pinning", "release", "engine", "node", "rgmanager"],
+        &[
+            "shared",
+            "imports",
+            "management",
+            "calls",
+            "client",
+            "procedures",
+            "pinning",
+            "release",
+            "engine",
+            "node",
+            "rgmanager",
+        ],
         &["axum", "sqlx", "askama"],
     ),
     (
         "ricci",
-        &["shared", "imports", "management", "pinning", "release", "engine", "pam", "node", "rgmanager", "commands"],
+        &[
+            "shared",
+            "imports",
+            "management",
+            "calls",
+            "client",
+            "procedures",
+            "pinning",
+            "release",
+            "engine",
+            "pam",
+            "node",
+            "rgmanager",
+            "commands",
+        ],
         &["sqlx", "askama"],
     ),
-    ("luci", &["shared", "journal", "imports", "management", "pinning", "release", "pam"], &[]),
+    (
+        "luci",
+        &["shared", "journal", "imports", "management", "calls", "client", "procedures", "pinning", "release", "pam"],
+        &[],
+    ),
 ];
 
 pub(crate) fn everything() -> Result<()> {
@@ -159,9 +196,16 @@ fn check_programs(path: &Path, text: &str, complaints: &mut Vec<String>) {
 
 /// Pure modules must not use clocks, files, sockets, threads, randomness or hash order.
 fn check_purity(path: &Path, text: &str, complaints: &mut Vec<String>) {
-    let pure = ["engine/src", "shared/src", "shared/imports/src", "shared/management/src"]
-        .iter()
-        .any(|folder| path.starts_with(folder));
+    let pure = [
+        "engine/src",
+        "shared/src",
+        "shared/imports/src",
+        "shared/management/src",
+        "shared/calls/src",
+        "shared/procedures/src",
+    ]
+    .iter()
+    .any(|folder| path.starts_with(folder));
     if !pure {
         return;
     }

@@ -118,7 +118,7 @@ impl App {
         let asked = tokio::time::timeout(FIRST_WAIT, async {
             for node in self.repo.nodes_of(cluster.id).await? {
                 let Ok(ricci) = self.clients.paired(&node) else { continue };
-                if let Ok(schema) = ricci.agent_schema(class, name).await {
+                if let Ok(schema) = ricci.call(calls::agent_schema(class, name), &()).await {
                     // Stored without a digest, so that the next comparison with the node's list reads it again.
                     self.repo.store_schema(cluster.id, class, name, "", &schema).await?;
                     return Ok(Some(schema));

@@ -78,7 +78,8 @@ impl App {
         let able = nodes_of(conf, services);
         let nodes = self.repo.nodes_of(cluster.id).await?.into_iter().filter(|node| able.contains(&node.name));
         let tests = nodes.map(|node| async move {
-            let servers = async { self.clients.paired(&node)?.test_balancer(config).await }.await;
+            let test = management::api::TestBalancer { config: config.to_owned() };
+            let servers = async { self.clients.paired(&node)?.call(calls::TEST_BALANCER, &test).await }.await;
             NodeTest { node: node.name, servers: servers.map_err(|error: RicciError| error.to_string()) }
         });
         Ok(join_all(tests).await)
@@ -94,7 +95,8 @@ impl App {
         let known = &self.repo.nodes_of(cluster.id).await?;
         let queries = nodes_of(conf, services).into_iter().map(|name| async move {
             let node = known.iter().find(|node| node.name == name);
-            let network = async { self.clients.paired(node?).ok()?.balancer_network().await.ok() }.await;
+            let network =
+                async { self.clients.paired(node?).ok()?.call(calls::BALANCER_NETWORK, &()).await.ok() }.await;
             (name, network)
         });
         let nodes = join_all(queries).await;
@@ -108,12 +110,12 @@ impl App {
         let status = snapshot.as_ref().and_then(|snapshot| snapshot.live()?.service(service));
         let Some(owner) = status.and_then(|status| status.owner.clone()) else { return Ok(Running::Nowhere) };
         let node = self.node(cluster, owner.as_str()).await?;
-        let asked = async { self.clients.paired(&node)?.load_balancer().await };
+        let asked = async { self.clients.paired(&node)?.call(calls::BALANCER, &()).await };
         Ok(match tokio::time::timeout(PAGE_WAIT, asked).await {
             Ok(Ok(table)) => Running::On(owner, table),
             Ok(Err(error)) => Running::Unknown(owner, error.to_string()),
             Err(_) => {
-                let late = RicciError::Silent { node: owner.clone(), why: "timeout".into() };
+                let late = RicciError::silent(&owner, "timeout");
                 Running::Unknown(owner, late.to_string())
             }
         })

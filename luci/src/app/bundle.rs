@@ -39,7 +39,7 @@ impl App {
         self.audit(who, Some(&cluster.name), "download-support-bundle", &cluster.name, detail, "requested").await?;
         let nodes = self.repo.nodes_of(cluster.id).await?;
         let asked = nodes.iter().map(|node| async move {
-            let part = async { self.clients.paired(node)?.bundle_part(&period).await };
+            let part = async { self.clients.paired(node)?.call(calls::BUNDLE, &period).await };
             (node.name.clone(), part.await.unwrap_or_else(|error| BundlePart::failed(error.to_string())))
         });
         let (nodes, files) = tokio::join!(join_all(asked), Box::pin(self.bundle_files(cluster, period)));

@@ -19,8 +19,6 @@ const SPREAD_MINUTES: i64 = 120;
 const STEP_MINUTES: i64 = 37;
 /// A cluster that was checked or added this recently skips one night.
 const PAUSE_MS: i64 = 6 * 3600 * 1000;
-/// First hour of the nightly checks unless `LUCI_CHECK_HOUR` says otherwise.
-pub const CHECK_HOUR: u8 = 2;
 
 /// Result of one check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]

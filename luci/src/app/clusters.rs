@@ -3,13 +3,13 @@
 use shared::ids::NodeName;
 use shared::sentence;
 
-use super::setup::Setup;
-use super::tasks::{Input, PairSecret, Plan};
+use super::memory::tasks::PairSecret;
+use super::setup::{Setup, check_host_name};
+use super::task_inputs::Input;
 use super::{App, AppError, FieldError, Who, conf};
 use crate::ids::{ClusterId, NodeRow};
 use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::nodes::NewNode;
-use crate::repo::tasks::TaskKind;
 
 /// Maximum length of a cluster name.
 const CLUSTER_NAME_MAX: usize = 255;
@@ -29,18 +29,6 @@ pub fn check_cluster_name(name: &str) -> Result<(), FieldError> {
         && name.len() <= CLUSTER_NAME_MAX
         && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
     if ok { Ok(()) } else { Err(FieldError::new("name", "use letters, digits and . _ - for the cluster name")) }
-}
-
-/// Checks the rules for node names and hostnames of ricci.
-pub fn check_host_name(field: &str, name: &str) -> Result<(), FieldError> {
-    let ok = !name.is_empty()
-        && name.len() <= 255
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | ':'));
-    if ok {
-        Ok(())
-    } else {
-        Err(FieldError::new(field, "enter a hostname (letters, digits, dots and dashes) or an IP address"))
-    }
 }
 
 pub(super) fn check_entries(entries: &[NodeEntry]) -> Vec<FieldError> {
@@ -96,12 +84,10 @@ impl App {
             rows.push((self.add_entry(Some(cluster), &entry.node).await?, entry.secret));
         }
         let nodes: Vec<NodeRow> = rows.iter().map(|(row, _)| *row).collect();
-        let plan =
-            Plan { kind: TaskKind::CreateCluster, cluster: Some(cluster), input: Input::CreateCluster { nodes } };
         self.watchers.start(cluster).await?;
         let list = names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
         self.audit(who, Some(name), "create-cluster", name, sentence!("nodes {list}", list), "begun").await?;
-        self.begin(who, plan, rows).await
+        self.begin(who, Some(cluster), Input::CreateCluster { nodes }, rows).await
     }
 
     /// Starts adding an existing cluster through one of its nodes; returns the task ID.
@@ -111,9 +97,8 @@ impl App {
             return Err(AppError::Invalid { fields: wrong });
         }
         let row = self.add_entry(None, &entry.node).await?;
-        let plan = Plan { kind: TaskKind::ImportCluster, cluster: None, input: Input::ImportCluster { node: row } };
         self.audit(who, None, "import-cluster", &entry.node.host, "", "begun").await?;
-        self.begin(who, plan, vec![(row, entry.secret)]).await
+        self.begin(who, None, Input::ImportCluster { node: row }, vec![(row, entry.secret)]).await
     }
 
     /// Removes a cluster from luci; the cluster itself keeps running.

@@ -2,8 +2,7 @@
 //! applies the edits to the lossless document, validates the result, stores the new version, and sends it to one
 //! member, or to each node if the cluster is not running.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use management::api::{ConfAccepted, ProblemCode, PutConf};
@@ -19,11 +18,15 @@ use crate::clock;
 use crate::ids::ClusterId;
 use crate::repo::clusters::Cluster;
 use crate::repo::versions::{Origin, StoredConf};
-use crate::ricci_client::{RicciError, STORE, STORE_OF_TASK};
+use crate::ricci_client::{Ricci, RicciError};
 use crate::watcher::Link;
 
+/// How long a page waits until all members have saved a new version. A version that becomes active later is still
+/// detected.
+const STORE: Duration = Duration::from_secs(25);
+
 /// Name of a change in the audit log.
-const CHANGE: &str = "change-configuration";
+pub(super) const CHANGE: &str = "change-configuration";
 
 /// Maximum length of the description of a change, in characters.
 const MESSAGE_MAX: usize = 1000;
@@ -53,17 +56,6 @@ pub(super) fn or_edited(message: &Text) -> Text {
         "" => sentence!("edited as text").into(),
         _ if message.sentence().is_some() => message.clone(),
         typed => typed.into(),
-    }
-}
-
-/// Allows one change at a time per cluster.
-#[derive(Debug, Default)]
-pub(crate) struct ConfLocks(Mutex<HashMap<ClusterId, Arc<tokio::sync::Mutex<()>>>>);
-
-impl ConfLocks {
-    pub(super) fn of(&self, cluster: ClusterId) -> Arc<tokio::sync::Mutex<()>> {
-        let mut locks = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        Arc::clone(locks.entry(cluster).or_default())
     }
 }
 
@@ -99,6 +91,13 @@ pub struct Changed {
     pub draft: Option<usize>,
     /// Errors that the previous version also had.
     pub still_wrong: usize,
+}
+
+impl Changed {
+    /// A version about which there is nothing more to say.
+    pub fn only(version: ConfVersion) -> Self {
+        Self { version, missed: Vec::new(), warnings: Vec::new(), draft: None, still_wrong: 0 }
+    }
 }
 
 /// Derives something from the current configuration. Boxed, so that the long functions that take it are compiled once.
@@ -154,7 +153,7 @@ impl Change<'_> {
         // Stored before sending, so that luci can identify the version as its own in any case.
         app.repo.store_conf(self.cluster.id, &stored).await?;
         let origin = format!("{} via luci", self.user);
-        let wait = if self.who.is_some() { STORE } else { STORE_OF_TASK };
+        let wait = self.who.map(|_| STORE);
         let handed = app.hand_over(self.cluster, &stored, &origin, wait).await;
         match &handed {
             // The cluster has accepted the version, so an error would be misleading. The status will show it, too.
@@ -230,7 +229,7 @@ impl App {
 
     async fn read_conf(&self, cluster: ClusterId) -> Result<Option<StoredConf>, AppError> {
         for ricci in self.members(cluster).await? {
-            let Ok(document) = ricci.conf().await else { continue };
+            let Ok(document) = ricci.call(calls::CONF, &()).await else { continue };
             let stored = StoredConf {
                 version: document.version,
                 digest: document.digest,
@@ -254,7 +253,7 @@ impl App {
         cluster: &Cluster,
         conf: &StoredConf,
         origin: &str,
-        wait: Duration,
+        wait: Option<Duration>,
     ) -> Result<Vec<NodeName>, AppError> {
         let mut put =
             PutConf { text: conf.text.clone(), origin: origin.to_owned(), offline: false, despite_agents: false };
@@ -262,7 +261,7 @@ impl App {
         let members = self.members(cluster.id).await?;
         let mut not_running = Vec::new();
         for ricci in &members {
-            match ricci.put_conf(&put, wait).await {
+            match put_conf(ricci, &put, wait).await {
                 Ok(ConfAccepted { .. }) => return Ok(Vec::new()),
                 Err(error) if cannot_judge(&error) => silent = Some(error),
                 Err(error) if has_code(&error, ProblemCode::Findings) => return Err(told(error)),
@@ -288,7 +287,7 @@ impl App {
         let mut missed = Vec::new();
         let mut refused = None;
         for ricci in not_running {
-            if let Err(error) = ricci.put_conf(&put, wait).await {
+            if let Err(error) = put_conf(ricci, &put, wait).await {
                 missed.push(ricci.node().clone());
                 refused = Some(error);
             }
@@ -350,6 +349,13 @@ impl App {
             )
             .await?)
     }
+}
+
+/// `wait`: for a page. A task waits as long as ricci does.
+async fn put_conf(ricci: &Ricci, put: &PutConf, wait: Option<Duration>) -> Result<ConfAccepted, RicciError> {
+    let Some(wait) = wait else { return ricci.call(calls::PUT_CONF, put).await };
+    let saving = |_| Err(RicciError::Saving { node: ricci.node().clone() });
+    tokio::time::timeout(wait, ricci.call(calls::PUT_CONF.impatient(), put)).await.unwrap_or_else(saving)
 }
 
 fn has_code(error: &RicciError, code: ProblemCode) -> bool {
@@ -451,83 +457,6 @@ pub(crate) fn cluster_and_nodes(text: &str) -> Result<(String, Vec<NodeName>), A
 /// Whether a cluster.conf contains this node.
 pub(crate) fn names_node(text: &str, name: &NodeName) -> bool {
     conf::load_view(text).is_some_and(|conf| conf.node(name).is_some())
-}
-
-/// Adds a node to the configuration; `None` if it is already there.
-pub(crate) async fn add_node(
-    app: &App,
-    cluster: &Cluster,
-    user: &str,
-    name: &NodeName,
-) -> Result<Option<ConfVersion>, AppError> {
-    if names_node(&app.current_conf(cluster).await?.stored.text, name) {
-        return Ok(None);
-    }
-    let change = Change { cluster, user, who: None, message: sentence!("node {name} added", name).into(), base: None };
-    let edits = [Edit::AddNode { name: name.clone(), id: None, votes: None, altname: None }];
-    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| Some(changed.version))
-}
-
-/// Removes a node from the configuration; `None` if it is not there.
-pub(crate) async fn delete_node(
-    app: &App,
-    cluster: &Cluster,
-    user: &str,
-    name: &NodeName,
-) -> Result<Option<ConfVersion>, AppError> {
-    if !names_node(&app.current_conf(cluster).await?.stored.text, name) {
-        return Ok(None);
-    }
-    let change =
-        Change { cluster, user, who: None, message: sentence!("node {name} deleted", name).into(), base: None };
-    let edits = [Edit::RemoveNode { name: name.clone(), from_domains: true }];
-    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| Some(changed.version))
-}
-
-/// Adds, replaces or removes the witness.
-pub(crate) async fn change_witness(
-    app: &App,
-    cluster: &Cluster,
-    user: &str,
-    edit: Edit,
-) -> Result<ConfVersion, AppError> {
-    let message =
-        if matches!(edit, Edit::RemoveQdevice) { sentence!("witness removed") } else { sentence!("witness set up") };
-    let (change, edits) = (Change { cluster, user, who: None, message: message.into(), base: None }, [edit]);
-    change.carry_out(app, |current| edited(current, &edits)).await.map(|changed| changed.version)
-}
-
-/// Makes the edits that add the service of a template or a database.
-pub(crate) async fn add_service(
-    app: &App,
-    cluster: &Cluster,
-    user: &str,
-    service: &shared::ids::ServiceName,
-    edits: &[Edit],
-) -> Result<ConfVersion, AppError> {
-    let message = sentence!("{subject} added", subject = service).into();
-    let change = Change { cluster, user, who: None, message, base: None };
-    change.carry_out(app, |current| edited(current, edits)).await.map(|changed| changed.version)
-}
-
-/// Adds a newly created volume to its service; `None` if it is already there.
-pub(crate) async fn add_volume(
-    app: &App,
-    cluster: &Cluster,
-    user: &str,
-    plan: &management::storage::Plan,
-    facts: &[management::storage::NodeFacts],
-) -> Result<Option<ConfVersion>, AppError> {
-    let edits = |current: &Current| management::storage::edits(plan, &current.loaded.document, facts).map_err(refused);
-    if edits(&app.current_conf(cluster).await?)?.is_empty() {
-        return Ok(None);
-    }
-    let message = match plan {
-        management::storage::Plan::SetUpSbd(_) => sentence!("SBD added as a fence method"),
-        _ => sentence!("volume added to its service"),
-    };
-    let change = Change { cluster, user, who: None, message: message.into(), base: None };
-    change.carry_out(app, |current| edited(current, &edits(current)?)).await.map(|changed| Some(changed.version))
 }
 
 impl App {

@@ -2,10 +2,9 @@
 
 use shared::sentence;
 
-use super::tasks::{Input, Plan};
+use super::task_inputs::Input;
 use super::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
-use crate::repo::tasks::{TaskKind, TaskState};
 
 impl App {
     /// Starts the task; returns its ID. `confirmed` is the name that the user has typed.
@@ -13,10 +12,6 @@ impl App {
         let name = &cluster.name;
         if confirmed != name {
             return Err(AppError::field("name", sentence!("type the name {name} to confirm", name)));
-        }
-        let tasks = self.repo.open_tasks().await?;
-        if tasks.iter().any(|task| task.cluster_id == Some(cluster.id) && task.state == TaskState::Running) {
-            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
         }
         // A node that keeps the configuration and the key would start the services again.
         let (nodes, snapshot) = (self.repo.nodes_of(cluster.id).await?, self.watchers.snapshot_or_unknown(cluster));
@@ -31,9 +26,12 @@ impl App {
                 return Err(AppError::Conflict(text.into()));
             }
         }
-        self.audit(who, Some(name), "destroy-cluster", name, "", "begun").await?;
         let nodes = nodes.into_iter().map(|node| (node.id, node.name)).collect();
         let input = Input::DestroyCluster { name: name.clone(), nodes };
-        self.begin(who, Plan { kind: TaskKind::DestroyCluster, cluster: Some(cluster.id), input }, Vec::new()).await
+        if self.admit(cluster, &input.clone().plan(&[])).await? {
+            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
+        }
+        self.audit(who, Some(name), "destroy-cluster", name, "", "begun").await?;
+        self.begin(who, Some(cluster.id), input, Vec::new()).await
     }
 }

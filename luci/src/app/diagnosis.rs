@@ -38,7 +38,8 @@ impl App {
         service: Option<&ServiceName>,
     ) -> Result<ClusterDiagnosis, AppError> {
         let nodes = self.repo.nodes_of(cluster.id).await?;
-        let asked = nodes.iter().map(|node| async move { self.clients.paired(node)?.diagnosis(service).await });
+        let call = &service.map_or(calls::DIAGNOSIS, |service| calls::DIAGNOSIS.with("service", service.as_str()));
+        let asked = nodes.iter().map(|node| async move { self.clients.paired(node)?.call(call.clone(), &()).await });
         let (mut diagnoses, mut unreachable) = (Vec::new(), Vec::new());
         for (node, result) in nodes.iter().zip(join_all(asked).await) {
             match (result, service) {

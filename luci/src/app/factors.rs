@@ -1,100 +1,21 @@
 //! Two-factor authentication: codes from an authenticator app (TOTP, RFC 6238: 6 digits, 30 s, SHA-1, which all apps
 //! support), and recovery codes.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
-
 use shared::sentence;
 use totp_rs::{Builder, Secret, Totp};
 
 use super::access::Access;
 use super::users::Listed;
 use super::{App, AppError, Who};
-use crate::clock;
 use crate::ids::UserId;
 use crate::repo::RepoError;
 use crate::repo::users::{Role, User};
-use crate::tokens;
+use crate::{clock, tokens};
 
 /// Number of recovery codes.
 const RECOVERY_CODES: usize = 10;
-/// Time limit for entering a code after the password or after the secret was shown.
-const PENDING_MS: i64 = 10 * 60 * 1000;
-/// Number of invalid codes after which the login must start over.
-const TRIES: u32 = 5;
-/// Maximum number of logins and setups in progress; the oldest is removed when it is exceeded.
-const PENDING_MAX: usize = 1000;
 /// Length of the shared secret; RFC 4226 recommends the length of a SHA-1 hash.
 const SECRET_BYTES: usize = 20;
-
-/// A login with a correct password and a missing code.
-#[derive(Debug, Clone)]
-pub(super) struct HalfLogin {
-    pub(super) user: UserId,
-    /// The User-Agent header; another browser cannot continue this login.
-    pub(super) browser: String,
-    tries: u32,
-    at: i64,
-}
-
-/// Logins and setups in progress; lost when luci restarts.
-#[derive(Clone, Default)]
-pub(crate) struct Pending {
-    logins: Arc<Mutex<HashMap<String, HalfLogin>>>,
-    /// By session, so that another session of the same account cannot see the secret without the password.
-    secrets: Arc<Mutex<HashMap<String, (String, i64)>>>,
-}
-
-impl Pending {
-    /// Stores that the password was correct; returns the token for the browser.
-    pub(super) fn begin(&self, user: UserId, browser: &str) -> String {
-        let token = tokens::random();
-        let now = clock::now_ms();
-        let mut logins = self.logins.lock().unwrap_or_else(PoisonError::into_inner);
-        logins.retain(|_, login| now - login.at < PENDING_MS);
-        if logins.len() >= PENDING_MAX
-            && let Some(oldest) = logins.iter().min_by_key(|(_, login)| login.at).map(|(token, _)| token.clone())
-        {
-            logins.remove(&oldest);
-        }
-        logins.insert(tokens::hash(&token), HalfLogin { user, browser: browser.to_owned(), tries: 0, at: now });
-        token
-    }
-
-    /// Counts an attempt; the last one cancels the login.
-    pub(super) fn take_try(&self, token: &str) -> Option<HalfLogin> {
-        let now = clock::now_ms();
-        let hash = tokens::hash(token);
-        let mut logins = self.logins.lock().unwrap_or_else(PoisonError::into_inner);
-        let login = logins.get_mut(&hash).filter(|login| now - login.at < PENDING_MS)?;
-        login.tries += 1;
-        let login = login.clone();
-        if login.tries >= TRIES {
-            logins.remove(&hash);
-        }
-        Some(login)
-    }
-
-    pub(super) fn end(&self, token: &str) {
-        self.logins.lock().unwrap_or_else(PoisonError::into_inner).remove(&tokens::hash(token));
-    }
-
-    fn put_secret(&self, session: &str, secret: &str) {
-        let now = clock::now_ms();
-        let mut secrets = self.secrets.lock().unwrap_or_else(PoisonError::into_inner);
-        secrets.retain(|_, (_, at)| now - *at < PENDING_MS);
-        secrets.insert(session.to_owned(), (secret.to_owned(), now));
-    }
-
-    fn secret(&self, session: &str) -> Option<String> {
-        let secrets = self.secrets.lock().unwrap_or_else(PoisonError::into_inner);
-        secrets.get(session).filter(|(_, at)| clock::now_ms() - at < PENDING_MS).map(|(secret, _)| secret.clone())
-    }
-
-    fn forget_secret(&self, session: &str) {
-        self.secrets.lock().unwrap_or_else(PoisonError::into_inner).remove(session);
-    }
-}
 
 /// The data for an authenticator app.
 #[derive(Debug)]
@@ -273,6 +194,7 @@ impl App {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::app::memory::factors::{Pending, TRIES};
 
     #[test]
     fn totp_codes_match_rfc_6238() {

@@ -61,7 +61,7 @@ impl App {
         let mut sent = Vec::new();
         for node in self.repo.nodes_of(cluster.id).await? {
             let stored = match self.clients.paired(&node) {
-                Ok(ricci) => ricci.put_fence_key(&key).await,
+                Ok(ricci) => ricci.call(calls::PUT_FENCE_KEY, &key).await,
                 Err(error) => Err(error),
             };
             let problem = stored.err().map(|error| shared::chain(&error));
@@ -92,7 +92,7 @@ impl App {
         let mut silent: Option<RicciError> = None;
         let mut answered = false;
         for ricci in members {
-            match ricci.fence_key().await {
+            match ricci.call(calls::FENCE_KEY, &()).await {
                 Ok(key) => return Ok(Some(key)),
                 Err(error) if error.problem().is_some_and(|problem| problem.code == ProblemCode::NotFound) => {
                     answered = true;
@@ -135,7 +135,7 @@ async fn make_key(cluster: &Cluster, members: &[Ricci], replace: bool) -> Result
         sentence!("no node of {cluster} is paired with luci; pair one first", cluster = cluster.name).into(),
     );
     for ricci in members {
-        match ricci.make_fence_key(&MakeFenceKey { replace }).await {
+        match ricci.call(calls::MAKE_FENCE_KEY, &MakeFenceKey { replace }).await {
             Ok(made) => return Ok(made),
             Err(error) => last = error.into(),
         }

@@ -1,29 +1,21 @@
 //! Fencing tests: starts them, and determines the status of each fence method.
 
+use procedures::Plan;
+use procedures::fence_test::{FenceTest, fingerprint};
 use shared::conf::model::{FenceMethod, Node as ConfNode};
-use shared::conf::secret;
 use shared::ids::{ConfDigest, NodeName};
-use shared::sentence;
-use shared::status::{Command, FenceVerdict, Membership};
+use shared::status::FenceVerdict;
 
-use super::tasks::{Input, Plan, input};
+use super::task_inputs::outline;
+use super::tasks::Start;
 use super::{App, AppError, Who};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::repo::fence_tests::{ProofCard, ProofVerdict};
-use crate::repo::tasks::{Task, TaskKind, TaskState};
+use crate::repo::tasks::TaskState;
 
 /// How long a successful test is valid.
 pub const PROOF_LIFE_MS: i64 = shared::status::FENCE_PROOF_LIFE_MS.cast_signed();
-
-/// A fingerprint of a node's fence methods; contains no secrets.
-pub fn fingerprint(node: &ConfNode) -> String {
-    let mut methods = node.methods.clone();
-    for (name, value) in methods.iter_mut().flat_map(|method| &mut method.devices).flat_map(|one| &mut one.arguments) {
-        *value = secret::shown(name, value).to_owned();
-    }
-    shared::conf::digest(&serde_json::to_string(&methods).unwrap_or_default()).to_string()
-}
 
 /// Whether a test record refers to the current methods.
 pub fn is_current(card_methods: &str, node: &ConfNode) -> bool {
@@ -197,13 +189,14 @@ impl App {
         Ok(then.is_some_and(|then| then.node(node).is_none_or(|node| !node.methods.contains(method))))
     }
 
-    /// Ends the node's standby if luci started it.
-    pub(crate) async fn end_standby(&self, task: &Task, card: &ProofCard) -> Result<(), AppError> {
-        if card.standby {
-            let node = NodeName(card.node.clone());
-            self.request_of_task(task, card.cluster_id, "unstandby", Command::Unstandby { node }).await?;
-        }
-        Ok(())
+    /// Fails if the test cannot begin now, unless it will wait in line.
+    pub async fn plan_fence_test(&self, cluster: &Cluster, name: &str, power: bool) -> Result<Plan, AppError> {
+        let node = self.node(cluster, name).await?;
+        let nodes = self.repo.nodes_of(cluster.id).await?.into_iter();
+        let paired: Vec<NodeName> = nodes.filter(|node| node.paired_at.is_some()).map(|node| node.name).collect();
+        let plan = FenceTest::plan(&self.reach(cluster), &node.name, &paired, power).await?.into();
+        self.admit(cluster, &plan).await?;
+        Ok(plan)
     }
 
     /// Starts the fencing test of a node; returns the task ID.
@@ -214,40 +207,16 @@ impl App {
         name: &str,
         power: bool,
     ) -> Result<String, AppError> {
-        let node = self.node(cluster, name).await?;
-        let conf = self.known_conf(cluster.id).await?;
-        let configured = conf.as_ref().and_then(|conf| conf.node(&node.name));
-        if configured.is_none_or(|configured| configured.methods.is_empty()) {
-            return Err(AppError::Conflict(sentence!("{name} has no fence method; add one first", name).into()));
-        }
-        // A second node would go down.
-        if power && self.open_maintenance(cluster).await?.is_some() {
-            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
-        }
-        let snapshot = self.watchers.snapshot(cluster.id);
-        let live = snapshot.as_ref().and_then(|snapshot| snapshot.live());
-        let nodes = self.repo.nodes_of(cluster.id).await?;
-        // Any member may have to fence the node; if the members are unknown, all nodes are tested.
-        let may_fence = |other: &crate::repo::nodes::Node| {
-            let member = live.and_then(|status| status.node(&other.name)).map(|own| own.member == Membership::Member);
-            other.paired_at.is_some() && other.name != node.name && member.unwrap_or(live.is_none())
-        };
-        let testers: Vec<_> = nodes.iter().filter(|other| may_fence(other)).map(|other| other.id).collect();
-        if testers.is_empty() {
-            return Err(AppError::Conflict(sentence!("no other paired cluster member can fence {name}", name).into()));
-        }
-        // Prevents a retry of a failed test while this one runs.
-        for task in self.repo.open_tasks().await?.iter().filter(|task| task.state == TaskState::Failed) {
-            let is_of_node = matches!(input(task), Ok(Input::ProveFencing { node: tested, .. }) if tested == node.id);
-            if is_of_node && task.cluster_id == Some(cluster.id) {
+        let plan = self.plan_fence_test(cluster, name, power).await?;
+        // The new test replaces one that has failed.
+        for task in self.repo.open_tasks().await? {
+            let is_of_node = matches!(outline(&task), Some(Plan::FenceTest(test)) if test.node.as_str() == name);
+            if is_of_node && task.state == TaskState::Failed && task.cluster_id == Some(cluster.id) {
                 self.give_up_task(who, &task.id).await?;
             }
         }
-        let input = Input::ProveFencing { node: node.id, name: node.name.clone(), testers, power };
-        let plan = Plan { kind: TaskKind::ProveFencing, cluster: Some(cluster.id), input };
         let detail = if power { "with a power cycle" } else { "without power cycle" };
-        self.audit(who, Some(&cluster.name), "prove-fencing", name, detail, "begun").await?;
-        self.begin(who, plan, Vec::new()).await
+        self.start(who, cluster, Start::new(plan, "prove-fencing", name, detail)).await
     }
 }
 

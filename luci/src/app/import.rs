@@ -9,9 +9,10 @@ use serde::Serialize;
 use shared::conf::sealed;
 use shared::sentence;
 
-use super::clusters::{NodeEntry, check_host_name};
+use super::clusters::NodeEntry;
+use super::memory::tasks::PairSecret;
 use super::secrets::in_edits;
-use super::tasks::PairSecret;
+use super::setup::check_host_name;
 use super::{App, AppError, Who};
 use crate::tls::spoken_fingerprint;
 
@@ -106,8 +107,8 @@ impl App {
         let ricci = self.clients.pinned(&host.as_str().into(), host, *port, &fingerprint)?;
         let read = || async {
             match format {
-                Format::Heartbeat => ricci.heartbeat_files().await.map(Files::Heartbeat),
-                Format::Pacemaker => ricci.pacemaker_files().await.map(Files::Pacemaker),
+                Format::Heartbeat => ricci.call(calls::HEARTBEAT_FILES, &()).await.map(Files::Heartbeat),
+                Format::Pacemaker => ricci.call(calls::PACEMAKER_FILES, &()).await.map(Files::Pacemaker),
             }
         };
         match read().await {
@@ -120,9 +121,9 @@ impl App {
                 sentence!("enter the password of user ricci on {node} or a token", node = ricci.node()),
             )
         };
-        ricci.pair(&secret.ok_or_else(missing)?.request("luci")).await?;
+        ricci.call(calls::PAIR, &secret.ok_or_else(missing)?.request("luci")).await?;
         let files = read().await;
-        if let Err(error) = ricci.unpair().await {
+        if let Err(error) = ricci.call(calls::UNPAIR, &()).await {
             tracing::warn!(host, %error, "cannot unpair the node after reading its files");
         }
         Ok(files?)

@@ -1,18 +1,15 @@
 //! Records the incidents of a cluster, and reads them for pages, metrics and notifications. Only `history` records.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use super::{App, AppError};
 use crate::clock;
-use crate::ids::ClusterId;
 use crate::incidents::{BATCH, Found, Incident, Progress, Timing};
-use crate::repo::RepoError;
 use crate::repo::clusters::Cluster;
-use crate::repo::event_kinds;
 use crate::repo::events::Event;
 use crate::repo::incidents::{IncidentChanges, StoredIncident};
+use crate::repo::{RepoError, event_kinds};
 
 /// Number of the latest events: a few days' worth on a busy cluster.
 const EVENTS_MAX: usize = 600;
@@ -22,30 +19,6 @@ const RECENT_MAX: i64 = 400;
 const RECENT_MS: i64 = 24 * 3600 * 1000;
 /// Rounds of one pass: more batches than a cluster can have.
 const ROUNDS_MAX: usize = 1_000;
-
-/// The latest events and incidents of each cluster, because every open page needs them.
-#[derive(Debug, Default)]
-pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Arc<Recent>>>);
-
-#[derive(Debug, Default)]
-struct Recent {
-    /// The highest event ID, and the events. Empty for a cluster without events.
-    events: tokio::sync::Mutex<(i64, Arc<Vec<Event>>)>,
-    /// `None` after a change.
-    incidents: tokio::sync::Mutex<Option<Vec<Incident>>>,
-}
-
-impl RecentEvents {
-    /// For stored events that have changed.
-    pub(super) fn forget(&self, cluster: ClusterId) {
-        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&cluster);
-    }
-
-    fn of(&self, cluster: ClusterId) -> Arc<Recent> {
-        let mut all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        Arc::clone(all.entry(cluster).or_default())
-    }
-}
 
 impl App {
     /// The incidents of the latest events and of the last day, newest first.

@@ -1,15 +1,13 @@
 //! Caches each node's last storage report for the Storage page. The page shows cached data immediately and updates as
 //! new reports arrive. Plans do not use the cache; they are checked against fresh reports.
 
-use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use management::storage::{NodeFacts, NodeStorage};
+use management::storage::NodeFacts;
 use tokio::sync::mpsc;
 
+use super::memory::storage::Known;
 use super::{App, AppError};
-use crate::ids::NodeRow;
 use crate::repo::clusters::Cluster;
 
 /// How long a page waits for nodes.
@@ -18,36 +16,6 @@ const PAGE_WAIT: Duration = Duration::from_secs(1);
 const REPORT_AGE_MAX: Duration = Duration::from_secs(4);
 /// An open page mentions a query that takes longer than this.
 const SLOW: Duration = Duration::from_secs(10);
-
-/// The last report of each node.
-#[derive(Debug, Default)]
-pub(crate) struct KnownStorage(Mutex<HashMap<NodeRow, Known>>);
-
-#[derive(Debug, Clone, Default)]
-struct Known {
-    /// `None` before the first report.
-    storage: Option<Result<NodeStorage, String>>,
-    reported: Option<Instant>,
-    /// When the page starts showing the running query as overdue.
-    overdue: Option<Instant>,
-}
-
-impl Known {
-    /// Allows one query at a time, however many pages are open.
-    fn begin_query(&mut self, age: Duration, slow: Duration) -> bool {
-        let is_due = self.overdue.is_none() && self.reported.is_none_or(|at| at.elapsed() >= age);
-        if is_due {
-            self.overdue = Some(Instant::now() + slow);
-        }
-        is_due
-    }
-}
-
-impl KnownStorage {
-    fn change<T>(&self, node: NodeRow, change: impl FnOnce(&mut Known) -> T) -> T {
-        change(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default())
-    }
-}
 
 /// A node on the page.
 #[derive(Debug, Clone)]

@@ -2,7 +2,6 @@
 //! account and per address.
 
 use std::cell::RefCell;
-use std::num::NonZeroU32;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, LazyLock};
@@ -11,13 +10,13 @@ use std::time::Duration;
 use argon2::password_hash::PasswordHasher;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
-use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use pam::{PasswordChecks, Verdict};
 use shared::sentence;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::access::Proof;
+use super::memory::logins::{Attempts, PamLogin};
 use super::{App, AppError, Who};
 use crate::repo::sessions::Origin;
 use crate::repo::users::{LoginBy, User};
@@ -28,10 +27,6 @@ use crate::tokens;
 pub const PASSWORD_MIN: usize = 8;
 /// Maximum length; argon2 supports longer ones.
 const PASSWORD_MAX: usize = 1024;
-/// Login attempts per account and minute.
-const PER_ACCOUNT: NonZeroU32 = NonZeroU32::new(8).expect("8 is not 0");
-/// Login attempts per address and minute; several users can share an address.
-const PER_ADDRESS: NonZeroU32 = NonZeroU32::new(30).expect("30 is not 0");
 
 /// Hashes one password at a time on a dedicated thread, because the allocator retains 19 MiB for every thread that has
 /// computed a hash.
@@ -53,13 +48,6 @@ const PAM_CHECKS: usize = 4;
 /// pam_unix waits about 2 s after a failure, an unavailable directory several seconds.
 const PAM_WAIT: Duration = Duration::from_secs(15);
 
-/// Verifies passwords of accounts that log in with PAM.
-#[derive(Debug)]
-pub struct PamLogin {
-    service: String,
-    checks: PasswordChecks,
-}
-
 /// Result of a login with name and password.
 #[derive(Debug)]
 pub enum Login {
@@ -68,73 +56,6 @@ pub enum Login {
     Code {
         token: String,
     },
-}
-
-/// Attempts per account and hour for codes of the second factor. Three of a million codes are valid at any time, so an
-/// attacker with the password would need about a year for a 50% chance, and the log shows the attempts.
-const CODES_PER_HOUR: NonZeroU32 = NonZeroU32::new(25).expect("25 is not 0");
-/// Burst size, for typing errors.
-const CODES_AT_ONCE: NonZeroU32 = NonZeroU32::new(10).expect("10 is not 0");
-
-/// Number of names and addresses to track before unused entries are evicted.
-const KEYS_MAX: usize = 10_000;
-
-/// Rate limit buckets for password attempts. Unknown clients cannot exhaust the attempts of users who have logged in
-/// before.
-enum Attempts<'a> {
-    /// From all addresses that have not logged in to the account before.
-    OfStrangers {
-        account: &'a str,
-    },
-    FromKnown {
-        account: &'a str,
-        address: &'a str,
-    },
-    /// In one session or with one token.
-    LoggedIn {
-        token_hash: &'a str,
-    },
-}
-
-/// Rate limits for logins.
-pub struct LoginLimits {
-    codes: DefaultKeyedRateLimiter<String>,
-    accounts: DefaultKeyedRateLimiter<String>,
-    addresses: DefaultKeyedRateLimiter<String>,
-}
-
-impl LoginLimits {
-    pub(crate) fn new() -> Self {
-        Self {
-            codes: RateLimiter::keyed(Quota::per_hour(CODES_PER_HOUR).allow_burst(CODES_AT_ONCE)),
-            accounts: RateLimiter::keyed(Quota::per_minute(PER_ACCOUNT)),
-            addresses: RateLimiter::keyed(Quota::per_minute(PER_ADDRESS)),
-        }
-    }
-
-    fn allows_code(&self, account: &str) -> bool {
-        self.codes.check_key(&account.to_lowercase()).is_ok()
-    }
-
-    fn allows_address(&self, address: &str) -> bool {
-        // Number of addresses to keep; unused ones are removed.
-        if self.addresses.len() > KEYS_MAX {
-            self.addresses.retain_recent();
-        }
-        self.addresses.check_key(&address.to_owned()).is_ok()
-    }
-
-    fn allows(&self, attempts: &Attempts<'_>) -> bool {
-        if self.accounts.len() > KEYS_MAX {
-            self.accounts.retain_recent();
-        }
-        let key = match attempts {
-            Attempts::OfStrangers { account } => format!("account {}", account.to_lowercase()),
-            Attempts::FromKnown { account, address } => format!("known {address} {}", account.to_lowercase()),
-            Attempts::LoggedIn { token_hash } => format!("logged-in {token_hash}"),
-        };
-        self.accounts.check_key(&key).is_ok()
-    }
 }
 
 /// A new session; the token is stored only in the browser's cookie.

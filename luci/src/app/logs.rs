@@ -101,7 +101,7 @@ impl App {
             if let Some(why) = seen.get(&node.name).and_then(|seen| seen.silent_why.clone()) {
                 return Err(Text::from(why));
             }
-            let log = async { self.clients.paired(node)?.logs(query).await };
+            let log = async { self.clients.paired(node)?.call(calls::LOGS, query).await };
             log.await.map_err(|error| error.text())
         });
         let (mut logs, mut unreachable) = (Vec::new(), Vec::new());

@@ -18,30 +18,37 @@ pub mod detach;
 pub mod diagnosis;
 pub mod drafts;
 pub mod drills;
+mod enrolment;
+mod error;
 pub mod factors;
 pub mod fence_key;
 pub mod fence_tests;
 pub mod health;
 pub mod import;
 pub mod incidents;
+pub(crate) mod journal;
 pub mod known_storage;
 pub mod login;
 pub mod logs;
 pub mod maintenance;
+pub mod memory;
 pub mod nodes;
 pub mod notifications;
 mod operators;
 pub mod predictions;
+pub mod reach;
 mod renames;
 pub mod requests;
 pub mod resources;
 pub mod secrets;
 pub mod services;
+mod sessions;
 pub mod setup;
 pub mod storage;
 pub mod survival;
 pub mod tags;
 pub mod take_over;
+pub mod task_inputs;
 pub mod tasks;
 pub mod templates;
 pub mod users;
@@ -49,23 +56,28 @@ pub mod witness;
 
 use std::sync::Arc;
 
-use shared::conf::finding::{Finding, Severity};
-use shared::sentence;
 use shared::sentence::Text;
 
+use self::memory::events::RecentEvents;
+use self::memory::factors::Pending;
+use self::memory::locks::{ConfLocks, OwnLeases};
+use self::memory::logins::{LoginLimits, PamLogin};
+use self::memory::storage::KnownStorage;
+use self::memory::survival::SurvivalCache;
+use self::memory::tasks::{Secrets, Woken};
 use crate::ids::ClusterId;
 use crate::proxies::Proxies;
 use crate::repo::audit::NewAudit;
 use crate::repo::clusters::Cluster;
 use crate::repo::retention::{KEEP_AUDIT_DAYS, KEEP_DAYS};
-use crate::repo::users::Role;
 use crate::repo::{Repo, RepoError};
-use crate::ricci_client::{RicciClients, RicciError};
+use crate::ricci_client::RicciClients;
 use crate::spawn::Background;
 use crate::watcher::Watchers;
-use tasks::{Secrets, Woken};
 
 pub use access::Who;
+pub use error::{AppError, errors_of};
+pub use procedures::entries::FieldError;
 
 /// The application state; cheap to clone.
 #[derive(Clone)]
@@ -93,21 +105,24 @@ pub struct App {
     pub(crate) secrets: Secrets,
     /// Wakes `tasks`.
     pub(crate) woken: Woken,
-    pub(crate) logins: Arc<login::LoginLimits>,
-    pub(crate) pending: factors::Pending,
+    pub(crate) leases: Arc<OwnLeases>,
+    /// Held from the search for a duplicate until the new task is stored.
+    pub(crate) starting: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) logins: Arc<LoginLimits>,
+    pub(crate) pending: Pending,
     /// Verifies system passwords; `None` if PAM login is disabled.
-    pub(crate) pam: Option<Arc<login::PamLogin>>,
+    pub(crate) pam: Option<Arc<PamLogin>>,
     /// Allows one fence device test at a time, because many devices accept only one session.
     pub(crate) fence_tests: Arc<tokio::sync::Mutex<()>>,
     /// Allows one support bundle at a time, because it is held in memory.
     pub(crate) bundling: Arc<tokio::sync::Mutex<()>>,
-    pub(crate) conf_lock: Arc<conf::ConfLocks>,
+    pub(crate) conf_lock: Arc<ConfLocks>,
     pub(crate) conf_cache: Arc<conf_cache::ConfCache>,
-    pub(crate) survival_cache: Arc<survival::SurvivalCache>,
-    pub(crate) known_storage: Arc<known_storage::KnownStorage>,
+    pub(crate) survival_cache: Arc<SurvivalCache>,
+    pub(crate) known_storage: Arc<KnownStorage>,
     /// Key for the hashes that identify repeated requests.
     pub(crate) repeat_key: [u8; 32],
-    pub(crate) recent_events: Arc<incidents::RecentEvents>,
+    pub(crate) recent_events: Arc<RecentEvents>,
 }
 
 impl App {
@@ -127,12 +142,14 @@ impl App {
             console: String::new(),
             outbox: Arc::default(),
             check_requested: Arc::default(),
-            check_hour: checks::CHECK_HOUR,
+            check_hour: CHECK_HOUR,
             certificate_ends_at: None,
             secrets: Secrets::default(),
             woken: Woken::default(),
-            logins: Arc::new(login::LoginLimits::new()),
-            pending: factors::Pending::default(),
+            leases: Arc::default(),
+            starting: Arc::default(),
+            logins: Arc::new(LoginLimits::new()),
+            pending: Pending::default(),
             pam: None,
             fence_tests: Arc::default(),
             bundling: Arc::default(),
@@ -187,86 +204,5 @@ impl App {
         self.watchers.touch(Some(cluster));
     }
 }
-
-/// Why an operation failed.
-#[derive(Debug, thiserror::Error)]
-pub enum AppError {
-    #[error("{}", self.text())]
-    NotAllowed { needs: Role },
-    /// An operator who is limited to these tags would affect a service without them.
-    #[error("{}", self.text())]
-    NotTagged { service: shared::ids::ServiceName, tags: String },
-    /// A token with fewer rights than its owner would change the owner's account.
-    #[error("permission denied: this token is limited; use a token without limits, or log in")]
-    LimitedToken,
-    #[error("{}", self.text())]
-    NoSuch { what: &'static str, name: String },
-    /// Invalid form fields.
-    #[error("{}", self.text())]
-    Invalid { fields: Vec<FieldError> },
-    /// A concurrent change, or an operation that is not allowed in the current state.
-    #[error("{0}")]
-    Conflict(Text),
-    /// The resulting configuration would be invalid.
-    #[error("the configuration is not valid")]
-    Findings(Vec<Finding>),
-    /// No node responded.
-    #[error("{0}")]
-    Unreachable(Text),
-    /// A node rejected the request.
-    #[error(transparent)]
-    Ricci(#[from] RicciError),
-    #[error(transparent)]
-    Repo(#[from] RepoError),
-    #[error("{0}")]
-    TooMany(Text),
-    /// An internal error.
-    #[error("internal: {0}")]
-    Internal(String),
-}
-
-/// An error of one form field.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FieldError {
-    /// Field name.
-    pub field: String,
-    pub text: Text,
-}
-
-impl FieldError {
-    pub fn new(field: impl Into<String>, text: impl Into<Text>) -> Self {
-        Self { field: field.into(), text: text.into() }
-    }
-}
-
-/// Only the findings that block a version; others do not explain the rejection.
-pub fn errors_of(findings: &[Finding]) -> impl Iterator<Item = &Finding> {
-    findings.iter().filter(|finding| finding.severity == Severity::Error)
-}
-
-impl AppError {
-    /// The message, for translation.
-    pub fn text(&self) -> Text {
-        match self {
-            Self::NotAllowed { needs } => {
-                sentence!("permission denied: this requires the {role} role", role = needs.name()).into()
-            }
-            Self::NotTagged { service, tags } => sentence!(
-                "permission denied: this affects {service}, and you can operate only services with the tags {tags}",
-                service = service.bare(),
-                tags
-            )
-            .into(),
-            Self::NoSuch { what, name } => sentence!("{what} {name} not found", what, name).into(),
-            Self::Invalid { fields } => Text::clauses(fields.iter().map(|field| field.text.clone())),
-            Self::Conflict(text) | Self::Unreachable(text) | Self::TooMany(text) => text.clone(),
-            Self::Ricci(error) => error.text(),
-            Self::LimitedToken | Self::Findings(_) | Self::Repo(_) | Self::Internal(_) => self.to_string().into(),
-        }
-    }
-
-    /// An error for a single field.
-    pub fn field(field: impl Into<String>, text: impl Into<Text>) -> Self {
-        Self::Invalid { fields: vec![FieldError::new(field, text)] }
-    }
-}
+/// First hour of the nightly checks unless `LUCI_CHECK_HOUR` says otherwise.
+pub const CHECK_HOUR: u8 = 2;

@@ -7,12 +7,13 @@ use management::api::{StartCluster, StopCluster};
 use shared::sentence;
 use shared::status::Membership;
 
-use super::clusters::{NodeEntry, check_host_name};
-use super::tasks::{Input, PairSecret, Plan};
+use super::clusters::NodeEntry;
+use super::memory::tasks::PairSecret;
+use super::setup::check_host_name;
+use super::task_inputs::Input;
 use super::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::repo::nodes::{NewNode, Node};
-use crate::repo::tasks::TaskKind;
 
 /// How long a page waits until the node accepts an action; the node's state updates live.
 const ORDER_WAIT: Duration = Duration::from_secs(4);
@@ -69,9 +70,9 @@ impl App {
         self.audit(who, Some(&cluster.name), order.word(), name, "", "requested").await?;
         let work = async {
             match order {
-                NodeOrder::Join => ricci.start_cluster(&StartCluster { enable: true }).await,
-                NodeOrder::Leave => ricci.stop_cluster(&StopCluster { disable: true }).await,
-                NodeOrder::Reboot => ricci.reboot().await,
+                NodeOrder::Join => ricci.call(calls::START_CLUSTER, &StartCluster { enable: true }).await,
+                NodeOrder::Leave => ricci.call(calls::STOP_CLUSTER, &StopCluster { disable: true }).await,
+                NodeOrder::Reboot => ricci.call(calls::REBOOT, &()).await,
             }
         };
         let result = match tokio::time::timeout(ORDER_WAIT, work).await {
@@ -113,10 +114,8 @@ impl App {
         if node.host != host || node.port != port {
             self.repo.move_node(node.id, host, port).await?;
         }
-        let plan =
-            Plan { kind: TaskKind::PairNode, cluster: Some(cluster.id), input: Input::PairNode { node: node.id } };
         self.audit(who, Some(&cluster.name), "pair-node", name, &format!("{host} port {port}"), "begun").await?;
-        self.begin(who, plan, vec![(node.id, Some(secret))]).await
+        self.begin(who, Some(cluster.id), Input::PairNode { node: node.id }, vec![(node.id, Some(secret))]).await
     }
 
     /// Starts adding a node to a cluster; returns the task ID.
@@ -137,10 +136,9 @@ impl App {
         }
         let NewNode { name, .. } = &node;
         let row = self.add_entry(Some(cluster.id), &node).await?;
-        let plan = Plan { kind: TaskKind::AddNode, cluster: Some(cluster.id), input: Input::AddNode { node: row } };
         let address = sentence!("address {host}", host = node.host);
         self.audit(who, Some(&cluster.name), "add-node", name.as_str(), &address, "begun").await?;
-        self.begin(who, plan, vec![(row, secret)]).await
+        self.begin(who, Some(cluster.id), Input::AddNode { node: row }, vec![(row, secret)]).await
     }
 
     /// Starts removing a node from its cluster permanently; returns the task ID.
@@ -156,14 +154,11 @@ impl App {
                 .into(),
             ));
         }
-        let silent = self.is_out_of_reach(cluster, &node);
-        let plan = Plan {
-            kind: TaskKind::DeleteNode,
-            cluster: Some(cluster.id),
-            input: Input::DeleteNode { node: node.id, name: node.name.clone(), out_of_reach: silent },
-        };
+        let out_of_reach = self.is_out_of_reach(cluster, &node);
+        let input = Input::DeleteNode { node: node.id, name: node.name, out_of_reach };
+        self.admit(cluster, &input.clone().plan(&[])).await?;
         self.audit(who, Some(&cluster.name), "delete-node", name, "", "begun").await?;
-        self.begin(who, plan, vec![(node.id, None)]).await
+        self.begin(who, Some(cluster.id), input, Vec::new()).await
     }
 
     /// Whether the node is unreachable and also not a member of the cluster.

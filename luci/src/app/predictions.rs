@@ -31,7 +31,10 @@ pub struct Told<T> {
 impl App {
     /// Explains the state of a service.
     pub async fn explain(&self, cluster: &Cluster, service: &ServiceName) -> Result<Told<Explanation>, AppError> {
-        match self.ask_members(cluster, |ricci| async move { ricci.explain(service).await }).await {
+        match self
+            .ask_members(cluster, |ricci| async move { ricci.call(calls::WHY.of(service.as_str()), &()).await })
+            .await
+        {
             Err(AppError::Ricci(error)) if is_unknown(&error) => {
                 Err(AppError::NoSuch { what: "service", name: service.to_string() })
             }
@@ -48,13 +51,13 @@ impl App {
         services: &[ServiceName],
     ) -> Result<Told<Vec<Explanation>>, AppError> {
         self.ask_members(cluster, |ricci| async move {
-            let mut unknown = match ricci.explain_node(node).await {
+            let mut unknown = match ricci.call(calls::NODE_WHY.of(node.as_str()), &()).await {
                 Err(error) if is_unknown(&error) => error,
                 told => return told,
             };
             let mut told = Vec::with_capacity(services.len());
             for service in services {
-                match ricci.explain(service).await {
+                match ricci.call(calls::WHY.of(service.as_str()), &()).await {
                     Ok(explanation) => told.push(explanation),
                     Err(error) if is_unknown(&error) => unknown = error,
                     Err(error) => return Err(error),
@@ -68,7 +71,7 @@ impl App {
 
     /// Predicts the result of an assumption, if all agents and fence devices succeed.
     pub async fn predict(&self, cluster: &Cluster, assumption: &Assumption) -> Result<Told<Prediction>, AppError> {
-        self.ask_members(cluster, |ricci| async move { ricci.predict(assumption).await }).await
+        self.ask_members(cluster, |ricci| async move { ricci.call(calls::PREDICT, assumption).await }).await
     }
 
     /// Predicts the moves of a rebalance.

@@ -15,7 +15,6 @@ use crate::ids::ClusterId;
 use crate::repo::audit::NewAudit;
 use crate::repo::clusters::Cluster;
 use crate::repo::requests::{RequestState, StoredRequest};
-use crate::repo::tasks::Task;
 use crate::ricci_client::{Ricci, RicciError};
 use crate::watcher::Link;
 
@@ -94,40 +93,13 @@ impl App {
         Ok(self.repo.request(&request.id).await?.unwrap_or(request))
     }
 
-    /// Sends a request for a task; only once, even if the step is retried.
-    pub(crate) async fn request_of_task(
-        &self,
-        task: &Task,
-        cluster: ClusterId,
-        word: &str,
-        command: Command,
-    ) -> Result<(), AppError> {
-        let request = StoredRequest {
-            id: RequestId(format!("{}-{word}", task.id)),
-            cluster,
-            user: task.user_name.clone(),
-            at: clock::now_ms(),
-            state: RequestState::Sending,
-            member: None,
-            text: None,
-            ended_at: None,
-            command,
-        };
-        let known = self.repo.request(&request.id).await?;
-        match known.map(|known| known.state) {
-            None => {
-                self.repo.add_request(&request).await?;
-                let _ = tokio::time::timeout(ANSWER_WAIT, self.carry_on(request)).await;
-                Ok(())
-            }
-            Some(RequestState::Refused | RequestState::Failed | RequestState::Lost) => {
-                let text = self.repo.request(&request.id).await?.and_then(|known| known.text).unwrap_or_default();
-                Err(AppError::Conflict(
-                    sentence!("the cluster rejected the request ({word}): {text}", word, text).into(),
-                ))
-            }
-            Some(RequestState::Sending | RequestState::Accepted | RequestState::Done) => Ok(()),
+    /// Sends the request of a task, unless one with its ID is stored.
+    pub(crate) async fn request_once(&self, request: StoredRequest) -> Result<(), AppError> {
+        if self.repo.request(&request.id).await?.is_none() {
+            self.repo.add_request(&request).await?;
+            let _ = tokio::time::timeout(ANSWER_WAIT, self.carry_on(request)).await;
         }
+        Ok(())
     }
 
     /// Sends a request and tracks it in the background. Returns after the first response.
@@ -171,7 +143,7 @@ impl App {
         loop {
             let mut why = Text::from("no node of this cluster is paired with luci");
             for ricci in self.members(request.cluster).await? {
-                match ricci.request(&body).await {
+                match ricci.call(calls::REQUEST.unread(), &body).await {
                     Ok(()) => {
                         let state = RequestState::Accepted;
                         self.repo.set_request(&request.id, state, Some(ricci.node()), None, None).await?;
@@ -201,7 +173,7 @@ impl App {
             let mut unknown = 0;
             let count = members.len();
             for ricci in members {
-                match ricci.outcome(&request.id).await {
+                match ricci.call(calls::OUTCOME.of(request.id.as_str()).optional(), &()).await {
                     Ok(Some(outcome)) => {
                         let (state, text) = result(&request.command, &outcome);
                         return self.end(request, state, &text).await;

@@ -9,7 +9,6 @@ use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, AgentSchema};
 use shared::conf::sealed::{self, Found};
 use shared::conf::{Document, ElementId};
-use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -149,7 +148,7 @@ impl App {
         for ricci in self.members(cluster.id).await? {
             let result = async {
                 for (found, name) in named {
-                    ricci.put_secret(name, &Secret { value: found.value.clone() }).await?;
+                    ricci.call(calls::PUT_SECRET.of(name), &Secret { value: found.value.clone() }).await?;
                 }
                 Ok::<(), RicciError>(())
             };
@@ -205,19 +204,6 @@ impl App {
         let metadata = self.metadata_of(cluster.id, &document).await?;
         let plain = sealed::plain(&document, |document, element, name| metadata.says(document, element, name));
         self.seal_found(cluster, &stored.text, &mut document, plain).await
-    }
-
-    /// Copies missing secrets to a node from other nodes; returns the names that no node has.
-    pub(crate) async fn hand_on_secrets(
-        &self,
-        cluster: ClusterId,
-        to: &NodeName,
-        missing: &[String],
-    ) -> Result<Vec<String>, AppError> {
-        let nodes = self.repo.nodes_of(cluster).await?;
-        let target = nodes.iter().find(|node| node.name == *to);
-        let target = target.ok_or_else(|| AppError::NoSuch { what: "node", name: to.to_string() })?;
-        Ok(crate::watcher::secrets::hand_on(&self.clients, &nodes, target, missing).await?)
     }
 }
 

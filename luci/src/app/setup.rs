@@ -10,7 +10,6 @@ use shared::ids::NodeName;
 use shared::sentence;
 
 use super::FieldError;
-use super::clusters::check_host_name;
 
 /// Absent values keep their defaults.
 #[derive(Debug, Clone, Copy, Default, Deserialize, JsonSchema)]
@@ -81,5 +80,17 @@ impl Setup {
             .chain(totem.map(|attributes| Edit::SetTotem { attributes }))
             .chain(fencing.map(|attributes| Edit::SetFenceDaemon { attributes }))
             .collect()
+    }
+}
+
+/// Checks the rules for node names and hostnames of ricci.
+pub fn check_host_name(field: &str, name: &str) -> Result<(), FieldError> {
+    let ok = !name.is_empty()
+        && name.len() <= 255
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | ':'));
+    if ok {
+        Ok(())
+    } else {
+        Err(FieldError::new(field, "enter a hostname (letters, digits, dots and dashes) or an IP address"))
     }
 }

@@ -1,19 +1,17 @@
 //! The failures that stop a service, as a member's engine finds them. The overview gets a cached answer and never waits
 //! for a node.
 
-use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use shared::sentence::Text;
 use shared::status::{ClusterStatus, Membership};
 use shared::survival::{Survival, SurvivalQuery, WeakPoint};
 use tokio::time::Instant;
 
+use super::memory::survival::{Entry, Found};
 use super::predictions::Told;
 use super::{App, AppError, Who};
-use crate::ids::ClusterId;
 use crate::repo::clusters::Cluster;
 
 /// Longer than the timeout of one member.
@@ -24,26 +22,6 @@ const DRAFT_WAIT: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_secs(1);
 /// A failed query is repeated after this time.
 const RETRY: Duration = Duration::from_secs(20);
-
-/// The weak points for single failures, or why they are unknown.
-pub type Found = Result<Arc<Survival>, Text>;
-
-/// The last answer for each cluster.
-#[derive(Debug, Default)]
-pub(crate) struct SurvivalCache(Mutex<HashMap<ClusterId, Entry>>);
-
-#[derive(Debug, Default)]
-struct Entry {
-    /// The `fingerprint` at the time of the query, the time of the answer, and the answer.
-    answer: Option<(u64, Instant, Found)>,
-    is_asking: bool,
-}
-
-impl SurvivalCache {
-    fn lock(&self) -> MutexGuard<'_, HashMap<ClusterId, Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// How a draft changes the weak points.
 #[derive(Debug, Default)]
@@ -70,7 +48,8 @@ fn fingerprint(status: &ClusterStatus) -> u64 {
 impl App {
     /// Queries a member. A refusal is an error.
     pub async fn survival(&self, cluster: &Cluster, query: &SurvivalQuery) -> Result<Told<Survival>, AppError> {
-        let told = self.ask_within(cluster, DEADLINE, |ricci| async move { ricci.survival(query).await }).await?;
+        let told =
+            self.ask_within(cluster, DEADLINE, |ricci| async move { ricci.call(calls::SURVIVAL, query).await }).await?;
         match told.what.refused {
             Some(refusal) => Err(AppError::Conflict(refusal.text)),
             None => Ok(told),

@@ -1,39 +1,19 @@
 //! Starts the tasks that take a running cluster over from Pacemaker, and hand it back.
 
-use imports::pacemaker::{self, PacemakerFiles};
-use imports::{Answers, Import};
-use shared::conf::{Document, digest, sealed};
-use shared::ids::{ConfDigest, NodeName};
+use imports::Answers;
+use imports::pacemaker::PacemakerFiles;
+use procedures::take_over::{self, preview_digest};
+use shared::ids::NodeName;
 
 use super::clusters::{NodeEntry, check_entries};
-use super::import::translate_pacemaker;
-use super::tasks::{Input, Plan, input};
+use super::task_inputs::{Input, input};
 use super::{App, AppError, Who};
-use crate::repo::tasks::{Step, StepKind, StepState, Task, TaskKind, TaskState};
-
-/// When the check ended, if the next step is the first one that changes the cluster. It waits for a confirmation.
-pub fn checked_at(steps: &[Step]) -> Option<i64> {
-    let next = steps.iter().position(|step| step.state != StepState::Done)?;
-    let last = steps.get(next.checked_sub(1)?)?;
-    last.ended_at.filter(|_| matches!(last.step, StepKind::TakeOverCheck | StepKind::HandBackCheck))
-}
+use crate::repo::tasks::{Step, StepState, Task, TaskState};
 
 /// Whether the task is a take-over that has changed the cluster, and has ended or failed.
 pub fn can_hand_back(task: &Task, steps: &[Step]) -> bool {
     matches!(task.state, TaskState::Done | TaskState::Failed)
-        && steps.iter().any(|step| step.step == StepKind::TakeOverHold && step.state != StepState::Waiting)
-}
-
-/// The import of a cluster that keeps running.
-pub(crate) async fn translate_running(files: PacemakerFiles, answers: Answers) -> Import {
-    translate_pacemaker(pacemaker::Input { files, answers, keeps_node_ids: true, ..pacemaker::Input::default() }).await
-}
-
-/// Identifies the result of an import. It does not depend on the passwords, so it can be stored.
-pub(crate) fn preview_digest(document: &Document) -> ConfDigest {
-    let mut document = document.clone();
-    sealed::extract(&mut document, || 0);
-    digest(&document.print())
+        && steps.iter().any(|step| step.step == take_over::Step::Hold.name() && step.state != StepState::Waiting)
 }
 
 impl App {
@@ -45,7 +25,9 @@ impl App {
         entries: Vec<NodeEntry>,
         (files, answers): (PacemakerFiles, &Answers),
     ) -> Result<String, AppError> {
-        let import = translate_running(files, answers.clone()).await;
+        let given = answers.clone();
+        let import = tokio::task::spawn_blocking(|| take_over::translate(files, given)).await;
+        let import = import.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         if let Some(mistake) = import.blocker() {
             return Err(AppError::field("form", &mistake.text));
         }
@@ -69,23 +51,17 @@ impl App {
         self.audit(who, None, "take-over", &names, "", "begun").await?;
         let nodes = rows.iter().map(|(row, _)| *row).collect();
         let input = Input::TakeOver { nodes, answers: answers.0.clone(), previewed: preview_digest(document) };
-        self.begin(who, Plan { kind: TaskKind::TakeOver, cluster: None, input }, rows).await
+        self.begin(who, None, input, rows).await
     }
 
     /// Undoes the take-over of a task, whether it has ended or failed. Returns the ID of the new task.
     pub async fn hand_back(&self, who: &Who, id: &str) -> Result<String, AppError> {
-        let task = self.repo.task(id).await?.ok_or_else(|| AppError::NoSuch { what: "task", name: id.to_owned() })?;
+        let task = self.stored_task(id).await?;
         let (Input::TakeOver { nodes: rows, .. }, true) =
             (input(&task)?, can_hand_back(&task, &self.repo.steps(id).await?))
         else {
             return Err(AppError::Conflict("this task has not taken over a cluster".into()));
         };
-        let others = self.repo.open_tasks().await?;
-        let is_beside =
-            |other: &Task| other.id != id && task.cluster_id.is_some() && other.cluster_id == task.cluster_id;
-        if others.iter().any(is_beside) {
-            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
-        }
         let mut nodes = Vec::new();
         for row in rows {
             let node = self.repo.node(row).await?;
@@ -95,7 +71,6 @@ impl App {
             self.repo.set_task_state(id, TaskState::GivenUp).await?;
         }
         self.audit_task(who, "hand-back", id).await?;
-        let plan = Plan { kind: TaskKind::HandBack, cluster: task.cluster_id, input: Input::HandBack { nodes } };
-        self.begin(who, plan, Vec::new()).await
+        self.begin(who, task.cluster_id, Input::HandBack { nodes }, Vec::new()).await
     }
 }

@@ -1,262 +1,56 @@
-//! Long-running work: stores a task with its steps and wakes `tasks`, which runs it. Passwords stay in memory and
-//! are never stored.
+//! Starts, confirms, retries, stops and cancels tasks: stores a procedure with its steps and wakes `tasks`, which runs
+//! it. Passwords stay in memory and are never stored.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use management::api::PairRequest;
-use management::storage;
-use serde::{Deserialize, Serialize};
+use procedures::{Plan, Task as _, hand_back, join, take_over};
 use shared::conf::Edit;
-use shared::ids::{ConfDigest, NodeName, ServiceName};
+use shared::ids::NodeName;
 use shared::sentence;
-use tokio::sync::Notify;
+use shared::sentence::Text;
 
-use super::clusters::check_host_name;
 use super::conf::{first_version, names_node};
-use super::setup::Setup;
-use super::templates::Creation;
+use super::journal::Journal;
+use super::memory::tasks::{PairSecret, TaskSecrets};
+use super::reach::Reach;
+use super::setup::{Setup, check_host_name};
+use super::task_inputs::{Input, WHOLE_CLUSTER, input};
 use super::{App, AppError, Who};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 use crate::repo::RepoError;
+use crate::repo::clusters::Cluster;
 use crate::repo::drafts::{Step as DraftStep, StepContent};
-use crate::repo::drills::{DrillReport, DrillTarget};
+use crate::repo::drills::DrillResult;
 use crate::repo::nodes::{NewNode, Node};
-use crate::repo::tasks::{Step, StepKind, StepState, Task, TaskKind, TaskState};
+use crate::repo::tasks::{Step, StepState, Task, TaskKind, TaskState};
 
-/// The credentials for pairing with a node.
-#[derive(Clone)]
-pub enum PairSecret {
-    /// The password of the system user `ricci`.
-    Password(String),
-    /// Printed by `ricci token` on the node.
-    Token(String),
+/// A procedure that a user starts, with its entry in the audit log.
+pub struct Start<'a> {
+    pub plan: Plan,
+    pub action: &'static str,
+    pub object: &'a str,
+    pub detail: Text,
+    pub secret: Option<String>,
 }
 
-impl std::fmt::Debug for PairSecret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("PairSecret(not shown)")
+impl<'a> Start<'a> {
+    pub fn new(plan: impl Into<Plan>, action: &'static str, object: &'a str, detail: impl Into<Text>) -> Self {
+        Self { plan: plan.into(), action, object, detail: detail.into(), secret: None }
     }
 }
 
-impl PairSecret {
-    pub(crate) fn request(&self, label: &str) -> PairRequest {
-        let label = label.to_owned();
-        match self {
-            Self::Password(password) => PairRequest::Password { password: password.clone(), label },
-            Self::Token(token) => PairRequest::Token { token: token.clone(), label },
-        }
-    }
+/// Whether the next step is the first one that changes the cluster manager. It waits for a confirmation.
+pub fn is_checked(steps: &[Step]) -> bool {
+    let last = steps.iter().take_while(|step| step.state == StepState::Done).last();
+    last.is_some_and(|last| {
+        [take_over::Step::Check.name(), hand_back::Step::Check.name()].contains(&last.step.as_str())
+    })
 }
 
-/// Secrets of running tasks, in memory only.
-#[derive(Clone, Default)]
-pub(crate) struct Secrets(Arc<Mutex<HashMap<(String, NodeRow), PairSecret>>>);
-
-impl Secrets {
-    pub(crate) fn put(&self, task: &str, node: NodeRow, secret: PairSecret) {
-        self.lock().insert((task.to_owned(), node), secret);
-    }
-
-    pub(crate) fn of(&self, task: &str, node: NodeRow) -> Option<PairSecret> {
-        self.lock().get(&(task.to_owned(), node)).cloned()
-    }
-
-    pub(crate) fn forget(&self, task: &str) {
-        self.lock().retain(|(of, _), _| of != task);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<(String, NodeRow), PairSecret>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The parameters of a task.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "task", rename_all = "kebab-case")]
-pub enum Input {
-    CreateCluster {
-        nodes: Vec<NodeRow>,
-    },
-    ImportCluster {
-        node: NodeRow,
-    },
-    AddNode {
-        node: NodeRow,
-    },
-    PairNode {
-        node: NodeRow,
-    },
-    DeleteNode {
-        node: NodeRow,
-        name: NodeName,
-        out_of_reach: bool,
-    },
-    /// The names outlive the cluster's records.
-    DestroyCluster {
-        name: String,
-        nodes: Vec<(NodeRow, NodeName)>,
-    },
-    /// `testers`: the nodes that may have to fence it. `power`: up to a real power cycle.
-    ProveFencing {
-        node: NodeRow,
-        name: NodeName,
-        testers: Vec<NodeRow>,
-        power: bool,
-    },
-    /// `nodes`: in the order of their turns.
-    Maintenance {
-        nodes: Vec<NodeRow>,
-        update: bool,
-        reboot: bool,
-    },
-    /// `report`: the prediction.
-    Drill {
-        report: Box<DrillReport>,
-    },
-    CreateService(Box<Creation>),
-    /// `nodes`: where the service starts, in this order.
-    Rehearse {
-        service: ServiceName,
-        nodes: Vec<NodeRow>,
-    },
-    /// `host`: `None` removes the witness.
-    Witness {
-        nodes: Vec<NodeRow>,
-        host: Option<String>,
-    },
-    /// `answers`: to the questions of the import. The task reads the CIB itself, because it contains passwords.
-    TakeOver {
-        nodes: Vec<NodeRow>,
-        answers: BTreeMap<String, String>,
-        /// See `take_over::preview_digest`.
-        previewed: ConfDigest,
-    },
-    /// The names outlive the cluster's records.
-    HandBack {
-        nodes: Vec<(NodeRow, NodeName)>,
-    },
-    /// `stages`: which node does what, as planned when the storage was checked.
-    Storage {
-        plan: storage::Plan,
-        stages: Vec<Vec<(NodeRow, storage::Step)>>,
-    },
-}
-
-/// A new task.
-#[derive(Debug)]
-pub struct Plan {
-    pub kind: TaskKind,
-    pub cluster: Option<ClusterId>,
-    pub input: Input,
-}
-
-impl Plan {
-    /// Stages in order; the steps of one stage run in parallel.
-    fn stages(&self) -> Vec<(StepKind, Vec<NodeRow>)> {
-        use StepKind::{
-            Adopt, ClusterConf, ComeBack, Conf, Contact, Drain, FenceTest, Forget, Key, Leave, MakeKey, Member, Pair,
-            PowerCycle, Start, Storage, StorageCompare,
-        };
-        match &self.input {
-            Input::CreateCluster { nodes } => {
-                let (first, rest) = nodes.split_at(1.min(nodes.len()));
-                vec![
-                    (Contact, nodes.clone()),
-                    (Pair, nodes.clone()),
-                    (MakeKey, first.to_vec()),
-                    (Key, rest.to_vec()),
-                    (Conf, nodes.clone()),
-                    (Start, nodes.clone()),
-                    (Member, nodes.clone()),
-                ]
-            }
-            Input::ImportCluster { node } => {
-                vec![(Contact, vec![*node]), (Pair, vec![*node]), (Adopt, vec![*node])]
-            }
-            Input::PairNode { node } => vec![(Contact, vec![*node]), (Pair, vec![*node])],
-            Input::AddNode { node } => vec![
-                (Contact, vec![*node]),
-                (Pair, vec![*node]),
-                (Key, vec![*node]),
-                (ClusterConf, vec![WHOLE_CLUSTER]),
-                (Conf, vec![*node]),
-                (Start, vec![*node]),
-                (Member, vec![*node]),
-            ],
-            Input::DeleteNode { out_of_reach: true, .. } => vec![(ClusterConf, vec![WHOLE_CLUSTER])],
-            Input::DeleteNode { node, .. } => {
-                vec![(Leave, vec![*node]), (ClusterConf, vec![WHOLE_CLUSTER]), (Forget, vec![*node])]
-            }
-            Input::Witness { nodes, host: Some(_) } => vec![
-                (StepKind::WitnessCertificate, nodes.clone()),
-                (StepKind::WitnessConf, vec![WHOLE_CLUSTER]),
-                (StepKind::WitnessVote, nodes.clone()),
-            ],
-            Input::Witness { nodes, host: None } => {
-                vec![(StepKind::WitnessConf, vec![WHOLE_CLUSTER]), (StepKind::WitnessCertificate, nodes.clone())]
-            }
-            Input::TakeOver { nodes, .. } => vec![
-                (Contact, nodes.clone()),
-                (Pair, nodes.clone()),
-                (StepKind::TakeOverCheck, vec![WHOLE_CLUSTER]),
-                (StepKind::TakeOverRecheck, vec![WHOLE_CLUSTER]),
-                (StepKind::TakeOverHold, vec![WHOLE_CLUSTER]),
-                (StepKind::StopPacemaker, nodes.clone()),
-                (StepKind::StartRgmanager, nodes.clone()),
-                (StepKind::TakeOverEnd, vec![WHOLE_CLUSTER]),
-            ],
-            Input::HandBack { nodes } => vec![
-                (StepKind::HandBackCheck, vec![WHOLE_CLUSTER]),
-                (StepKind::HandBackRelease, vec![WHOLE_CLUSTER]),
-                (StepKind::StartPacemaker, nodes.iter().map(|(row, _)| *row).collect()),
-                (StepKind::HandBackEnd, vec![WHOLE_CLUSTER]),
-            ],
-            Input::CreateService(creation) => creation.stages.clone(),
-            Input::Rehearse { nodes, .. } => nodes.iter().map(|node| (StepKind::ServiceStart, vec![*node])).collect(),
-            Input::DestroyCluster { nodes, .. } => {
-                let rows: Vec<NodeRow> = nodes.iter().map(|(row, _)| *row).collect();
-                vec![(Leave, rows.clone()), (Forget, rows)]
-            }
-            Input::Storage { stages, .. } => {
-                let rows = |stage: &Vec<(NodeRow, storage::Step)>| stage.iter().map(|(node, _)| *node).collect();
-                stages
-                    .iter()
-                    .map(|stage| (Storage, rows(stage)))
-                    .chain([(StorageCompare, vec![WHOLE_CLUSTER])])
-                    .collect()
-            }
-            Input::Maintenance { nodes, update, reboot } => {
-                let mut turn = vec![StepKind::Standby];
-                turn.extend(update.then_some(StepKind::UpdatePackages));
-                turn.extend(reboot.then_some(StepKind::Reboot));
-                turn.extend([StepKind::Healthy, StepKind::EndStandby]);
-                nodes.iter().flat_map(|node| turn.iter().map(move |step| (*step, vec![*node]))).collect()
-            }
-            Input::Drill { report } => {
-                let mut steps = vec![StepKind::CauseFailure, StepKind::ObserveRecovery];
-                steps.extend(matches!(report.target, DrillTarget::Node(_)).then_some(StepKind::AwaitNode));
-                steps.push(StepKind::RestorePlacement);
-                steps.into_iter().map(|step| (step, vec![WHOLE_CLUSTER])).collect()
-            }
-            Input::ProveFencing { node, testers, power, .. } => {
-                let mut stages = vec![(FenceTest, testers.clone())];
-                if *power {
-                    stages.extend([(Drain, vec![*node]), (PowerCycle, vec![*node]), (ComeBack, vec![*node])]);
-                }
-                stages
-            }
-        }
-    }
-}
-
-/// Represents the whole cluster in a step.
-pub const WHOLE_CLUSTER: NodeRow = NodeRow(0);
-
-/// Parses the stored parameters of a task.
-pub fn input(task: &Task) -> Result<Input, AppError> {
-    serde_json::from_str(&task.input).map_err(|error| AppError::Internal(error.to_string()))
+/// Whether the task waits for its claim before a step, so that it can be canceled.
+pub fn is_in_line(task: &Task, steps: &[Step]) -> bool {
+    let next = steps.iter().find(|step| step.state != StepState::Done);
+    task.state == TaskState::Running
+        && next.is_some_and(|step| step.state == StepState::Waiting && !step.text.is_empty())
 }
 
 /// Whether the name and address of the step's node can be corrected: no node has a configuration with them yet.
@@ -264,7 +58,7 @@ pub fn is_correctable(task: &Task, step: &Step) -> bool {
     task.state == TaskState::Failed
         && matches!(task.kind, TaskKind::CreateCluster | TaskKind::AddNode)
         && step.state == StepState::Failed
-        && matches!(step.step, StepKind::Contact | StepKind::Pair)
+        && [join::Step::Contact.name(), join::Step::Pair.name()].contains(&step.step.as_str())
 }
 
 /// Applies corrections to the nodes of a cluster, and returns the nodes that changed with their old names.
@@ -304,67 +98,97 @@ fn rename_in_domains(steps: &mut [DraftStep], changed: &[(NodeName, Node)]) {
     }
 }
 
-/// The queue of tasks that are ready to run.
-#[derive(Clone, Default)]
-pub(crate) struct Woken {
-    tasks: Arc<Mutex<BTreeSet<String>>>,
-    more: Arc<Notify>,
-}
-
-impl Woken {
-    pub(crate) fn wake(&self, task: String) {
-        self.lock().insert(task);
-        self.more.notify_one();
-    }
-
-    /// Waits until a task is ready.
-    pub(crate) async fn take(&self) -> BTreeSet<String> {
-        loop {
-            let tasks = std::mem::take(&mut *self.lock());
-            if !tasks.is_empty() {
-                return tasks;
-            }
-            self.more.notified().await;
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl App {
-    /// Writes a task with its steps and wakes it; returns its ID.
+    /// Fails if the procedure cannot begin now, unless it will wait in line; returns whether it will. A procedure that
+    /// was reviewed a moment ago does not need this.
+    pub async fn admit(&self, cluster: &Cluster, plan: &Plan) -> Result<bool, AppError> {
+        let procedure = plan.procedure();
+        Ok(Box::pin(procedures::admit(procedure, &procedure.steps(), &self.reach(cluster))).await?)
+    }
+
+    /// Starts a procedure in a cluster; returns the ID of its task.
+    pub async fn start(&self, who: &Who, cluster: &Cluster, start: Start<'_>) -> Result<String, AppError> {
+        let Start { plan, action, object, detail, secret } = start;
+        let _one_at_a_time = self.starting.lock().await;
+        self.refuse_duplicate(cluster, &plan).await?;
+        let result = if matches!(plan.kind(), TaskKind::CreateService | TaskKind::Rehearse | TaskKind::Storage) {
+            "accepted"
+        } else {
+            "begun"
+        };
+        self.audit(who, Some(&cluster.name), action, object, detail, result).await?;
+        let secrets = TaskSecrets { of_procedure: secret, ..TaskSecrets::default() };
+        self.store_task(who, Some(cluster.id), Input::Procedure { plan }, secrets).await
+    }
+
+    /// A form that is sent twice must not reboot a node twice.
+    pub(super) async fn refuse_duplicate(&self, cluster: &Cluster, plan: &Plan) -> Result<(), AppError> {
+        let is_duplicate = |task: &Task| {
+            task.kind == plan.kind()
+                && (matches!(task.kind, TaskKind::Maintenance | TaskKind::Drill)
+                    || task.state == TaskState::Running
+                        && matches!(input(task), Ok(Input::Procedure { plan: other }) if other == *plan))
+        };
+        if self.repo.open_tasks().await?.iter().any(|task| task.cluster_id == Some(cluster.id) && is_duplicate(task)) {
+            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
+        }
+        Ok(())
+    }
+
+    /// Starts a task that changes luci's records of nodes; returns its ID.
     pub(super) async fn begin(
         &self,
         who: &Who,
-        plan: Plan,
-        nodes: Vec<(NodeRow, Option<PairSecret>)>,
+        cluster: Option<ClusterId>,
+        input: Input,
+        secrets: Vec<(NodeRow, Option<PairSecret>)>,
     ) -> Result<String, AppError> {
+        let by_node = secrets.into_iter().filter_map(|(node, secret)| Some((node, secret?))).collect();
+        self.store_task(who, cluster, input, TaskSecrets { by_node, of_procedure: None }).await
+    }
+
+    async fn store_task(
+        &self,
+        who: &Who,
+        cluster_id: Option<ClusterId>,
+        input: Input,
+        secrets: TaskSecrets,
+    ) -> Result<String, AppError> {
+        let cluster = match cluster_id {
+            Some(id) => self.repo.cluster(id).await?,
+            None => None,
+        };
+        let nodes = Reach { app: self, cluster, rows: input.rows() }.known().await?;
+        let text = serde_json::to_string(&input).map_err(|error| AppError::Internal(error.to_string()))?;
+        let plan = input.plan(&nodes);
         let task = Task {
             id: uuid::Uuid::new_v4().to_string(),
-            kind: plan.kind,
-            cluster_id: plan.cluster,
-            input: serde_json::to_string(&plan.input).map_err(|error| AppError::Internal(error.to_string()))?,
+            kind: plan.kind(),
+            cluster_id,
+            input: text,
             state: TaskState::Running,
             confirmed_at: None,
             user_name: who.name.clone(),
             at: clock::now_ms(),
             ended_at: None,
         };
-        let mut steps = Vec::new();
-        for (stage, (step, nodes)) in (1i64..).zip(plan.stages()) {
-            steps.extend(nodes.into_iter().map(|node| (stage, node, step)));
-        }
-        for (node, secret) in nodes {
-            if let Some(secret) = secret {
-                self.secrets.put(&task.id, node, secret);
-            }
+        let (planned, mut steps) = (plan.procedure().steps(), Vec::new());
+        for step in &planned {
+            let row = |name: &NodeName| {
+                let node = nodes.iter().find(|node| node.name == *name);
+                node.map(|node| node.id).ok_or_else(|| AppError::NoSuch { what: "node", name: name.to_string() })
+            };
+            steps.push((step.stage, step.node.as_ref().map_or(Ok(WHOLE_CLUSTER), row)?, step.name.as_str()));
         }
         self.repo.add_task(&task, &steps).await?;
+        self.secrets.lock().insert(task.id.clone(), secrets);
         self.woken.wake(task.id.clone());
-        self.watchers.touch(plan.cluster);
+        self.watchers.touch(cluster_id);
         Ok(task.id)
+    }
+
+    pub(super) async fn stored_task(&self, id: &str) -> Result<Task, AppError> {
+        self.repo.task(id).await?.ok_or_else(|| AppError::NoSuch { what: "task", name: id.to_owned() })
     }
 
     /// Continues a task whose fingerprints or checks the user has seen.
@@ -372,7 +196,7 @@ impl App {
         if !self.repo.confirm_task(task).await? {
             return Err(AppError::Conflict("this task is not waiting for confirmation".into()));
         }
-        let is_checked = super::take_over::checked_at(&self.repo.steps(task).await?).is_some();
+        let is_checked = is_checked(&self.repo.steps(task).await?);
         self.audit_task(who, if is_checked { "confirm-task" } else { "confirm-fingerprints" }, task).await?;
         self.woken.wake(task.to_owned());
         Ok(())
@@ -436,11 +260,16 @@ impl App {
 
     /// Retries the failed steps, with new passwords where entered.
     pub async fn retry_task(&self, who: &Who, task: &str, secrets: Vec<(NodeRow, PairSecret)>) -> Result<(), AppError> {
+        let not_failed = || AppError::Conflict("this task has not failed".into());
+        let stored =
+            self.repo.task(task).await?.filter(|task| task.state == TaskState::Failed).ok_or_else(not_failed)?;
+        let (journal, plan) = Journal::open(self, stored).await?;
+        Box::pin(procedures::admit(plan.procedure(), &journal.steps().await?, &journal.nodes)).await?;
         for (node, secret) in secrets {
             self.secrets.put(task, node, secret);
         }
         if !self.repo.retry_task(task).await? {
-            return Err(AppError::Conflict("this task has not failed".into()));
+            return Err(not_failed());
         }
         self.audit_task(who, "retry-task", task).await?;
         self.woken.wake(task.to_owned());
@@ -449,15 +278,30 @@ impl App {
 
     /// Cancels a task that cannot be completed. Completed steps are not undone; the task's page lists them.
     pub async fn give_up_task(&self, who: &Who, task_id: &str) -> Result<(), AppError> {
-        let task = self.repo.task(task_id).await?;
-        let task = task.ok_or_else(|| AppError::NoSuch { what: "task", name: task_id.to_owned() })?;
-        if !matches!(task.state, TaskState::Failed | TaskState::Confirm) {
+        let task = self.stored_task(task_id).await?;
+        let in_line = is_in_line(&task, &self.repo.steps(task_id).await?);
+        if !in_line && !matches!(task.state, TaskState::Failed | TaskState::Confirm) {
             return Err(AppError::Conflict("only waiting or failed tasks can be canceled".into()));
         }
         self.repo.set_task_state(task_id, TaskState::GivenUp).await?;
         self.secrets.forget(task_id);
         self.audit_task(who, "give-up-task", task_id).await?;
+        // A task in line is still running, and undoes its own work.
+        if !in_line && let Ok((journal, plan)) = Journal::open(self, task.clone()).await {
+            journal.undo(&plan).await;
+        }
         self.clean_up(&task).await?;
+        self.watchers.touch(task.cluster_id);
+        Ok(())
+    }
+
+    /// Lets a maintenance finish its current node and skip the others.
+    pub async fn stop_maintenance(&self, who: &Who, id: &str) -> Result<(), AppError> {
+        let task = self.stored_task(id).await?;
+        if task.kind != TaskKind::Maintenance || !self.repo.request_stop(id).await? {
+            return Err(AppError::Conflict("only a running maintenance can be stopped".into()));
+        }
+        self.audit_task(who, "stop-task", id).await?;
         self.watchers.touch(task.cluster_id);
         Ok(())
     }
@@ -491,16 +335,7 @@ impl App {
             (Input::HandBack { nodes }, None) => {
                 self.remove_nodes(nodes.into_iter().map(|(row, _)| row).collect()).await
             }
-            (Input::ProveFencing { .. }, _) => {
-                // Ends the standby that the fence test started.
-                if let Some(card) = self.repo.proof(&task.id).await?
-                    && let Err(error) = self.end_standby(task, &card).await
-                {
-                    let error = shared::chain(&error);
-                    tracing::warn!(task = task.id, error, "the standby of the node is not ended");
-                }
-                Ok(())
-            }
+            _ if task.kind == TaskKind::Drill => self.repo.end_drill(&task.id, DrillResult::Aborted).await.map(drop),
             (Input::AddNode { node }, Some(cluster)) => {
                 // Once the configuration names the node it belongs to the cluster and is deleted like any other.
                 let Some(row) = self.repo.node(node).await? else { return Ok(()) };

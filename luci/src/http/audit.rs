@@ -3,8 +3,8 @@
 use axum::extract::{Query, State};
 use serde::Deserialize;
 
-use super::events::{FILE_LINES, is_full};
 use super::pages::{Page, download, render, shell};
+use super::parts::events::{FILE_LINES, is_full};
 use crate::app::{App, AppError, Who};
 use crate::repo::audit::AuditFilter;
 use crate::repo::users::Role;

@@ -1,12 +1,11 @@
 //! Access control: one table lists every route with its required role. Handlers receive the user only from this module,
 //! so a route without a rule cannot be used.
 
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{ConnectInfo, DefaultBodyLimit, FromRequestParts, RawPathParams, Request, State};
+use axum::extract::{DefaultBodyLimit, FromRequestParts, RawPathParams, Request, State};
 use axum::handler::Handler;
 use axum::http::request::Parts;
 use axum::http::{Method, header};
@@ -18,9 +17,10 @@ use management::api::schemas::BodyType;
 use schemars::JsonSchema;
 use shared::ids::ServiceName;
 
-use super::api::{ApiError, once};
+use super::api::once;
+use super::api::problem::ApiError;
 use super::error::PageError;
-use super::session::SESSION_COOKIE;
+use super::session::{SESSION_COOKIE, address, browser};
 use crate::app::access::{Scope, check_role};
 use crate::app::{App, AppError, Who};
 use crate::connections::Place;
@@ -292,16 +292,6 @@ async fn known(app: &App, parts: &Parts, api: bool) -> Result<Who, PageError> {
     let Some(token) = jar.get(SESSION_COOKIE) else { return Err(PageError::LoggedOut { next }) };
     let who = app.who_by_session(&tokens::hash(token.value()), Some(browser(parts)), &address).await?;
     who.ok_or(PageError::LoggedOut { next })
-}
-
-/// IP address of the client.
-pub(super) fn address(parts: &Parts) -> String {
-    parts.extensions.get::<ConnectInfo<SocketAddr>>().map_or_else(|| "local".into(), |info| info.0.ip().to_string())
-}
-
-/// The browser's User-Agent header; empty if there is none.
-pub(super) fn browser(parts: &Parts) -> &str {
-    parts.headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
 impl FromRequestParts<App> for Who {

@@ -2,18 +2,13 @@
 
 use axum::extract::State;
 
-use super::error::PageError;
 use super::pages::{Page, at, cluster_shell, go, render, snapshot};
+use super::parts::checks::checks_panel;
 use super::session::Posted;
 use crate::app::{App, Who};
-use crate::clock;
 use crate::repo::clusters::Cluster;
-use crate::views::checks::{ChecksPage, ChecksPanel};
+use crate::views::checks::ChecksPage;
 use crate::views::head::HeadPanel;
-
-pub(super) async fn checks_panel(app: &App, who: &Who, cluster: &Cluster) -> Result<ChecksPanel, PageError> {
-    Ok(ChecksPanel::new(&cluster.name, who, &app.checks(cluster).await?, clock::now_ms()))
-}
 
 pub(super) async fn checks(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&ChecksPage {

@@ -3,7 +3,6 @@
 use axum::extract::{Query, State};
 use axum::response::Redirect;
 use futures_util::future::join_all;
-use serde::Deserialize;
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -11,23 +10,20 @@ use super::bulk::{Tally, chosen};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, go, render, render_refused, shell};
+use super::parts::clusters::{Asked, clusters_panel};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::access::check_role;
 use crate::app::nodes::NodeOrder;
 use crate::app::setup::{Setup, Timeouts};
-use crate::app::{App, AppError, Who, tags};
+use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
-use crate::repo::tasks::Task;
 use crate::repo::users::Role;
 use crate::url::encode;
-use crate::views::badge::Kind;
-use crate::views::clusters::{AddPage, ClusterLine, ClustersPage, ClustersPanel, CreatePage};
+use crate::views::clusters::{AddPage, ClustersPage, CreatePage};
 use crate::views::confirm::ConfirmPage;
 use crate::views::form_errors::FormErrors;
 use crate::views::node_row::NodeRowForm;
-use crate::views::search::Sought;
-use crate::views::tasks::TaskLine;
 
 /// Number of rows in a new form.
 const EMPTY_ROWS: usize = 3;
@@ -36,65 +32,12 @@ pub(super) async fn home() -> Redirect {
     Redirect::to("/clusters")
 }
 
-/// The search on the list of clusters.
-#[derive(Debug, Clone, Deserialize)]
-pub(super) struct Asked {
-    #[serde(default)]
-    q: String,
-    /// `problems` or empty.
-    #[serde(default)]
-    only: String,
-    #[serde(default)]
-    tag: String,
-}
-
 pub(super) async fn clusters(State(app): State<App>, who: Who, Query(asked): Query<Asked>) -> Page {
     let panel = clusters_panel(&app, &who, &asked).await?;
     let mut shell = shell(&app, who, "Manage clusters", "clusters").await?;
     let (q, only, tag) = (encode(&asked.q), encode(&asked.only), encode(&asked.tag));
     shell.live = shell.live.map(|live| format!("{live}&q={q}&only={only}&tag={tag}"));
     render(&ClustersPage { shell, clusters: panel, query: asked.q })
-}
-
-/// The list of clusters with their status.
-pub(super) async fn clusters_panel(app: &App, who: &Who, asked: &Asked) -> Result<ClustersPanel, AppError> {
-    let sought = Sought::new(&asked.q, asked.only == "problems");
-    let mut tasks = app.repo.open_tasks().await?;
-    tasks.retain(|task| who.access.on_task(task).is_some());
-    let mut lines = Vec::new();
-    let mut hits = Vec::new();
-    let clusters = app.repo.clusters().await?;
-    let counts = app.repo.node_counts().await?;
-    let mut all_tags = std::collections::BTreeSet::new();
-    for cluster in &clusters {
-        let Some(role) = who.access.on(cluster.id) else { continue };
-        let own_tags = shared::conf::tags::read(&cluster.tags);
-        all_tags.extend(own_tags.iter().cloned());
-        if !tags::matches(&asked.tag, &own_tags) {
-            continue;
-        }
-        let task = tasks.iter().find(|task| task.cluster_id == Some(cluster.id)).map(|task| task.id.clone());
-        let snapshot = app.watchers.snapshot(cluster.id);
-        let nodes = counts.get(&cluster.id).copied().and_then(|count| usize::try_from(count).ok()).unwrap_or(0);
-        let line = ClusterLine::new(cluster, snapshot.as_ref(), nodes, task, role);
-        if sought.problems && line.badge.kind == Kind::Ok {
-            continue;
-        }
-        if !sought.text.is_empty() {
-            let conf = app.known_conf(cluster.id).await?;
-            let found = sought.hits(&cluster.name, conf.as_deref(), &app.repo.nodes_of(cluster.id).await?);
-            if found.is_empty() && !sought.is_in(&cluster.name) {
-                continue;
-            }
-            hits.extend(found);
-        }
-        lines.push(line);
-    }
-    let name_of = |task: &Task| clusters.iter().find(|c| Some(c.id) == task.cluster_id).map(|c| c.name.as_str());
-    let tasks = tasks.iter().map(|task| TaskLine::new(task, name_of(task))).collect();
-    Ok(ClustersPanel::new(lines, tasks, who.may(Role::Administrator))
-        .with_search(sought, hits)
-        .with_tags(all_tags, &asked.tag))
 }
 
 pub(super) async fn create_form(State(app): State<App>, who: Who) -> Page {

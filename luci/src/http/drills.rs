@@ -9,15 +9,14 @@ use shared::sentence::Text;
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, cluster_shell, render, render_refused, snapshot};
-use super::predictions::spoken;
+use super::parts::drills::drill_panel;
+use super::parts::predictions::spoken;
 use super::session::Posted;
-use crate::app::drills::name_of;
-use crate::app::{App, AppError, Who};
+use crate::app::{App, Who};
 use crate::repo::clusters::Cluster;
 use crate::repo::drills::{DRILLS_MAX, DrillTarget};
-use crate::repo::users::Role;
 use crate::views::confirm::ConfirmPage;
-use crate::views::drills::{DrillLine, DrillPage, DrillPanel, DrillsPage, announcement, title};
+use crate::views::drills::{DrillLine, DrillPage, DrillsPage, announcement, title};
 use crate::views::head::HeadPanel;
 
 /// The node or the service.
@@ -71,7 +70,7 @@ async fn confirmation(app: &App, who: Who, cluster: &Cluster, target: &DrillTarg
         action: at(cluster, "/start-drill"),
         button: "Start drill".into(),
         danger: true,
-        type_name: Some(name_of(target).to_owned()),
+        type_name: Some(target.name().to_owned()),
         base: None,
         hidden: vec![(field.to_owned(), value)],
         back: at(cluster, "/drills"),
@@ -91,7 +90,7 @@ pub(super) async fn start(State(app): State<App>, cluster: Cluster, Posted { who
     let chosen = Chosen { node: fields.text("node").to_owned(), service: fields.text("service").to_owned() };
     let refusal = match chosen.target() {
         Ok(target) => {
-            if let Some(error) = fields.name_error(name_of(&target)) {
+            if let Some(error) = fields.name_error(target.name()) {
                 return confirmation(&app, who, &cluster, &target, Some(error)).await;
             }
             match spoken(app.begin_drill(&who, &cluster, &target).await)? {
@@ -102,12 +101,6 @@ pub(super) async fn start(State(app): State<App>, cluster: Cluster, Posted { who
         Err(text) => text,
     };
     render_refused(&list_page(&app, who, &cluster, Some(refusal)).await?)
-}
-
-pub(super) async fn drill_panel(app: &App, who: &Who, cluster: &Cluster, id: &str) -> Result<DrillPanel, AppError> {
-    let drill = app.drill(cluster, id).await?;
-    let csrf = who.may(Role::Administrator).then(|| who.csrf());
-    Ok(DrillPanel::new(at(cluster, ""), &drill, &app.repo.steps(id).await?, csrf))
 }
 
 pub(super) async fn report(

@@ -4,15 +4,13 @@ use axum::extract::{Query, State};
 use serde::Deserialize;
 
 use super::pages::{Page, cluster_shell, download, in_file_name, known_conf, render, snapshot};
+use super::parts::events::{FILE_LINES, is_full};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::Found;
 use crate::views::event_filter::Choice;
 use crate::views::events::{EventsPage, EventsPanel, csv};
 use crate::views::head::HeadPanel;
-
-/// Maximum number of rows in an exported file, about one year of a busy cluster. All rows are held in memory.
-pub(super) const FILE_LINES: i64 = 20_000;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Which {
@@ -82,9 +80,4 @@ pub(super) async fn events_file(State(app): State<App>, cluster: Cluster, Query(
         _ => ("text/csv; charset=utf-8", "csv", csv(&events)),
     };
     Ok(download(&format!("{}-events.{ending}", in_file_name(&cluster)), kind, body))
-}
-
-/// Whether the page is full, so that there can be more entries.
-pub(super) fn is_full(length: usize, who: &Who) -> bool {
-    i64::try_from(length).is_ok_and(|length| length >= who.preferences.lines)
 }

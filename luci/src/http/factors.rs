@@ -6,9 +6,9 @@ use shared::sentence;
 
 use super::error::PageError;
 use super::pages::{Page, form_errors, go, render, render_refused, shell};
+use super::parts::users::users_page;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use super::users::users_page;
 use crate::app::factors::Enrolment;
 use crate::app::{App, AppError, Who};
 use crate::repo::users::Role;

@@ -14,7 +14,7 @@ use super::conf::{WorkingConf, changed, frame, known};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, form_errors, render, snapshot};
-use super::predictions::{Asked, predict, predict_edit};
+use super::parts::predictions::{Asked, predict, predict_edit};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::conf::Current;

@@ -11,11 +11,11 @@ use shared::sentence::Sentence;
 
 use super::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
 use super::error::PageError;
-use super::fence_key::{self, key_view};
-use super::fence_tests::standings_panel;
 use super::fenced_nodes;
 use super::forms::Fields;
 use super::pages::{Page, at, cluster_shell, render, snapshot};
+use super::parts::fence_key::{AGENT, key_view};
+use super::parts::fence_tests::standings_panel;
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::agents::check_attributes;
@@ -92,7 +92,7 @@ async fn device_page(
     let used_by = existing.map(|device| device_users(&known.conf, device)).unwrap_or_default();
     let schema = app.agent_schema(&known.cluster, AgentClass::Fence, agent).await?;
     let key = match agent {
-        fence_key::AGENT => Some(key_view(app, &known, existing, attributes).await?),
+        AGENT => Some(key_view(app, &known, existing, attributes).await?),
         _ => None,
     };
     let (shell, head) = frame(app, who, &known.cluster, "fence-devices").await?;

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;
-use shared::agents::metadata::{AgentClass, AgentSchema, Given};
+use shared::agents::metadata::{AgentClass, Given};
 use shared::conf::Document;
 use shared::conf::edit::{AttributeChanges, Attributes, Edit, InstanceSpec, MethodSpec};
 use shared::conf::model::Conf;
@@ -13,8 +13,9 @@ use shared::sentence::Sentence;
 use super::conf::{WorkingConf, attribute_changes, frame, known, new_attributes};
 use super::error::PageError;
 use super::forms::Fields;
-use super::nodes::{node_address, node_page};
 use super::pages::{Page, render};
+use super::parts::fence_methods::todays_name;
+use super::parts::nodes::{node_address, node_page};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::agents::check_attributes;
@@ -49,12 +50,6 @@ async fn sent_instance(
         attributes = attributes.into_iter().map(|(name, value)| (todays_name(&schema, name), value)).collect();
     }
     Ok(Some(InstanceSpec { device, attributes }))
-}
-
-/// The agent's name of a parameter; the form field has the name from RHEL 6.
-pub(super) fn todays_name(schema: &AgentSchema, name: String) -> String {
-    let known = schema.parameter(&name).filter(|known| known.deprecated);
-    known.and_then(|known| known.replaced_by.clone()).unwrap_or(name)
 }
 
 /// Such a method must be the last one.

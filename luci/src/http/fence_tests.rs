@@ -1,33 +1,22 @@
 //! Fencing tests: status and test runs, for pages and the API.
 
+use std::time::Duration;
+
 use axum::extract::{Path, State};
-use schemars::JsonSchema;
-use serde::Serialize;
-use shared::ids::NodeName;
 
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::fence_tests::PROOF_LIFE_MS;
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
-use crate::repo::fence_tests::{ProofVerdict, Rung, RungVerdict};
 use crate::url::part;
-use crate::views::fence_tests::{CardView, FenceTestPage, MethodLine, RungLine, StandingsPanel};
+use crate::views::fence_tests::{CardView, FenceTestPage, MethodLine, RungLine};
 use crate::views::form_errors::FormErrors;
 
-/// The test status of the fence methods of one node, or of all.
-pub(super) async fn standings_panel(
-    app: &App,
-    cluster: &Cluster,
-    node: Option<&str>,
-) -> Result<StandingsPanel, AppError> {
-    let standings = app.method_standings(cluster, node.map(NodeName::from).as_ref()).await?;
-    let root = node.is_none().then(|| at(cluster, ""));
-    Ok(StandingsPanel { root, methods: standings.iter().map(MethodLine::new).collect() })
-}
+/// The page must also open while a node does not respond. The form is then checked when it is sent.
+const WAIT: Duration = Duration::from_secs(4);
 
 async fn page(
     app: &App,
@@ -58,6 +47,8 @@ async fn page(
     let services = snapshot.live().into_iter().flat_map(|status| &status.services);
     let services = services.filter(|service| service.owner.as_ref() == Some(&row.name));
     let services = services.map(|service| service.name.to_string()).collect();
+    let planned = tokio::time::timeout(WAIT, app.plan_fence_test(cluster, node, true)).await;
+    let obstacle = planned.ok().and_then(Result::err).filter(|_| !methods.is_empty()).map(|error| error.text());
     let (shell, head) = frame(app, who, cluster, "nodes").await?;
     Ok(FenceTestPage {
         shell,
@@ -68,6 +59,7 @@ async fn page(
         rungs,
         card: cards.iter().find(|card| card.node == node).map(CardView::new),
         services,
+        obstacle,
         cluster: cluster.name.clone(),
         errors,
     })
@@ -95,94 +87,4 @@ pub(super) async fn run_fence_test(
     };
     let next = result.map(|task| Next::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, &node, errors)).await
-}
-
-/// Test status of a node's fence methods.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct FencingBody {
-    node: String,
-    methods: Vec<MethodBody>,
-    rungs: Vec<RungBody>,
-    power_cycle: Option<PowerCycleBody>,
-    /// `null` unless the node has armed its watchdog as a fence method.
-    watchdog: Option<shared::status::WatchdogStatus>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "FenceMethodState")]
-struct MethodBody {
-    method: String,
-    devices: Vec<String>,
-    /// `proven`, `expired`, `changed`, `claimed`, `disproved`, `failed` or `untried`.
-    #[schemars(extend("enum" = ["proven", "expired", "changed", "claimed", "disproved", "failed", "untried"]))]
-    standing: &'static str,
-    at: Option<i64>,
-    believed_until: Option<i64>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "FenceTestResult")]
-struct RungBody {
-    method: String,
-    device: String,
-    rung: Rung,
-    tester: String,
-    verdict: RungVerdict,
-    code: Option<i64>,
-    output: String,
-    duration_ms: i64,
-    at: i64,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "PowerCycle")]
-struct PowerCycleBody {
-    asked_at: i64,
-    asked_by: String,
-    answer: String,
-    membership_lost_at: Option<i64>,
-    fenced_at: Option<i64>,
-    boot_before: String,
-    boot_after: Option<String>,
-    back_at: Option<i64>,
-    verdict: ProofVerdict,
-}
-
-/// The fencing test status for the API.
-pub(super) async fn fencing_body(app: &App, cluster: &Cluster, node: &str) -> Result<FencingBody, AppError> {
-    let row = app.node(cluster, node).await?;
-    let methods = app.method_standings(cluster, Some(&row.name)).await?.into_iter();
-    let methods = methods.map(|one| MethodBody {
-        believed_until: one.at.filter(|_| one.standing.is_proven()).map(|at| at + PROOF_LIFE_MS),
-        method: one.method,
-        devices: one.devices,
-        standing: one.standing.key(),
-        at: one.at,
-    });
-    let rungs = app.repo.rungs(cluster.id, node).await?.into_iter();
-    let rungs = rungs.map(|one| RungBody {
-        method: one.method,
-        device: one.device,
-        rung: one.rung,
-        tester: one.tester,
-        verdict: one.verdict,
-        code: one.code,
-        output: one.output,
-        duration_ms: one.duration_ms,
-        at: one.at,
-    });
-    let card = app.repo.newest_proofs(cluster.id).await?.into_iter().find(|card| card.node == node);
-    let power_cycle = card.map(|card| PowerCycleBody {
-        asked_at: card.asked_at,
-        asked_by: card.user_name,
-        answer: card.answer,
-        membership_lost_at: card.lost_at,
-        fenced_at: card.fenced_at,
-        boot_before: card.boot_before,
-        boot_after: card.boot_after,
-        back_at: card.back_at,
-        verdict: card.verdict,
-    });
-    let watchdog = snapshot(app, cluster).live().and_then(|status| status.node(&row.name)?.watchdog.clone());
-    Ok(FencingBody { node: node.to_owned(), methods: methods.collect(), rungs: rungs.collect(), power_cycle, watchdog })
 }

@@ -6,8 +6,8 @@ use shared::conf::model::{Conf, FenceMethod, Node};
 use shared::ids::NodeName;
 use shared::sentence;
 
-use super::fence_methods::todays_name;
 use super::forms::Fields;
+use super::parts::fence_methods::todays_name;
 use crate::app::conf::Current;
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;

@@ -15,7 +15,7 @@ use super::error::PageError;
 use crate::app::AppError;
 use crate::app::clusters::NodeEntry;
 use crate::app::drafts::Base;
-use crate::app::tasks::PairSecret;
+use crate::app::memory::tasks::PairSecret;
 use crate::repo::nodes::NewNode;
 use crate::views::node_row::NodeRowForm;
 

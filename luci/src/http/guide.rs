@@ -2,18 +2,12 @@
 
 use axum::extract::State;
 
-use super::error::PageError;
-use super::pages::{Page, at, cluster_shell, known_conf, render, snapshot};
+use super::pages::{Page, cluster_shell, render, snapshot};
+use super::parts::guide::guide_of;
 use crate::app::{App, Who};
 use crate::repo::clusters::Cluster;
-use crate::views::guide::{Guide, GuidePage};
+use crate::views::guide::GuidePage;
 use crate::views::head::HeadPanel;
-
-/// The setup state of the cluster, without any draft.
-pub(super) async fn guide_of(app: &App, cluster: &Cluster) -> Result<Guide, PageError> {
-    let conf = known_conf(app, cluster).await?;
-    Ok(Guide::new(&at(cluster, ""), &snapshot(app, cluster), conf.as_deref()))
-}
 
 pub(super) async fn guide(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&GuidePage {

@@ -19,18 +19,18 @@ use shared::ids::{ConfVersion, RequestId, ServiceName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::checks::checks_panel;
 use super::error::PageError;
-use super::fence_tests::standings_panel;
-use super::logs::logs_panel;
-use super::notifications::notifications_panel;
-use super::overview::{events_panel, incidents_panel, requests_panel, trouble_panel};
 use super::pages::{known_conf, request_flash, snapshot};
+use super::parts::checks::checks_panel;
+use super::parts::clusters::Asked;
+use super::parts::fence_tests::standings_panel;
+use super::parts::logs::logs_panel;
+use super::parts::notifications::notifications_panel;
+use super::parts::overview::{events_panel, incidents_panel, requests_panel, trouble_panel};
+use super::parts::storage::storage_panel;
+use super::parts::survival::survival_panel;
 use super::resources::balancer::balancer_now;
 use super::side::{Side, Sides};
-use super::storage::storage_panel;
-use super::survival::survival_panel;
-use super::{clusters, drills, nodes, services, tasks};
 use crate::app::logs::LogChoice;
 use crate::app::{App, AppError, Who};
 use crate::language;
@@ -143,7 +143,7 @@ pub(super) async fn home_stream(
     Extension(sides): Extension<Sides>,
     who: Who,
     Query(menu): Query<Menu>,
-    Query(asked): Query<clusters::Asked>,
+    Query(asked): Query<Asked>,
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let changes = app.watchers.subscribe_any();
     let drawing = app.clone();
@@ -152,8 +152,8 @@ pub(super) async fn home_stream(
         let (app, tab, asked) = (drawing.clone(), tab.clone(), asked.clone());
         async move {
             let html = match tab.as_str() {
-                "clusters" => clusters::clusters_panel(&app, &who, &asked).await?.render()?,
-                "tasks" => tasks::tasks_panel(&app, &who).await?.render()?,
+                "clusters" => crate::http::parts::clusters::clusters_panel(&app, &who, &asked).await?.render()?,
+                "tasks" => crate::http::parts::tasks::tasks_panel(&app, &who).await?.render()?,
                 "notifications" if who.access.everywhere() == Some(Role::Administrator) => {
                     notifications_panel(&app, &who).await?.render()?
                 }
@@ -176,7 +176,7 @@ pub(super) async fn task_stream(
     stream(app, sides, who, menu, changes, Opened::default(), move |who| {
         let (app, id) = (drawing.clone(), id.clone());
         async move {
-            let html = tasks::task_panel(&app, &who, &id).await?.render()?;
+            let html = crate::http::parts::tasks::task_panel(&app, &who, &id).await?.render()?;
             Ok(vec![Part::Drawn { id: "panel-task".to_owned(), html }])
         }
     })
@@ -201,7 +201,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf, events });
                 continue;
             }
-            "watchdog" => super::watchdog::drawn_panel(app, cluster).await?,
+            "watchdog" => crate::http::parts::watchdog::drawn_panel(app, cluster).await?,
             "standings" => standings_panel(app, cluster, wanted.node.as_deref()).await?.render()?,
             "trouble" => {
                 let panel = trouble_panel(app, who, cluster, &snapshot).await?;
@@ -216,24 +216,24 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             }
             "survival" => survival_panel(app, cluster, &snapshot).await?.render()?,
             "drill" => match &wanted.drill {
-                Some(id) => drills::drill_panel(app, who, cluster, id).await?.render()?,
+                Some(id) => crate::http::parts::drills::drill_panel(app, who, cluster, id).await?.render()?,
                 None => continue,
             },
             "requests" => requests_panel(app, cluster).await?.render()?,
             "storage" => storage_panel(app, who, cluster).await?.render()?,
             "checks" => checks_panel(app, who, cluster).await?.render()?,
             "events" => events_panel(app, cluster, &filter(wanted)).await?.with_logs(&cluster.name, who).render()?,
-            "nodes" => nodes::nodes_panel(app, who, cluster, &snapshot).await?.render()?,
+            "nodes" => crate::http::parts::nodes::nodes_panel(app, who, cluster, &snapshot).await?.render()?,
             "node" => match &wanted.node {
                 Some(node) => {
-                    let panel = nodes::node_panel(app, who, cluster, node, &snapshot).await?;
+                    let panel = crate::http::parts::nodes::node_panel(app, who, cluster, node, &snapshot).await?;
                     parts.push(Part::Drawn { id: "panel-system".to_owned(), html: panel.system().render()? });
                     panel.render()?
                 }
                 None => continue,
             },
             "graphs" => match &wanted.node {
-                Some(node) => nodes::graphs_panel(app, cluster, node, &snapshot).await?.render()?,
+                Some(node) => crate::http::parts::nodes::graphs_panel(app, cluster, node, &snapshot).await?.render()?,
                 None => continue,
             },
             "usage" => UsagePanel::new(&snapshot, known_conf(app, cluster).await?.as_deref()).render()?,
@@ -247,11 +247,13 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 Some(version) => RolloutPanel::new(ConfVersion(version), &snapshot).render()?,
                 None => continue,
             },
-            "services" => services::services_panel(app, who, cluster, &snapshot, &wanted.tag).await?.render()?,
+            "services" => crate::http::parts::services::services_panel(app, who, cluster, &snapshot, &wanted.tag)
+                .await?
+                .render()?,
             // Each resource is a separate part: redrawing the whole tree would move its buttons while the user clicks.
             "states" => {
                 let Some(service) = &wanted.service else { continue };
-                for part in services::resource_states(app, cluster, service, &snapshot).await? {
+                for part in crate::http::parts::services::resource_states(app, cluster, service, &snapshot).await? {
                     let html = part.render()?;
                     parts.push(Part::Drawn { id: part.id, html });
                 }
@@ -263,7 +265,8 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
             }
             "service" => match &wanted.service {
                 Some(service) => {
-                    let panel = services::service_panel(app, who, cluster, service, &snapshot).await?;
+                    let panel =
+                        crate::http::parts::services::service_panel(app, who, cluster, service, &snapshot).await?;
                     parts.push(Part::Drawn { id: "panel-requests".to_owned(), html: panel.requests.render()? });
                     panel.render()?
                 }

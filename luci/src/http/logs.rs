@@ -1,23 +1,17 @@
 //! The logs of a cluster, and its support bundle.
 
 use axum::extract::{Query, State};
-use axum::http::header;
-use axum::response::{IntoResponse, Response};
 
 use super::error::PageError;
 use super::pages::{Page, cluster_shell, form_errors, known_conf, render, render_refused, snapshot};
+use super::parts::logs::{logs_panel, saved};
 use super::session::Posted;
-use crate::app::bundle::Archive;
 use crate::app::logs::LogChoice;
-use crate::app::{App, AppError, Who};
+use crate::app::{App, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
-use crate::views::logs::{BundlePage, LogsPage, LogsPanel, parameters};
-
-pub(super) async fn logs_panel(app: &App, cluster: &Cluster, choice: &LogChoice) -> Result<LogsPanel, AppError> {
-    Ok(LogsPanel::new(&cluster.name, choice, app.logs(cluster, choice).await?))
-}
+use crate::views::logs::{BundlePage, LogsPage, parameters};
 
 pub(super) async fn logs(State(app): State<App>, who: Who, cluster: Cluster, Query(choice): Query<LogChoice>) -> Page {
     let (logs, errors) = match logs_panel(&app, &cluster, &choice).await {
@@ -73,11 +67,4 @@ pub(super) async fn bundle(State(app): State<App>, cluster: Cluster, Posted { wh
         Ok(archive) => Ok(saved(archive)),
         Err(error) => render_refused(&bundle_page(&app, who, &cluster, (since, until), form_errors(error)?).await?),
     }
-}
-
-/// An archive for the browser to save.
-pub(super) fn saved(Archive { name, bytes }: Archive) -> Response {
-    let disposition = format!("attachment; filename=\"{name}\"");
-    ([(header::CONTENT_TYPE, "application/gzip".to_owned()), (header::CONTENT_DISPOSITION, disposition)], bytes)
-        .into_response()
 }

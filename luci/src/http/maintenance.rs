@@ -36,7 +36,7 @@ async fn line(
     let (effects, obstacle, no_update) = tokio::join!(
         consequences(app, cluster, name.as_str(), "standby"),
         timeout(WAIT, app.maintenance_obstacle(cluster, name)),
-        timeout(WAIT, app.update_obstacle(node)),
+        timeout(WAIT, app.update_obstacle(cluster, name)),
     );
     let silent = || Some(Text::from(sentence!("ricci on {node} is not responding", node = name)));
     let obstacle = obstacle.map_or_else(|_| silent(), |found| found.unwrap_or_else(|error| Some(error.text())));

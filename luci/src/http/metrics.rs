@@ -5,7 +5,7 @@ use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use management::openmetrics::CONTENT_TYPE;
 
-use super::api::ApiError;
+use super::api::problem::ApiError;
 use super::pages::snapshot;
 use crate::app::{App, AppError, Who};
 use crate::clock;

@@ -22,6 +22,7 @@ mod error;
 mod events;
 mod factors;
 mod failover_domains;
+mod fallback;
 mod fence_devices;
 mod fence_key;
 mod fence_methods;
@@ -39,6 +40,7 @@ mod nodes;
 mod notifications;
 mod overview;
 mod pages;
+mod parts;
 mod placement;
 mod predictions;
 mod resources;
@@ -58,18 +60,17 @@ mod witness;
 
 use std::time::Duration;
 
-use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::{HeaderName, HeaderValue, header};
-use axum::middleware;
+use axum::{Router, middleware};
 use tower_http::csrf::CsrfLayer;
 use tower_http::set_header::SetResponseHeaderLayer;
 use tower_http::trace::TraceLayer;
 
+use self::auth::{get, post};
 use crate::app::App;
 use crate::proxies;
 use crate::repo::users::Role;
-use auth::{get, post};
 
 pub use auth::{Route, Rule};
 pub use error::PageError;
@@ -98,14 +99,14 @@ pub fn routes() -> Vec<Route> {
 pub fn router(app: App) -> Router {
     let sides = axum::Extension(side::Sides::default());
     let clients = middleware::from_fn_with_state(app.proxies.clone(), proxies::find_client);
-    let pages = auth::behind_the_door(&app, routes()).fallback(error::not_found).layer(sides).with_state(app);
+    let pages = auth::behind_the_door(&app, routes()).fallback(fallback::not_found).layer(sides).with_state(app);
     let header = |name: HeaderName, value: &'static str| {
         SetResponseHeaderLayer::if_not_present(name, HeaderValue::from_static(value))
     };
     pages
         .layer(DefaultBodyLimit::max(BODY_MAX_BYTES))
         .layer(CsrfLayer::new())
-        .layer(middleware::from_fn(error::as_page))
+        .layer(middleware::from_fn(fallback::as_page))
         .layer(middleware::from_fn(auth::speak))
         .layer(clients)
         .layer(header(header::CONTENT_SECURITY_POLICY, CSP))

@@ -7,6 +7,7 @@ use shared::sentence;
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, go, render, shell};
+use super::parts::notifications::notifications_panel;
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::notifications::NewChannel;
@@ -15,17 +16,9 @@ use crate::ids::{ChannelId, NoticeId};
 use crate::repo::clusters::Cluster;
 use crate::repo::notifications::{Format, Mail, Security, Severity, Target, Webhook};
 use crate::views::form_errors::FormErrors;
-use crate::views::notifications::{ChannelPage, NotificationsPage, NotificationsPanel};
+use crate::views::notifications::{ChannelPage, NotificationsPage};
 
-/// Number of messages on the page.
-const MESSAGES: i64 = 30;
 const PAGE: &str = "/notifications";
-
-pub(super) async fn notifications_panel(app: &App, who: &Who) -> Result<NotificationsPanel, PageError> {
-    let (channels, clusters) = (app.repo.channels().await?, app.repo.clusters().await?);
-    let notices = app.repo.recent_notices(MESSAGES).await?;
-    Ok(NotificationsPanel::new(who.csrf(), &channels, notices, &clusters))
-}
 
 pub(super) async fn notifications(State(app): State<App>, who: Who) -> Page {
     let panel = notifications_panel(&app, &who).await?;

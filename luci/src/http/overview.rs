@@ -2,56 +2,23 @@
 
 use axum::extract::State;
 
-use super::guide::guide_of;
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
-use super::survival::survival_panel;
-use crate::app::{App, AppError, Who};
+use super::parts::guide::guide_of;
+use super::parts::overview::{events_panel, incidents_panel, requests_panel, trouble_panel};
+use super::parts::survival::survival_panel;
+use crate::app::{App, Who};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::repo::events::EventFilter;
 use crate::views::availability::{days_since, month};
 use crate::views::detection::detection;
-use crate::views::events::EventsPanel;
 use crate::views::head::HeadPanel;
-use crate::views::incidents::IncidentsPanel;
 use crate::views::matrix::MatrixPanel;
 use crate::views::overview::{LastChange, OverviewPage};
-use crate::views::requests::RequestsPanel;
 use crate::views::tasks::TaskLine;
-use crate::views::trouble::TroublePanel;
-use crate::watcher::Snapshot;
 
-/// Number of requests on the overview page.
-const REQUESTS: i64 = 6;
 /// Versions that are searched for the last two that a node has accepted.
 const VERSIONS: i64 = 5;
-/// Number of events on the overview page.
-const EVENTS: i64 = 12;
-
-pub(super) async fn requests_panel(app: &App, cluster: &Cluster) -> Result<RequestsPanel, AppError> {
-    Ok(RequestsPanel::new(&app.repo.recent_requests(cluster.id, REQUESTS).await?))
-}
-
-pub(super) async fn events_panel(app: &App, cluster: &Cluster, filter: &EventFilter) -> Result<EventsPanel, AppError> {
-    let events = app.repo.events(cluster.id, filter, EVENTS).await?;
-    // The overview shows incidents separately.
-    let incidents = if filter.subject.is_some() { app.incidents_of(cluster, &events).await? } else { Vec::new() };
-    Ok(EventsPanel::new(&events, &incidents))
-}
-
-pub(super) async fn trouble_panel(
-    app: &App,
-    who: &Who,
-    cluster: &Cluster,
-    snapshot: &Snapshot,
-) -> Result<TroublePanel, AppError> {
-    let standings = app.method_standings(cluster, None).await?;
-    Ok(TroublePanel::new(&cluster.name, snapshot, &standings, who))
-}
-
-pub(super) async fn incidents_panel(app: &App, cluster: &Cluster) -> Result<IncidentsPanel, AppError> {
-    Ok(IncidentsPanel::new(&app.recent_incidents(cluster).await?, &app.latest_events(cluster).await?))
-}
 
 pub(super) async fn overview(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     app.refresh_health(&cluster).await?;

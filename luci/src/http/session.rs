@@ -1,11 +1,13 @@
 //! Cookies and forms. A form is accepted only with the CSRF token of the session that `auth` has authenticated.
 
-use axum::extract::{FromRequest, FromRequestParts, Request};
+use std::net::SocketAddr;
+
+use axum::extract::{ConnectInfo, FromRequest, FromRequestParts, Request};
+use axum::http::header;
 use axum::http::request::Parts;
 use axum_extra::extract::CookieJar;
 use axum_extra::extract::cookie::{Cookie, SameSite};
 
-use super::auth::{address, browser};
 use super::error::PageError;
 use super::forms::Fields;
 use crate::app::{App, Who};
@@ -98,4 +100,14 @@ impl FromRequest<App> for EntryPosted {
             _ => Err(PageError::WrongToken),
         }
     }
+}
+
+/// IP address of the client.
+pub(super) fn address(parts: &Parts) -> String {
+    parts.extensions.get::<ConnectInfo<SocketAddr>>().map_or_else(|| "local".into(), |info| info.0.ip().to_string())
+}
+
+/// The browser's User-Agent header; empty if there is none.
+pub(super) fn browser(parts: &Parts) -> &str {
+    parts.headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }

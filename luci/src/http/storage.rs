@@ -11,6 +11,7 @@ use shared::sentence;
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, cluster_shell, known_conf, render, render_refused, snapshot};
+use super::parts::storage::storage_panel;
 use super::session::Posted;
 use crate::app::storage::{Begun, Warnings};
 use crate::app::{App, AppError, Who};
@@ -19,7 +20,7 @@ use crate::repo::users::Role;
 use crate::views::drbd::DrbdForm;
 use crate::views::head::HeadPanel;
 use crate::views::sbd::SbdForm;
-use crate::views::storage::{StoragePage, StoragePanel, VolumeForm, refused};
+use crate::views::storage::{StoragePage, VolumeForm, refused};
 
 #[derive(Deserialize)]
 pub(super) struct Wanted {
@@ -51,13 +52,6 @@ pub(super) async fn storage(State(app): State<App>, who: Who, cluster: Cluster, 
     let drbd_form = if wanted.drbd && may_change { Some(drbd_form(&app, &cluster, None).await?) } else { None };
     let sbd_form = if wanted.sbd && may_change { Some(sbd_form(&app, &cluster, None).await?) } else { None };
     render(&StoragePage { drbd_form, sbd_form, portal: wanted.portal, targets, ..page })
-}
-
-/// The last reports of the nodes; never waits for a node.
-pub(super) async fn storage_panel(app: &App, who: &Who, cluster: &Cluster) -> Result<StoragePanel, PageError> {
-    app.follow_storage(cluster).await?;
-    let conf = known_conf(app, cluster).await?;
-    Ok(StoragePanel::new(&cluster.name, who, &app.seen_storage(cluster).await?, conf.as_deref()))
 }
 
 /// The base page, without the results of any request.

@@ -6,23 +6,10 @@ use shared::survival::SurvivalQuery;
 
 use super::conf::frame;
 use super::pages::{Page, at, render};
-use super::predictions::spoken;
-use crate::app::{App, AppError, Who};
+use super::parts::predictions::spoken;
+use crate::app::{App, Who};
 use crate::repo::clusters::Cluster;
-use crate::views::survival::{SurvivalPage, SurvivalPanel, Tried, Verdict};
-use crate::watcher::Snapshot;
-
-/// Never waits for a node. During an outage, the overview has more urgent things to show.
-pub(super) async fn survival_panel(
-    app: &App,
-    cluster: &Cluster,
-    snapshot: &Snapshot,
-) -> Result<SurvivalPanel, AppError> {
-    let working = snapshot.live().filter(|status| status.quorum.quorate && status.waits_for_fencing_of.is_empty());
-    let working = working.filter(|status| !status.services.is_empty());
-    let verdict = working.map(|status| Verdict::of_cached(app.cached_survival(cluster, status)));
-    Ok(SurvivalPanel::new(at(cluster, ""), verdict, app.repo.last_drill(cluster.id).await?))
-}
+use crate::views::survival::{SurvivalPage, Tried};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Asked {

@@ -7,36 +7,17 @@ use shared::sentence::Sentence;
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, go, render, shell};
+use super::parts::users::users_page;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::users::{Listed, Roles};
+use crate::app::users::Roles;
 use crate::app::{App, Who};
 use crate::ids::{SessionId, TokenId};
 use crate::repo::users::{LoginBy, Role};
 use crate::url::part;
 use crate::views::form_errors::FormErrors;
 use crate::views::sessions::{SessionLine, TokenRow};
-use crate::views::users::{ClusterRole, NewUserForm, UserLine, UserPage, UsersPage};
-
-pub(super) async fn users_page(
-    app: &App,
-    who: Who,
-    form: NewUserForm,
-    errors: FormErrors,
-) -> Result<UsersPage, PageError> {
-    let clusters = app.repo.clusters().await?;
-    let line = |account: &Listed| UserLine::new(account, &clusters);
-    let users = app.accounts().await?.iter().map(line).collect();
-    Ok(UsersPage {
-        demanded_from: app.repo.factor_demanded_from().await?,
-        lacking: app.without_demanded_factor().await?,
-        shell: shell(app, who, "Users", "users").await?,
-        users,
-        form,
-        pam: app.has_pam(),
-        errors,
-    })
-}
+use crate::views::users::{ClusterRole, NewUserForm, UserPage};
 
 pub(super) async fn users(State(app): State<App>, who: Who) -> Page {
     render(&users_page(&app, who, NewUserForm::default(), FormErrors::default()).await?)

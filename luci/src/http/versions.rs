@@ -3,7 +3,7 @@
 use axum::extract::{Path, Query, State};
 use axum::response::IntoResponse;
 use serde::Deserialize;
-use shared::conf::diff::{LineKind, diff, line_diff};
+use shared::conf::diff::diff;
 use shared::conf::secret;
 use shared::ids::ConfVersion;
 use shared::sentence;
@@ -13,6 +13,7 @@ use super::conf::{changed, frame, known};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, cluster_shell, form_errors, go, render, render_refused, snapshot};
+use super::parts::versions::diff_rows;
 use super::session::Posted;
 use crate::app::conf::Changed;
 use crate::app::{App, AppError, Who};
@@ -22,7 +23,7 @@ use crate::secrets;
 use crate::views::drafts::RolloutPanel;
 use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
-use crate::views::versions::{ConfigurePage, DiffRow, FindingLine, TextPage, VersionLine, VersionPage};
+use crate::views::versions::{ConfigurePage, FindingLine, TextPage, VersionLine, VersionPage};
 
 async fn configure_page(app: &App, who: Who, name: &str) -> Result<ConfigurePage, PageError> {
     let mut known = known(app, &who, name).await?;
@@ -49,23 +50,6 @@ pub(super) async fn configure(State(app): State<App>, who: Who, cluster: Cluster
         Err(PageError::App(AppError::Conflict(_))) => text_form(State(app), who, cluster).await,
         page => render(&page?),
     }
-}
-
-/// Rows of a diff without context.
-pub(super) fn diff_rows(old: &str, new: &str) -> Vec<DiffRow> {
-    let mut rows = Vec::new();
-    for hunk in line_diff(old, new) {
-        rows.push(DiffRow { class: "gap", text: format!("line {}", hunk.new_start) });
-        rows.extend(hunk.lines.into_iter().map(|line| DiffRow {
-            class: match line.kind {
-                LineKind::Both => "same",
-                LineKind::Old => "del",
-                LineKind::New => "add",
-            },
-            text: line.text,
-        }));
-    }
-    rows
 }
 
 fn words(old: &str, new: &str) -> Vec<Text> {

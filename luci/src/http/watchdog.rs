@@ -1,6 +1,5 @@
 //! The watchdog as a fence method: its page, and the form that gives it to all nodes.
 
-use askama::Template as _;
 use axum::extract::State;
 use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
 use shared::conf::model::{Conf, FenceDevice};
@@ -11,6 +10,7 @@ use super::conf::known;
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, cluster_shell, render, snapshot};
+use super::parts::watchdog::panel;
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::conf::Current;
@@ -18,17 +18,7 @@ use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
-use crate::views::watchdog::{WatchdogPage, WatchdogPanel};
-
-async fn panel(app: &App, cluster: &Cluster) -> Result<WatchdogPanel, AppError> {
-    let (conf, proofs) = (app.known_conf(cluster.id).await?, app.method_standings(cluster, None).await?);
-    Ok(WatchdogPanel::new(at(cluster, ""), conf.as_deref(), snapshot(app, cluster).live(), &proofs))
-}
-
-/// The live part of the page.
-pub(super) async fn drawn_panel(app: &App, cluster: &Cluster) -> Result<String, PageError> {
-    Ok(panel(app, cluster).await?.render()?)
-}
+use crate::views::watchdog::WatchdogPage;
 
 fn device(conf: &Conf) -> Option<&FenceDevice> {
     conf.fence_devices.iter().find(|device| device.agent == AGENT)

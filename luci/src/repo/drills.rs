@@ -1,41 +1,16 @@
 //! Drills: what was predicted, and what was observed.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence::Text;
+use serde::Serialize;
 
 use super::{Repo, Result, from_json, to_json};
 use crate::clock;
 use crate::ids::ClusterId;
 
+pub use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget};
+
 /// The number of reports that are kept for each cluster.
 pub const DRILLS_MAX: i64 = 100;
-
-/// What fails in a drill.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum DrillTarget {
-    /// The cluster fences the node while it runs its services.
-    Node(NodeName),
-    /// The owner stops one resource of the service without the cluster.
-    Service(ServiceName),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, JsonSchema)]
-#[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
-#[serde(rename_all = "kebab-case")]
-pub enum DrillResult {
-    Running,
-    /// Every service did what was predicted, clients were served again, and the placement is restored.
-    AsPredicted,
-    Different,
-    Aborted,
-    /// A step could not be completed.
-    Failed,
-}
 
 /// A drill. Its ID is that of its task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -53,67 +28,6 @@ pub struct Drill {
     pub report: DrillReport,
 }
 
-/// The prediction and, as the drill continues, the observations.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct DrillReport {
-    pub target: DrillTarget,
-    /// The owner of every running service before the drill.
-    pub placement: BTreeMap<ServiceName, NodeName>,
-    /// The services that the failure was predicted or observed to affect.
-    pub services: Vec<DrillService>,
-    /// The ID of the last event before the drill.
-    pub last_event: i64,
-    /// From the failure until the node was fenced, or the failed resource was detected.
-    pub detected_ms: Option<i64>,
-    /// Why the drill failed.
-    pub error: Option<Text>,
-}
-
-/// One service in a drill.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct DrillService {
-    pub name: ServiceName,
-    pub before: NodeName,
-    pub predicted: DrillEffect,
-    /// Absent until the recovery has ended.
-    pub observed: Option<DrillEffect>,
-    /// From the failure until the service was started again.
-    pub started_ms: Option<i64>,
-    pub clients: DrillClients,
-}
-
-/// What a failure does to a service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "effect", rename_all = "kebab-case")]
-pub enum DrillEffect {
-    Unaffected,
-    Starts { node: NodeName },
-    StaysDown,
-}
-
-/// What the client checks of a service measured.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "state", rename_all = "kebab-case")]
-pub enum DrillClients {
-    /// The service has no client check.
-    NoCheck,
-    /// The recovery has not ended, or the service stayed down.
-    NotMeasured,
-    /// The checks pass, and recorded no interruption that belongs to this failure.
-    Served,
-    /// The checks pass again. Clients got no answer for a time between these limits.
-    Interrupted { least_ms: i64, most_ms: i64 },
-    /// The service is started, but a check does not pass.
-    NotServed { cause: Text },
-}
-
-impl DrillService {
-    /// Whether the service did what was predicted, and its clients are served if it runs.
-    pub fn is_as_predicted(&self) -> bool {
-        self.observed.as_ref() == Some(&self.predicted) && !matches!(self.clients, DrillClients::NotServed { .. })
-    }
-}
-
 #[derive(sqlx::FromRow)]
 struct Stored {
     id: String,
@@ -122,6 +36,7 @@ struct Stored {
     at: i64,
     caused_at: Option<i64>,
     ended_at: Option<i64>,
+    #[sqlx(try_from = "String")]
     result: DrillResult,
     report: String,
 }
@@ -144,7 +59,7 @@ impl Repo {
         .bind(drill.cluster)
         .bind(&drill.user)
         .bind(drill.at)
-        .bind(drill.result)
+        .bind(drill.result.name())
         .bind(to_json("drill", &drill.report)?)
         .execute(&self.pool)
         .await?;
@@ -174,9 +89,10 @@ impl Repo {
 
     /// ID, start and result of the latest drill that is running or has caused its failure.
     pub async fn last_drill(&self, cluster: ClusterId) -> Result<Option<(String, i64, DrillResult)>> {
-        let sql = "SELECT id, at, result FROM drills WHERE cluster_id = $1
+        let sql = "SELECT * FROM drills WHERE cluster_id = $1
                    AND (caused_at IS NOT NULL OR ended_at IS NULL) ORDER BY at DESC LIMIT 1";
-        Ok(self.query_as(sql).bind(cluster).fetch_optional(&self.pool).await?)
+        let stored: Option<Stored> = self.query_as(sql).bind(cluster).fetch_optional(&self.pool).await?;
+        Ok(stored.map(|drill| (drill.id, drill.at, drill.result)))
     }
 
     /// Records that the failure is caused now. Succeeds only once, and not after the drill has ended.
@@ -194,7 +110,7 @@ impl Repo {
     /// Returns whether the drill was still running.
     pub async fn end_drill(&self, id: &str, result: DrillResult) -> Result<bool> {
         let sql = "UPDATE drills SET result = $2, ended_at = $3 WHERE id = $1 AND ended_at IS NULL";
-        let done = self.query(sql).bind(id).bind(result).bind(clock::now_ms()).execute(&self.pool).await?;
+        let done = self.query(sql).bind(id).bind(result.name()).bind(clock::now_ms()).execute(&self.pool).await?;
         Ok(done.rows_affected() == 1)
     }
 }

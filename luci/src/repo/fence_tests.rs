@@ -1,39 +1,14 @@
 //! Test results of fence methods: non-disruptive checks and power cycles.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::{Repo, Result};
 use crate::ids::ClusterId;
 
-/// A check of a fence device, ordered from least to most conclusive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, sqlx::Type, Serialize, schemars::JsonSchema)]
-#[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
-#[serde(rename_all = "kebab-case")]
-pub enum Rung {
-    /// The agent validates its arguments.
-    Validate,
-    /// Queries the state of the node's plug.
-    Status,
-    /// The device lists its plugs.
-    List,
-    /// A plug that does not exist must fail.
-    WrongPlug,
-}
+pub use procedures::fence_test::{ProofVerdict, Rung, RungVerdict};
 
-/// The result of a check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
-#[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
-#[serde(rename_all = "kebab-case")]
-pub enum RungVerdict {
-    Passed,
-    Failed,
-    /// The agent's response is inconclusive.
-    Doubtful,
-    NotApplicable,
-}
-
-/// One check, run from one node.
-#[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
+/// One check, run from one node: a stored `fence_test::Check`.
+#[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow, Deserialize)]
 pub struct RungResult {
     /// The node that is to be fenced.
     pub node: String,
@@ -41,7 +16,9 @@ pub struct RungResult {
     pub tester: String,
     pub method: String,
     pub device: String,
+    #[sqlx(try_from = "String")]
     pub rung: Rung,
+    #[sqlx(try_from = "String")]
     pub verdict: RungVerdict,
     pub code: Option<i64>,
     pub output: String,
@@ -50,22 +27,8 @@ pub struct RungResult {
     pub methods: String,
 }
 
-/// The result of a power cycle.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
-#[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
-#[serde(rename_all = "kebab-case")]
-pub enum ProofVerdict {
-    UnderWay,
-    /// The agent reported success, and the node returned with a new boot ID.
-    Proven,
-    /// The agent reported success, but the node did not reboot.
-    Disproved,
-    /// The agent failed.
-    Failed,
-}
-
-/// The record of one power cycle.
-#[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
+/// A stored `fence_test::PowerCycle`, with its task.
+#[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow, Serialize, Deserialize)]
 pub struct ProofCard {
     pub task_id: String,
     pub cluster_id: ClusterId,
@@ -83,6 +46,7 @@ pub struct ProofCard {
     pub fenced_at: Option<i64>,
     pub boot_after: Option<String>,
     pub back_at: Option<i64>,
+    #[sqlx(try_from = "String")]
     pub verdict: ProofVerdict,
 }
 
@@ -102,8 +66,8 @@ impl Repo {
         .bind(&result.tester)
         .bind(&result.method)
         .bind(&result.device)
-        .bind(result.rung)
-        .bind(result.verdict)
+        .bind(result.rung.name())
+        .bind(result.verdict.name())
         .bind(result.code)
         .bind(&result.output)
         .bind(result.duration_ms)
@@ -157,7 +121,7 @@ impl Repo {
         .bind(card.fenced_at)
         .bind(&card.boot_after)
         .bind(card.back_at)
-        .bind(card.verdict)
+        .bind(card.verdict.name())
         .execute(&self.pool)
         .await?;
         Ok(())

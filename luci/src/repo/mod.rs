@@ -18,7 +18,6 @@ pub mod events;
 pub mod factors;
 pub mod fence_tests;
 pub mod incidents;
-pub mod maintenance;
 pub mod nodes;
 pub mod notifications;
 pub mod once;

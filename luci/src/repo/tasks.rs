@@ -1,6 +1,6 @@
 //! Tasks that outlive a request: their input and the progress on each node.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use shared::sentence::Text;
 
 use super::nodes::Node;
@@ -9,40 +9,22 @@ use super::{Repo, Result, sentences};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 
+pub use procedures::{Kind as TaskKind, StepState};
+
 /// A background task.
 #[derive(Debug, Clone, sqlx::FromRow)]
 pub struct Task {
     pub id: String,
+    #[sqlx(try_from = "String")]
     pub kind: TaskKind,
     pub cluster_id: Option<ClusterId>,
-    /// JSON of `tasks::Input`.
+    /// JSON of `app::task_inputs::Input`.
     pub input: String,
     pub state: TaskState,
     pub confirmed_at: Option<i64>,
     pub user_name: String,
     pub at: i64,
     pub ended_at: Option<i64>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, Deserialize, schemars::JsonSchema)]
-#[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
-#[serde(rename_all = "kebab-case")]
-pub enum TaskKind {
-    CreateCluster,
-    ImportCluster,
-    AddNode,
-    PairNode,
-    DeleteNode,
-    DestroyCluster,
-    ProveFencing,
-    Storage,
-    Maintenance,
-    CreateService,
-    Rehearse,
-    Drill,
-    Witness,
-    TakeOver,
-    HandBack,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
@@ -65,116 +47,14 @@ pub struct Step {
     pub stage: i64,
     #[sqlx(rename = "node_id")]
     pub node: NodeRow,
-    pub step: StepKind,
+    /// The stored name of a step of its procedure.
+    pub step: String,
+    #[sqlx(try_from = "String")]
     pub state: StepState,
     pub text: String,
     sentence: String,
     pub started_at: Option<i64>,
     pub ended_at: Option<i64>,
-}
-
-/// The type of a step. All steps are idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, Deserialize, schemars::JsonSchema)]
-#[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
-#[serde(rename_all = "kebab-case")]
-pub enum StepKind {
-    /// Fetch the node's certificate.
-    Contact,
-    /// Authenticate to the node once; both sides pin certificates.
-    Pair,
-    /// Import the cluster from the node's cluster.conf.
-    Adopt,
-    /// Generate the cluster key on the first node.
-    MakeKey,
-    /// Copy the cluster key to the node.
-    Key,
-    /// A new configuration version, through the running cluster.
-    ClusterConf,
-    /// cluster.conf on a node that is not running the cluster yet.
-    Conf,
-    /// Start the cluster on the node.
-    Start,
-    /// Wait until the node is a member.
-    Member,
-    /// Stop the cluster on the node; its services move away first.
-    Leave,
-    /// Delete the key and configuration on the node.
-    Forget,
-    /// Run the non-disruptive fencing checks from this node.
-    FenceTest,
-    /// The node's services move away.
-    Drain,
-    /// The cluster fences the node.
-    PowerCycle,
-    /// Wait for the node to return, and compare its boot ID.
-    ComeBack,
-    /// A drill fences its node, or makes its service fail.
-    CauseFailure,
-    /// Wait until the cluster has recovered from a drill, and record what happened.
-    ObserveRecovery,
-    /// Wait until the node of a drill is a member again.
-    AwaitNode,
-    /// Move the services back to where they ran before a drill.
-    RestorePlacement,
-    /// A step of `management::storage`.
-    Storage,
-    /// Verify that all nodes see the same storage, and add the new volume to the configuration.
-    StorageCompare,
-    /// Stop the server of a new service, and disable it at boot.
-    ServerStop,
-    /// Copy its data to the shared disk, and create its account.
-    ServerData,
-    /// Change its configuration.
-    ServerConfigure,
-    /// Add the service to the configuration.
-    ServiceSave,
-    /// Wait until the copy of a new database on the node is ready.
-    DatabaseCopy,
-    /// Start the service, and wait for its client checks.
-    ServiceStart,
-    /// Put the node in standby for its maintenance, and wait until its services have moved.
-    Standby,
-    /// Update all packages of the node.
-    UpdatePackages,
-    /// Reboot the node, and wait for its new boot ID.
-    Reboot,
-    /// Wait until the node is a member and the cluster is healthy.
-    Healthy,
-    /// End the standby, and wait until the services have returned.
-    EndStandby,
-    /// Install the certificate of the witness on the node, or delete it.
-    WitnessCertificate,
-    /// Add the witness to the configuration, or remove it.
-    WitnessConf,
-    /// Wait until the node has the vote of the witness.
-    WitnessVote,
-    /// Import the CIB, and compare both cluster managers. Changes nothing.
-    TakeOverCheck,
-    /// The confirmation can come long after the check. Changes nothing.
-    TakeOverRecheck,
-    /// Write cluster.conf, set Pacemaker's maintenance mode, and check again.
-    TakeOverHold,
-    StopPacemaker,
-    StartRgmanager,
-    /// Wait until rgmanager has found the services, and add the cluster to luci.
-    TakeOverEnd,
-    /// Check that Pacemaker would know everything that runs. Changes nothing.
-    HandBackCheck,
-    /// All daemons exit, and the services keep running.
-    HandBackRelease,
-    StartPacemaker,
-    /// Let Pacemaker probe, and end its maintenance mode.
-    HandBackEnd,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type, Serialize, schemars::JsonSchema)]
-#[sqlx(type_name = "TEXT", rename_all = "kebab-case")]
-#[serde(rename_all = "kebab-case")]
-pub enum StepState {
-    Waiting,
-    Running,
-    Done,
-    Failed,
 }
 
 impl Step {
@@ -186,13 +66,13 @@ impl Step {
 
 impl Repo {
     /// Stores a task and its steps in one transaction.
-    pub async fn add_task(&self, task: &Task, steps: &[(i64, NodeRow, StepKind)]) -> Result<()> {
+    pub async fn add_task(&self, task: &Task, steps: &[(i64, NodeRow, &str)]) -> Result<()> {
         let mut tx = self.pool.begin().await?;
         self.query(
             "INSERT INTO tasks (id, kind, cluster_id, input, state, user_name, at) VALUES ($1, $2, $3, $4, $5, $6, $7)",
         )
         .bind(&task.id)
-        .bind(task.kind)
+        .bind(task.kind.name())
         .bind(task.cluster_id)
         .bind(&task.input)
         .bind(task.state)
@@ -207,7 +87,7 @@ impl Repo {
             .bind(&task.id)
             .bind(stage)
             .bind(node)
-            .bind(step)
+            .bind(*step)
             .execute(&mut tx)
             .await?;
         }
@@ -263,6 +143,34 @@ impl Repo {
         Ok(())
     }
 
+    /// Like `set_task_state`, unless an administrator has canceled the task meanwhile.
+    pub async fn leave_running(&self, id: &str, state: TaskState) -> Result<()> {
+        let ended = matches!(state, TaskState::Done | TaskState::GivenUp).then(clock::now_ms);
+        let sql = "UPDATE tasks SET state = $2, ended_at = $3 WHERE id = $1 AND state = 'running'";
+        self.query(sql).bind(id).bind(state).bind(ended).execute(&self.pool).await?;
+        Ok(())
+    }
+
+    /// Asks a running task to stop; false if it is not running.
+    pub async fn request_stop(&self, task: &str) -> Result<bool> {
+        let done = self
+            .query("UPDATE tasks SET stop_requested_at = $2 WHERE id = $1 AND state = 'running'")
+            .bind(task)
+            .bind(clock::now_ms())
+            .execute(&self.pool)
+            .await?;
+        Ok(done.rows_affected() == 1)
+    }
+
+    pub async fn is_stop_requested(&self, task: &str) -> Result<bool> {
+        let row: Option<(String,)> = self
+            .query_as("SELECT id FROM tasks WHERE id = $1 AND stop_requested_at IS NOT NULL")
+            .bind(task)
+            .fetch_optional(&self.pool)
+            .await?;
+        Ok(row.is_some())
+    }
+
     pub async fn set_task_cluster(&self, id: &str, cluster: ClusterId) -> Result<()> {
         self.query("UPDATE tasks SET cluster_id = $2 WHERE id = $1").bind(id).bind(cluster).execute(&self.pool).await?;
         Ok(())
@@ -290,10 +198,12 @@ impl Repo {
         if done.rows_affected() != 1 {
             return Ok(false);
         }
-        self.query("UPDATE task_steps SET state = 'waiting' WHERE task_id = $1 AND state = 'failed'")
-            .bind(id)
-            .execute(&mut tx)
-            .await?;
+        self.query(
+            "UPDATE task_steps SET state = 'waiting', text = '', sentence = '' WHERE task_id = $1 AND state = 'failed'",
+        )
+        .bind(id)
+        .execute(&mut tx)
+        .await?;
         tx.commit().await?;
         Ok(true)
     }
@@ -317,7 +227,7 @@ impl Repo {
             self.query("UPDATE task_steps SET state = 'failed' WHERE task_id = $1 AND node_id = $2 AND step = $3")
                 .bind(&task.id)
                 .bind(node.id)
-                .bind(StepKind::Contact)
+                .bind(procedures::join::Step::Contact.name())
                 .execute(&mut tx)
                 .await?;
         }
@@ -345,13 +255,40 @@ impl Repo {
         .bind(task)
         .bind(stage)
         .bind(node)
-        .bind(state)
+        .bind(state.name())
         .bind(text.as_str())
         .bind(ended)
         .bind(now)
         .bind(sentences::column(text))
         .execute(&self.pool)
         .await?;
+        Ok(())
+    }
+
+    /// Shows what a step waits for.
+    pub async fn set_step_text(&self, task: &str, stage: i64, node: NodeRow, text: &Text) -> Result<()> {
+        self.query("UPDATE task_steps SET text = $4, sentence = $5 WHERE task_id = $1 AND stage = $2 AND node_id = $3")
+            .bind(task)
+            .bind(stage)
+            .bind(node)
+            .bind(text.as_str())
+            .bind(sentences::column(text))
+            .execute(&self.pool)
+            .await?;
+        Ok(())
+    }
+
+    /// What a procedure has noted with one of its steps; empty if there is nothing.
+    pub async fn step_memo(&self, task: &str, node: NodeRow, step: &str) -> Result<String> {
+        let sql = "SELECT memo FROM task_steps WHERE task_id = $1 AND node_id = $2 AND step = $3";
+        let row: Option<(String,)> =
+            self.query_as(sql).bind(task).bind(node).bind(step).fetch_optional(&self.pool).await?;
+        Ok(row.map(|(memo,)| memo).unwrap_or_default())
+    }
+
+    pub async fn set_step_memo(&self, task: &str, node: NodeRow, step: &str, memo: &str) -> Result<()> {
+        let sql = "UPDATE task_steps SET memo = $4 WHERE task_id = $1 AND node_id = $2 AND step = $3";
+        self.query(sql).bind(task).bind(node).bind(step).bind(memo).execute(&self.pool).await?;
         Ok(())
     }
 }

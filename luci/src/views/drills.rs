@@ -195,8 +195,11 @@ impl DrillPanel {
             ),
             DrillTarget::Service(_) => sentence!("The cluster detected the failure after {time}.", time),
         });
-        // The summary has the error.
-        let line = |step: &Step| StepLine { text: Text::default(), ..step_line(step) };
+        // The summary has the error; a step shows only what it waits for.
+        let line = |step: &Step| match step.state {
+            StepState::Waiting => step_line(step),
+            _ => StepLine { text: Text::default(), ..step_line(step) },
+        };
         let is_shown = |step: &&Step| match drill.result {
             DrillResult::Aborted => step.state == StepState::Done,
             _ => is_running || step.state != StepState::Waiting,

@@ -1,6 +1,7 @@
 //! Test results of a node's fence methods, by test and testing node, and the record of the last power cycle.
 
 use askama::Template;
+use shared::sentence::Text;
 
 use super::badge::{Badge, Kind};
 use super::form_errors::FormErrors;
@@ -154,5 +155,7 @@ pub struct FenceTestPage {
     pub card: Option<CardView>,
     /// Services that a power cycle moves away first.
     pub services: Vec<String>,
+    /// Why the node must not be power-cycled now.
+    pub obstacle: Option<Text>,
     pub errors: FormErrors,
 }

@@ -1,6 +1,7 @@
 //! Tasks: the list, and a single task with its progress on each node and what it is waiting for.
 
 use askama::Template;
+use procedures::{Plan, join};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
@@ -9,12 +10,14 @@ use super::badge::{self, Badge};
 use super::form_errors::FormErrors;
 use super::node_row::NodeRowForm;
 use super::{Shell, time};
-use crate::app::{self, tasks::Input};
+use crate::app;
+use crate::app::task_inputs::{Input, WHOLE_CLUSTER, input, outline};
+use crate::app::templates::account_of;
 use crate::clock::{duration, now_ms};
 use crate::ids::NodeRow;
 use crate::language::filters;
 use crate::repo::nodes::Node;
-use crate::repo::tasks::{Step, StepKind, StepState, Task, TaskKind, TaskState};
+use crate::repo::tasks::{Step, StepState, Task, TaskKind, TaskState};
 use crate::tls::spoken_fingerprint;
 
 /// A task in a list.
@@ -48,102 +51,22 @@ impl TaskLine {
 }
 
 fn title(task: &Task, cluster: Option<&str>) -> Text {
-    let cluster = match (cluster, task.kind) {
-        (Some(name), _) => Text::from(name),
-        (None, TaskKind::CreateCluster) => return "Creating a cluster".into(),
-        (None, TaskKind::ImportCluster) => return "Adding the existing cluster".into(),
-        (None, _) => sentence!("a cluster").into(),
-    };
-    match task.kind {
-        TaskKind::CreateCluster => sentence!("Creating {cluster}", cluster).into(),
-        TaskKind::ImportCluster => sentence!("Adding the existing cluster {cluster}", cluster).into(),
-        TaskKind::AddNode => sentence!("Adding a node to {cluster}", cluster).into(),
-        TaskKind::PairNode => sentence!("Pairing a node of {cluster}", cluster).into(),
-        TaskKind::DestroyCluster => match app::tasks::input(task) {
-            Ok(Input::DestroyCluster { name, .. }) => sentence!("Destroying {cluster}", cluster = name).into(),
-            _ => sentence!("Destroying {cluster}", cluster).into(),
-        },
-        TaskKind::DeleteNode => sentence!("Deleting a node from {cluster}", cluster).into(),
-        TaskKind::ProveFencing => match app::tasks::input(task) {
-            Ok(Input::ProveFencing { name, .. }) => {
-                sentence!("Testing the fencing of {name} in {cluster}", name, cluster).into()
-            }
-            _ => sentence!("Testing the fencing of a node in {cluster}", cluster).into(),
-        },
-        TaskKind::Maintenance => sentence!("Rolling maintenance of {cluster}", cluster).into(),
-        TaskKind::Witness => sentence!("Changing the witness of {cluster}", cluster).into(),
-        TaskKind::TakeOver => sentence!("Taking over {cluster} from Pacemaker", cluster).into(),
-        TaskKind::HandBack => sentence!("Handing {cluster} back to Pacemaker", cluster).into(),
-        TaskKind::Drill => sentence!("Drill in {cluster}", cluster).into(),
-        TaskKind::CreateService => {
-            sentence!("Creating the service {name} in {cluster}", name = bare_service(task), cluster).into()
-        }
-        TaskKind::Rehearse => sentence!("Rehearsing {name} in {cluster}", name = bare_service(task), cluster).into(),
-        TaskKind::Storage => sentence!("Changing the storage of {cluster}", cluster).into(),
-    }
+    outline(task).map_or_else(|| task.kind.name().into(), |plan| plan.procedure().title(cluster))
 }
 
-/// The service that a task creates or rehearses, and whether the task has generated a password.
-fn service_of(task: &Task) -> Option<(ServiceName, bool)> {
-    match app::tasks::input(task).ok()? {
-        Input::CreateService(creation) => Some((creation.service.name, creation.setup.account.is_some())),
-        Input::Rehearse { service, .. } => Some((service, false)),
+/// The service that a task creates, copies or rehearses.
+fn service_of(plan: &Plan) -> Option<&ServiceName> {
+    match plan {
+        Plan::Template(creation) => Some(&creation.service.name),
+        Plan::Database(database) => Some(&database.creation.service.name),
+        Plan::Copy(copy) => Some(&copy.service),
+        Plan::Rehearsal(rehearsal) => Some(&rehearsal.service),
         _ => None,
     }
 }
 
-fn bare_service(task: &Task) -> String {
-    service_of(task).map(|(name, _)| name.bare().to_owned()).unwrap_or_default()
-}
-
-/// Label of a step.
-fn step_title(step: StepKind) -> &'static str {
-    match step {
-        StepKind::Contact => "Connect",
-        StepKind::Pair => "Pair",
-        StepKind::Adopt => "Read the cluster configuration",
-        StepKind::MakeKey => "Generate the cluster key",
-        StepKind::Key => "Copy the cluster key",
-        StepKind::ClusterConf => "Prepare the configuration",
-        StepKind::Conf => "Write the configuration",
-        StepKind::Start => "Start",
-        StepKind::Member => "Join the cluster",
-        StepKind::Leave => "Leave the cluster",
-        StepKind::Forget => "Delete key and configuration",
-        StepKind::FenceTest => "Test fence devices from this node",
-        StepKind::Drain => "Move services away",
-        StepKind::PowerCycle => "Power cycle",
-        StepKind::ComeBack => "Reboot",
-        StepKind::Standby => "Move services away",
-        StepKind::UpdatePackages => "Update packages",
-        StepKind::Reboot => "Reboot",
-        StepKind::Healthy => "Wait until healthy",
-        StepKind::WitnessCertificate => "Update the certificate",
-        StepKind::WitnessConf => "Write the configuration",
-        StepKind::WitnessVote => "Wait for the vote",
-        StepKind::EndStandby => "End standby",
-        StepKind::CauseFailure => "Cause the failure",
-        StepKind::ObserveRecovery => "Measure the recovery",
-        StepKind::AwaitNode => "Wait for the node to return",
-        StepKind::RestorePlacement => "Restore the placement",
-        StepKind::Storage => "Prepare the storage",
-        StepKind::ServerStop => "Stop the server",
-        StepKind::ServerData => "Prepare the data",
-        StepKind::ServerConfigure => "Configure the server",
-        StepKind::DatabaseCopy => "Make the copy",
-        StepKind::ServiceSave => "Save the service",
-        StepKind::ServiceStart => "Start and test the service",
-        StepKind::StorageCompare => "Compare the nodes",
-        StepKind::TakeOverCheck | StepKind::HandBackCheck => "Check the cluster",
-        StepKind::TakeOverRecheck => "Check the cluster again",
-        StepKind::TakeOverHold => "Set maintenance mode",
-        StepKind::StopPacemaker => "Stop Pacemaker",
-        StepKind::StartRgmanager => "Start rgmanager",
-        StepKind::TakeOverEnd => "Add the cluster to luci",
-        StepKind::HandBackRelease => "Stop rgmanager",
-        StepKind::StartPacemaker => "Start Pacemaker",
-        StepKind::HandBackEnd => "End maintenance mode",
-    }
+fn step_title(step: &str) -> &'static str {
+    Plan::all_steps().find(|(name, _)| *name == step).map_or("", |(_, label)| label)
 }
 
 #[derive(Debug)]
@@ -192,6 +115,8 @@ pub struct TaskPanel {
     pub stopping: bool,
     /// Its check has passed, and the next step changes the cluster manager.
     pub is_checked: bool,
+    /// What the task waits for before its next step.
+    pub in_line: Option<Text>,
     pub can_hand_back: bool,
 }
 
@@ -211,6 +136,7 @@ impl TaskPanel {
             }
         }
         let progress = rows.iter().map(|row| node_progress(*row, task, steps, nodes)).collect();
+        let plan = outline(task);
         Self {
             id: task.id.clone(),
             title: title(task, cluster),
@@ -223,11 +149,16 @@ impl TaskPanel {
             administrator,
             done_steps: steps.iter().filter(|step| step.state == StepState::Done).count(),
             all_steps: steps.len(),
-            service: service_of(task).map(|(name, _)| name.to_string()),
-            has_password: service_of(task).is_some_and(|(_, has_password)| has_password),
+            service: plan.as_ref().and_then(service_of).map(ToString::to_string),
+            has_password: plan.as_ref().and_then(account_of).is_some(),
             outcome: outcome(steps),
             stopping: false,
-            is_checked: app::take_over::checked_at(steps).is_some(),
+            is_checked: app::tasks::is_checked(steps),
+            in_line: steps
+                .iter()
+                .find(|step| step.state != StepState::Done)
+                .filter(|_| app::tasks::is_in_line(task, steps))
+                .map(Step::said),
             can_hand_back: app::take_over::can_hand_back(task, steps),
         }
     }
@@ -281,7 +212,7 @@ fn outcome(steps: &[Step]) -> Text {
 }
 
 fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> NodeProgress {
-    let destroyed = match app::tasks::input(task) {
+    let destroyed = match input(task) {
         Ok(Input::DestroyCluster { nodes, .. } | Input::HandBack { nodes }) => {
             nodes.into_iter().find(|(known, _)| *known == row)
         }
@@ -290,12 +221,12 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
     let node = nodes.iter().find(|node| node.id == row && destroyed.is_none());
     let own: Vec<&Step> = steps.iter().filter(|step| step.node == row).collect();
     let failed_pair = task.state == TaskState::Failed
-        && own.iter().any(|step| step.step == StepKind::Pair && step.state == StepState::Failed);
+        && own.iter().any(|step| step.step == join::Step::Pair.name() && step.state == StepState::Failed);
     NodeProgress {
         row: row.0,
         name: match node {
             Some(node) => node.name.to_string(),
-            None if row == app::tasks::WHOLE_CLUSTER => "the cluster".into(),
+            None if row == WHOLE_CLUSTER => "the cluster".into(),
             None => destroyed.map_or_else(|| "a deleted node".into(), |(_, name)| name.0),
         },
         host: node.map_or_else(Text::default, |node| {
@@ -320,7 +251,7 @@ pub(super) fn step_line(step: &Step) -> StepLine {
         (_, Some(started), Some(ended)) => duration(ended - started),
         _ => Text::default(),
     };
-    StepLine { step: step_title(step.step), badge: badge::step(step.state), text: step.said(), took }
+    StepLine { step: step_title(&step.step), badge: badge::step(step.state), text: step.said(), took }
 }
 
 #[derive(Debug, Template)]

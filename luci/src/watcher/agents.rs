@@ -70,13 +70,13 @@ async fn learn(
     class: AgentClass,
     done: &mut BTreeSet<String>,
 ) -> Result<bool, LearnError> {
-    let agents = ricci.agents(class).await?;
+    let agents = ricci.call(calls::agents(class), &()).await?;
     watcher.repo.store_agents(node, class, &agents).await?;
     let known = watcher.repo.schema_digests(watcher.cluster, class).await?;
     for agent in &agents {
         let Some(digest) = &agent.digest else { continue };
         if !done.contains(&agent.name) && known.get(&agent.name) != Some(digest) {
-            let schema = ricci.agent_schema(class, &agent.name).await?;
+            let schema = ricci.call(calls::agent_schema(class, &agent.name), &()).await?;
             watcher.repo.store_schema(watcher.cluster, class, &agent.name, digest, &schema).await?;
         }
         done.insert(agent.name.clone());

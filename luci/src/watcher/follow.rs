@@ -144,7 +144,7 @@ impl Follower {
         let mut stream = ricci.status_stream(since).await?;
         let first = tokio::time::timeout(FIRST_ITEM, stream.next())
             .await
-            .map_err(|_| RicciError::Silent { node: node.name.clone(), why: "no status data received".into() })??;
+            .map_err(|_| RicciError::silent(&node.name, "no status data received"))??;
         Ok(Opened { ricci, stream, first })
     }
 
@@ -251,7 +251,7 @@ impl Follower {
         };
         let stored = match known {
             Ok(true) => Ok(true),
-            Ok(false) => match ricci.conf().await {
+            Ok(false) => match ricci.call(calls::CONF, &()).await {
                 Ok(document) => {
                     let matches = document.digest == in_force.digest;
                     let conf = StoredConf {

@@ -5,7 +5,7 @@
 mod agents;
 mod follow;
 mod reports;
-pub(crate) mod secrets;
+mod secrets;
 mod unused;
 mod usage;
 

@@ -48,7 +48,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
 }
 
 /// Copies missing secrets to a node; returns the names that no other node has.
-pub(crate) async fn hand_on(
+async fn hand_on(
     clients: &RicciClients,
     nodes: &[Node],
     target: &Node,
@@ -60,14 +60,14 @@ pub(crate) async fn hand_on(
     for name in missing {
         let mut found = None;
         for other in nodes.iter().filter(|node| node.name != *to && node.paired_at.is_some()) {
-            if let Ok(secret) = clients.paired(other)?.secret(name).await {
+            if let Ok(secret) = clients.paired(other)?.call(calls::SECRET.of(name), &()).await {
                 found = Some((other, secret));
                 break;
             }
         }
         match found {
             Some((from, secret)) => {
-                target.put_secret(name, &secret).await?;
+                target.call(calls::PUT_SECRET.of(name), &secret).await?;
                 tracing::info!(node = %to, from = %from.name, secret = name, "secret handed on");
             }
             None => left.push(name.clone()),

@@ -50,9 +50,9 @@ async fn look(watcher: &Watcher, since: &mut Since) -> Result<(), RepoError> {
     for node in watcher.repo.nodes_of(watcher.cluster).await?.iter().filter(|node| node.paired_at.is_some()) {
         let Ok(ricci) = watcher.clients.paired(node) else { continue };
         // An unresponsive node keeps its secrets; an older ricci has none.
-        let Ok(names) = ricci.secret_names().await else { continue };
+        let Ok(names) = ricci.call(calls::SECRET_NAMES, &()).await else { continue };
         for name in forgettable(&node.name, &names.present, &used, since, Instant::now()) {
-            match ricci.remove_secret(&name).await {
+            match ricci.call(calls::DELETE_SECRET.of(&name), &()).await {
                 Ok(()) => tracing::info!(node = %node.name, secret = name, "a secret that no version uses was removed"),
                 Err(error) => {
                     tracing::warn!(node = %node.name, secret = name, error = shared::chain(&error), "it stays")

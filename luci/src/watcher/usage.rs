@@ -68,7 +68,7 @@ impl Poller {
             && let Ok(ricci) = watcher.clients.paired(&node)
         {
             polled.asked = Some((Instant::now(), corosync));
-            self.calls.spawn(async move { (node, ricci.usage().await) });
+            self.calls.spawn(async move { (node, ricci.call(calls::USAGE, &()).await) });
         }
     }
 

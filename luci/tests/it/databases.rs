@@ -29,7 +29,7 @@ use luci::repo::once::StoredAnswer;
 use luci::repo::problems::Reported;
 use luci::repo::requests::{RequestState, StoredRequest};
 use luci::repo::sessions::Origin;
-use luci::repo::tasks::{StepKind, StepState, Task, TaskKind, TaskState};
+use luci::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use luci::repo::usage::UsagePoint;
 use luci::repo::users::{Preferences, Role, Theme};
 use luci::repo::versions::{Origin as ConfOrigin, StoredConf};
@@ -505,7 +505,7 @@ async fn work(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: NodeR
         out,
         repo.add_task(
             &task("task", TaskState::Confirm),
-            &[(1, node, StepKind::Drain), (0, NodeRow(0), StepKind::FenceTest), (2, node, StepKind::Standby)]
+            &[(1, node, "drain"), (0, NodeRow(0), "fence-test"), (2, node, "standby")]
         )
     );
     said!(out, repo.add_task(&task("ended", TaskState::GivenUp), &[]));
@@ -515,12 +515,11 @@ async fn work(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: NodeR
     assert!(!said!(out, repo.is_stop_requested("task")));
     assert!(said!(out, repo.request_stop("task")) && !said!(out, repo.request_stop("ended")));
     assert!(said!(out, repo.is_stop_requested("task")));
-    assert_eq!(said!(out, repo.node_before("task", node)), None);
-    let before = luci::repo::maintenance::NodeBefore { standby: true, fenced_at: None, boot_id: None };
-    said!(out, repo.set_node_before("task", node, &before));
-    assert_eq!(said!(out, repo.node_before("task", node)), Some(before));
-    let waiting = said!(out, repo.steps("task")).pop().expect("a step");
-    said!(out, repo.set_step_text("task", &waiting, &"waits".into()));
+    assert_eq!(said!(out, repo.step_memo("task", node, "standby")), "");
+    said!(out, repo.set_step_memo("task", node, "standby", "{}"));
+    assert_eq!(said!(out, repo.step_memo("task", node, "standby")), "{}");
+    said!(out, repo.leave_running("ended", TaskState::Failed));
+    said!(out, repo.set_step_text("task", 2, node, &"waits".into()));
     assert_eq!(said!(out, repo.steps("task")).pop().expect("a step").text, "waits");
     said!(out, repo.set_step("task", 1, node, StepState::Running, &"drains".into()));
     said!(out, repo.set_step("task", 1, node, StepState::Failed, &"cannot".into()));

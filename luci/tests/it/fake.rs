@@ -27,6 +27,7 @@ use axum::{Extension, Json, Router};
 use axum_server::accept::Accept;
 use axum_server::tls_rustls::{RustlsAcceptor, RustlsConfig};
 use base64::Engine as _;
+use calls::claims::{LeaseRequest, Leases};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
 use management::api::{
@@ -201,6 +202,10 @@ pub struct World {
     pub searches: usize,
     /// After the fencing of a drill, nothing happens until `World::recover` is called.
     pub recovers_late: bool,
+    /// The fence device takes its plug from the argument `port`.
+    pub reads_port: bool,
+    /// By node.
+    pub leases: BTreeMap<String, Leases>,
 }
 
 /// The shared state and the nodes' servers.
@@ -293,6 +298,7 @@ impl Fake {
             .route(path::CLUSTER_STOP, post(stop))
             .route(path::CLUSTER, delete(forget))
             .route(path::REBOOT, post(reboot))
+            .route(calls::CLAIM.spec.path, post(claim))
             .route(path::PACKAGE_UPDATE, get(packages).post(update_packages))
             .layer(middleware::from_fn_with_state(server.clone(), only_paired));
         Router::new()
@@ -529,6 +535,10 @@ impl World {
                 };
                 let step = fact_of(Subject::Node(node.clone()), FactKind::NodeLost, "");
                 steps.push(Fact { text: lost(node.as_str()), ..step });
+                let left = status.nodes.iter().filter(|other| other.online && other.name != *node).count();
+                if status.nodes.len() > 2 && 2 * left <= status.nodes.len() {
+                    steps.push(fact_of(Subject::Node(node.clone()), FactKind::QuorumLost, "quorum lost"));
+                }
                 for service in status.services.iter().filter(|service| service.owner.as_ref() == Some(node)) {
                     changes.push(PredictedChange {
                         service: service.name.clone(),
@@ -1158,7 +1168,8 @@ async fn make_fence_key(State(server): State<Server>, Json(make): Json<MakeFence
 
 /// A device with the plugs 1 and 2, both on.
 async fn test_fence(State(server): State<Server>, Json(test): Json<FenceTest>) -> Json<FenceTested> {
-    let plug = test.arguments.iter().find(|(name, _)| name == "plug").map(|(_, plug)| plug.clone()).unwrap_or_default();
+    let key = if server.fake.world.lock().expect("lock").reads_port { "port" } else { "plug" };
+    let plug = test.arguments.iter().find(|(name, _)| name == key).map(|(_, plug)| plug.clone()).unwrap_or_default();
     server.fake.change(|world| world.fence_tests.push((server.name.clone(), test.clone())));
     if let Some(output) = server.fake.world.lock().expect("lock").fence_error.clone() {
         return Json(FenceTested { succeeded: false, code: Some(1), output, duration_ms: 3 });
@@ -1484,6 +1495,14 @@ async fn start(State(server): State<Server>) -> Response {
         Some(text) => problem(StatusCode::INTERNAL_SERVER_ERROR, ProblemCode::Internal, &text),
         None => StatusCode::ACCEPTED.into_response(),
     }
+}
+
+async fn claim(State(server): State<Server>, Json(request): Json<LeaseRequest>) -> Response {
+    let mut world = server.fake.world.lock().expect("lock");
+    if world.nodes[&server.name].is_old {
+        return no_path(calls::CLAIM.spec.path);
+    }
+    Json(world.leases.entry(server.name.clone()).or_default().handle(&request, now().0)).into_response()
 }
 
 /// The node is back at once.

@@ -16,7 +16,8 @@ use shared::sentence::Text;
 use crate::sources::{files, literals, root};
 
 /// Folders whose texts appear on pages.
-const SPOKEN: &[&str] = &["luci/src/views", "luci/src/http", "luci/src/app", "luci/src/tasks", "luci/src/watcher"];
+const SPOKEN: &[&str] =
+    &["luci/src/views", "luci/src/http", "luci/src/app", "luci/src/tasks", "luci/src/watcher", "shared/procedures/src"];
 
 /// The source files of every crate of the product.
 fn sources() -> Vec<PathBuf> {
@@ -355,6 +356,7 @@ const NOT_SHOWN: &[&str] = &[
     "request too large",
     "request too slow",
     "drawing a page",
+    "unknown name: {0}",
     "PairSecret(not shown)",
     // The requester, as recorded in the cluster log.
     "{} via luci",

@@ -48,6 +48,7 @@ mod predictions;
 mod program;
 mod reference;
 mod released;
+mod released_tasks;
 mod replication;
 mod roles;
 mod scene;

@@ -102,14 +102,72 @@ async fn stopped_maintenance_returns_its_node_and_leaves_the_others_alone() {
     let task = format!("/tasks/{}", begun["id"].as_str().expect("id"));
     until(&fake, |world| world.boots.contains_key("node1")).await;
     assert_eq!(script.get(API).await["task"], begun["id"]);
-    let fence = "/api/v1/clusters/alpha/nodes/node2/fencing/tests";
-    assert_eq!(script.ask("POST", fence, json!({"power_cycle": true})).await.0, StatusCode::CONFLICT);
     assert_eq!(script.ask("POST", API, json!({"reboot": true})).await.0, StatusCode::CONFLICT);
     assert_eq!(script.ask("POST", &format!("/api/v1{task}/stop"), json!({})).await.0, StatusCode::ACCEPTED);
     fake.change(|world| world.hold = None);
     browser.wait_for(&task, "canceled").await;
     assert_eq!(done(&fake), ["standby node1", "reboot node1", "unstandby node1"]);
     assert_eq!(script.ask("POST", &format!("/api/v1{task}/stop"), json!({})).await.0, StatusCode::CONFLICT);
+}
+
+#[tokio::test]
+async fn retry_and_deletion_wait_in_line_for_a_maintenance() {
+    let (luci, fake, mut browser) = cluster().await;
+    let mut script = Script::new(&luci, Role::Administrator).await;
+    fake.change(|world| world.fence_error = Some("Login failed".into()));
+    let fence = "/api/v1/clusters/alpha/nodes/node2/fencing/tests";
+    let begun = script.ask("POST", fence, json!({"power_cycle": true})).await.1;
+    let test = format!("/tasks/{}", begun["id"].as_str().expect("id"));
+    browser.wait_for(&test, "task-failed").await;
+    fake.change(|world| (world.fence_error, world.reads_port) = (None, true));
+    let checks = "/clusters/alpha/nodes/node2/fence-test";
+    hold_reboot(&fake);
+    let maintenance = start(&mut browser, &["node1"], &["reboot"]).await;
+    until(&fake, |world| world.boots.contains_key("node1")).await;
+    browser.submit(&test, &format!("{test}/retry"), &[]).await;
+    let delete = "/clusters/alpha/nodes/node3/delete";
+    let deletion =
+        browser.submit(delete, delete, &[("confirmed", "yes"), ("type-name", "node3")]).await.location.expect("task");
+    for task in [&test, &deletion] {
+        browser.wait_for(task, "Waiting in line for: Rolling maintenance of alpha, started by admin via luci").await;
+    }
+    assert_eq!(done(&fake), ["standby node1", "reboot node1"]);
+    browser.submit(&deletion, &format!("{deletion}/give-up"), &[]).await;
+    fake.change(|world| world.hold = None);
+    browser.wait_for(&maintenance, "task-done").await;
+    browser.wait_for(&test, "task-done").await;
+    assert_eq!(done(&fake)[2..], ["unstandby node1", "standby node2", "unstandby node2"]);
+    assert!(fake.change(|world| world.nodes["node3"].running));
+    assert!(browser.get(checks).await.body.contains("proof-card"));
+}
+
+#[tokio::test]
+async fn power_cycle_is_neither_offered_nor_started_while_quorum_needs_the_node() {
+    let (_luci, fake, mut browser) = cluster().await;
+    fake.change(|world| world.nodes.get_mut("node3").expect("node3").running = false);
+    let page = "/clusters/alpha/nodes/node1/fence-test";
+    browser.wait_for("/clusters/alpha", "not running on node3").await;
+    let refused = browser.submit(page, page, &[("power", "1"), ("type-name", "node1")]).await;
+    assert!(refused.status.is_client_error() && refused.text().contains("node3 is down"), "{}", refused.text());
+    assert!(!browser.get(page).await.body.contains("name=\"type-name\""));
+    assert!(fake.change(|world| world.fenced.is_empty() && world.standby.is_empty()));
+}
+
+#[tokio::test]
+async fn task_continues_after_an_error_of_the_database() {
+    let (luci, fake, mut browser) = cluster().await;
+    let fail = "CREATE TRIGGER outage BEFORE UPDATE ON task_steps WHEN NEW.step = 'reboot' AND NEW.state = 'done' \
+                BEGIN SELECT RAISE(FAIL, 'disk I/O error'); END";
+    luci.execute(fail).await.expect("trigger");
+    let task = start(&mut browser, &["node1"], &["reboot"]).await;
+    until(&fake, |world| world.boots.contains_key("node1")).await;
+    // The claim of the step is predicted again only because its result could not be saved.
+    fake.change(|world| world.hold = Some(Hold { call: "POST /v1/predict", after: true, reached: false }));
+    until(&fake, |world| world.hold.as_ref().is_some_and(|hold| hold.reached)).await;
+    luci.execute("DROP TRIGGER outage").await.expect("trigger");
+    fake.change(|world| world.hold = None);
+    browser.wait_for(&task, "task-done").await;
+    assert_eq!(done(&fake), ["standby node1", "reboot node1", "unstandby node1"]);
 }
 
 #[tokio::test]

@@ -221,7 +221,7 @@ async fn drill_that_luci_finds_after_a_restart_causes_no_late_failure() {
     }
     let facts = fake.change(|world| world.facts.len());
     let luci = luci.restart().await;
-    luci.browser_with(&browser).wait_for(&report, "luci was interrupted before it caused the failure").await;
+    luci.browser_with(&browser).wait_for(&report, "drill was interrupted before it caused the failure").await;
     assert_eq!(fake.change(|world| world.facts.len()), facts);
 }
 

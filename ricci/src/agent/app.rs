@@ -7,6 +7,7 @@ use shared::ids::BootId;
 use tokio::sync::{Mutex, Semaphore, watch};
 
 use super::attempts::Attempts;
+use super::claims::Claims;
 use super::host::{Host, Versions};
 use super::legacy::Legacy;
 use super::log::{Log, OwnLines};
@@ -50,6 +51,7 @@ pub(super) struct App {
     pub(super) fence_tests: Semaphore,
     pub(super) log_readers: Semaphore,
     pub(super) meter: Meter,
+    pub(super) claims: Claims,
     /// Held while a step changes the storage of this node.
     pub(super) storage: Mutex<()>,
     /// Held while ldirectord checks real servers on request.
@@ -105,6 +107,7 @@ impl App {
             fence_tests: Semaphore::new(FENCE_TESTS_MAX),
             log_readers: Semaphore::new(LOG_READERS_MAX),
             meter: Meter::default(),
+            claims: Claims::default(),
             storage: Mutex::new(()),
             balancer_tests: Mutex::new(()),
             changing_files: Mutex::new(()),

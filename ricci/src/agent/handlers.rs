@@ -10,6 +10,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use calls::claims::{Lease, LeaseRequest};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
 use management::api::{
@@ -63,6 +64,10 @@ type Shared = State<Arc<App>>;
 
 pub(super) async fn alive() -> Json<Alive> {
     Json(Alive { program: "ricci".into(), version: release::VERSION.into() })
+}
+
+pub(super) async fn claim(State(app): Shared, JsonBody(request): JsonBody<LeaseRequest>) -> Answered<Vec<Lease>> {
+    app.claims.handle(&request).map(Json)
 }
 
 pub(super) async fn pair(

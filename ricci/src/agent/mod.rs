@@ -9,6 +9,7 @@ mod app;
 pub mod arguments;
 mod attempts;
 pub mod balancer;
+mod claims;
 mod clock;
 pub mod commands;
 mod conf;

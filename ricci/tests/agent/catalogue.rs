@@ -250,6 +250,7 @@ async fn the_openapi_document_has_every_path() {
         path::WITNESS_PROBE,
         path::WITNESS_VOTE,
         path::OPENAPI,
+        calls::CLAIM.spec.path,
     ];
     for path in all {
         assert!(document["paths"].get(path).is_some(), "{path}");

@@ -9,7 +9,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 /// Every path but the liveness check and pairing.
-const PINNED: [(&str, &str); 21] = [
+const PINNED: [(&str, &str); 22] = [
     ("GET", "/v1/node"),
     ("GET", "/v1/status"),
     ("GET", "/v1/status/stream"),
@@ -26,6 +26,7 @@ const PINNED: [(&str, &str); 21] = [
     ("POST", "/v1/cluster/start"),
     ("POST", "/v1/cluster/stop"),
     ("POST", "/v1/reboot"),
+    ("POST", "/v1/claims"),
     ("POST", "/v1/fence/test"),
     ("GET", "/v1/agents/fence"),
     ("GET", "/v1/log"),

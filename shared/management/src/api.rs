@@ -1,5 +1,5 @@
-//! The HTTP interface of ricci, `/v1`: paths, bodies and errors. luci's `ricci_client` and ricci's handlers both use
-//! these types, so they always match.
+//! The HTTP interface of ricci, `/v1`: paths, bodies and errors. The crate `calls` combines them with methods and
+//! time limits.
 //!
 //! TLS only. `ALIVE`, `PAIR`, `PEER_FACTS` and `PEER_BUNDLE` are open to all clients; everything else requires a
 //! paired client certificate.

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use management::servers::InspectServer;
+use procedures::template::findings::{hosts, those};
+use procedures::template::inspect;
 use shared::agents::mapping::{self, Runner};
 use shared::conf::Loaded;
 use shared::conf::model::Conf;
@@ -14,7 +16,6 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::tree::start_order;
 
-use super::findings::{hosts, those};
 use crate::app::resources::nodes_of;
 use crate::app::{App, AppError};
 use crate::repo::clusters::Cluster;
@@ -46,7 +47,8 @@ impl App {
         } else {
             InspectServer { unit: Some(program.to_owned()), ..InspectServer::default() }
         };
-        let asked = Box::pin(self.inspect_servers(cluster, &subject, nodes));
+        let reach = self.reach(cluster);
+        let asked = Box::pin(inspect(&reach, &subject, nodes));
         let Ok(reports) = tokio::time::timeout(WAIT, asked).await else { return Ok((None, false)) };
         let reports = reports?;
         let hosts = hosts(&reports);

@@ -11,18 +11,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::sentence;
 
-use super::{Answer, Body, LUCI, made, says};
+use super::once::TOKENS;
+use super::route::{Answer, Body, LUCI, made, says};
 use crate::app::{App, AppError, Who};
-use crate::http::auth::Rule;
-use crate::http::auth::{Route, delete, get, post, put};
+use crate::http::auth::{Route, Rule, delete, get, post, put};
 use crate::ids::{SessionId, TokenId};
 use crate::language::Language;
 use crate::repo::access::ApiToken;
 use crate::repo::users::{Preferences, Role, Theme, User};
-
-/// Path for creating tokens. Its responses contain a secret and are therefore not stored for repeated requests; a
-/// repeated request fails because the name is taken.
-pub(super) const TOKENS: &str = "/api/v1/account/tokens";
 
 /// The preference value that selects the browser's language.
 const BROWSER: &str = "browser";

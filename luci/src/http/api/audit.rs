@@ -4,10 +4,9 @@ use axum::Json;
 use axum::extract::{Query, State};
 use serde::Deserialize;
 
-use super::{Answer, says};
+use super::route::{Answer, says};
 use crate::app::{App, Who};
-use crate::http::auth::Asked;
-use crate::http::auth::{Route, Rule, get};
+use crate::http::auth::{Asked, Route, Rule, get};
 use crate::repo::audit::{AuditEntry, AuditFilter};
 use crate::repo::users::Role;
 

@@ -1,13 +1,13 @@
 //! Service availability in the API.
 
-use schemars::JsonSchema;
 use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::{Query, State};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, VIEWER, says};
+use super::route::{Answer, VIEWER, says};
 use crate::app::{App, AppError};
 use crate::availability::Spent;
 use crate::clock;

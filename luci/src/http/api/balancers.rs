@@ -11,7 +11,7 @@ use shared::conf::ldirectord;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 
-use super::{Answer, OPERATOR, VIEWER, says};
+use super::route::{Answer, OPERATOR, VIEWER, says};
 use crate::app::balancers::{Running, configs};
 use crate::app::{App, AppError};
 use crate::http::auth::{Route, get, post};

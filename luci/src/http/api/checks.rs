@@ -7,7 +7,7 @@ use management::checks::{Check, Finding};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
+use super::route::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
 use crate::app::{App, Who, checks};
 use crate::clock;
 use crate::http::auth::{Route, delete, get, post};

@@ -10,9 +10,9 @@ use shared::ids::{ConfVersion, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::resources::{newest, told};
-use super::versions::{ChangedBody, changed};
-use super::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::bodies::resources::{newest, told};
+use super::bodies::versions::{ChangedBody, changed};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::app::client_checks::{self, ClientCheckChange};
 use crate::app::{App, Who};
 use crate::http::auth::{Route, get, post};

@@ -17,19 +17,16 @@ use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::status::{ClusterStatus, Command, ServiceStatus};
 use shared::why::{Assumption, Explanation, Prediction};
 
-use super::nodes::NodeBody;
-use super::{ADMINISTRATOR, Answer, ApiError, Body, LUCI, OPERATOR, VIEWER, made, says};
-use crate::app::clusters::NodeEntry;
+use super::bodies::clusters::{ActionBody, Begun, NewNodeBody, RequestBody, ask, begun, request_body};
+use super::route::{ADMINISTRATOR, Answer, Body, LUCI, OPERATOR, VIEWER, says};
 use crate::app::predictions::Told;
 use crate::app::setup::{Setup, Timeouts};
-use crate::app::tasks::PairSecret;
 use crate::app::{App, AppError, Who, tags};
 use crate::http::auth::{Asked, Route, Rule, delete, get, post, put};
 use crate::http::pages::snapshot;
-use crate::http::services::Tagged;
+use crate::http::parts::services::Tagged;
 use crate::repo::clusters::Cluster;
 use crate::repo::events::{self, EventFilter};
-use crate::repo::requests::{RequestState, StoredRequest};
 use crate::repo::users::Role;
 use crate::views::event_filter::Choice;
 use crate::views::head::health_badge;
@@ -164,37 +161,6 @@ async fn cluster(State(app): State<App>, who: Who, cluster: Cluster) -> Json<Clu
     Json(body(&app, &who, &cluster, true))
 }
 
-/// A node with the credentials for its ricci.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(rename = "NewNode")]
-pub(super) struct NewNodeBody {
-    name: String,
-    /// Host of ricci; default: the node name.
-    host: Option<String>,
-    port: Option<u16>,
-    /// Password of the system user `ricci` on the node.
-    password: Option<String>,
-    /// Token printed by `ricci token`.
-    token: Option<String>,
-}
-
-impl NewNodeBody {
-    pub(super) fn entry(self) -> NodeEntry {
-        let host = self.host.filter(|host| !host.is_empty()).unwrap_or_else(|| self.name.clone());
-        let node = crate::repo::nodes::NewNode {
-            name: self.name.into(),
-            host,
-            port: self.port.unwrap_or(management::api::PORT),
-        };
-        let secret = match (self.token, self.password) {
-            (Some(token), _) => Some(PairSecret::Token(token)),
-            (None, password) => password.map(PairSecret::Password),
-        };
-        NodeEntry { node, secret }
-    }
-}
-
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct NewClusterBody {
@@ -205,16 +171,6 @@ struct NewClusterBody {
     second_addresses: BTreeMap<NodeName, String>,
     #[serde(default)]
     timeouts: Timeouts,
-}
-
-/// A task that was started.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Begun {
-    id: String,
-}
-
-pub(super) fn begun(task: String) -> Response {
-    made(StatusCode::ACCEPTED, format!("/api/v1/tasks/{task}"), Begun { id: task })
 }
 
 async fn create(State(app): State<App>, who: Who, Body(new): Body<NewClusterBody>) -> Answer<Response> {
@@ -301,56 +257,6 @@ async fn stream(
     Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
 }
 
-/// A request and its result.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "ClusterRequest")]
-pub(super) struct RequestBody {
-    id: String,
-    command: Command,
-    /// The command that sends the same request from a node.
-    command_line: String,
-    user: String,
-    at: i64,
-    state: RequestState,
-    text: Option<String>,
-    ended_at: Option<i64>,
-}
-
-/// The response to an action.
-#[derive(Serialize, JsonSchema)]
-#[serde(untagged)]
-pub(super) enum ActionBody {
-    /// A request to the cluster.
-    Request(Box<RequestBody>),
-    /// An order that the node has accepted; the result appears in the node's status.
-    Order { node: String, order: &'static str },
-}
-
-pub(super) fn request_body(request: StoredRequest) -> RequestBody {
-    RequestBody {
-        id: request.id.0,
-        command_line: management::commands::of_request(&request.command),
-        command: request.command,
-        user: request.user,
-        at: request.at,
-        state: request.state,
-        text: request.text.map(String::from),
-        ended_at: request.ended_at,
-    }
-}
-
-/// Submits a request: 202 with the URL of the result, or 409 with the reason why the engine rejected it.
-pub(super) async fn ask(app: &App, who: &Who, cluster: &Cluster, command: Command) -> Answer<Response> {
-    let request = app.request(who, cluster, command).await?;
-    if request.state == RequestState::Refused {
-        let verb = request.command.verb();
-        let why = request.text.unwrap_or_default();
-        return Err(ApiError::from(AppError::Conflict(format!("{verb} was refused: {why}").into())));
-    }
-    let location = format!("/api/v1/clusters/{}/requests/{}", cluster.name, request.id);
-    Ok(made(StatusCode::ACCEPTED, location, ActionBody::Request(Box::new(request_body(request)))))
-}
-
 async fn cluster_action(
     State(app): State<App>,
     who: Who,
@@ -420,7 +326,7 @@ async fn service_action(
     Body(target): Body<Target>,
 ) -> Answer<Response> {
     let node = target.node.map(NodeName);
-    let command = crate::http::services::requests::command_of(&action, node, ServiceName::parse(&service))?;
+    let command = crate::http::parts::requests::command_of(&action, node, ServiceName::parse(&service))?;
     ask(&app, &who, &cluster, command).await
 }
 
@@ -502,11 +408,4 @@ async fn events(State(app): State<App>, cluster: Cluster, Query(which): Query<Wh
     })?;
     let filter = EventFilter { before: which.before, ..filter };
     Ok(Json(app.repo.events(cluster.id, &filter, LINES).await?).into_response())
-}
-
-/// The nodes of a cluster as known to luci.
-pub(super) async fn node_bodies(app: &App, cluster: &Cluster) -> Answer<Vec<NodeBody>> {
-    let snapshot = snapshot(app, cluster);
-    let nodes = app.repo.nodes_of(cluster.id).await?;
-    Ok(nodes.iter().map(|node| NodeBody::new(node, &snapshot)).collect())
 }

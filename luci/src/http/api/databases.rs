@@ -15,9 +15,10 @@ use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::clusters::{ActionBody, ask};
-use super::versions::{ChangedBody, changed};
-use super::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::bodies::clusters::{ActionBody, ask, begun};
+use super::bodies::versions::{ChangedBody, changed};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use crate::app::conf::Changed;
 use crate::app::databases::{Accepted, Repair, model};
 use crate::app::{App, AppError, FieldError, Who};
 use crate::http::auth::{Route, Rule, get, post};
@@ -212,7 +213,11 @@ async fn add_copy(
     let name = ServiceName::parse(&service);
     let asked = (&name, body.node.as_str(), body.replace.as_str());
     match Box::pin(app.add_copy(&who, &cluster, asked, accepted(body.accept))).await? {
-        (_, Some(done)) => Ok(changed(&cluster, &done)),
+        // The route promises the new version.
+        (_, Some(task)) => Ok(match app.version_with_copy(&cluster, &task).await? {
+            Some(version) => changed(&cluster, &Changed::only(version)),
+            None => begun(task),
+        }),
         (review, None) => Err(refusal(&review).into()),
     }
 }

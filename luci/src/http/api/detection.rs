@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use shared::pauses::Detection;
 
-use super::{Answer, VIEWER, says};
+use super::route::{Answer, VIEWER, says};
 use crate::app::{App, AppError};
 use crate::http::auth::{Route, get};
 use crate::http::pages::snapshot;

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use shared::ids::ServiceName;
 
-use super::{Answer, VIEWER, says};
+use super::route::{Answer, VIEWER, says};
 use crate::app::App;
 use crate::app::diagnosis::ClusterDiagnosis;
 use crate::http::auth::{Route, get};

@@ -5,20 +5,17 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
+use imports::Import;
 use imports::heartbeat::{self, Answers, Folder, HeartbeatFiles};
-use imports::{Import, ImportedGroup, Report};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
-use shared::conf::{Document, Edit};
+use serde::Deserialize;
 use shared::ids::NodeName;
 
-use super::clusters::{Begun, NewNodeBody, begun};
-use super::{Answer, Body, LUCI, says};
-use crate::app::clusters::NodeEntry;
-use crate::app::import::{Files, Format, Source};
-use crate::app::tasks::PairSecret;
-use crate::app::{App, AppError, Who};
+use super::bodies::clusters::{Begun, NewNodeBody, begun};
+use super::bodies::heartbeat::{PreviewBody, SourceBody, entries};
+use super::route::{Answer, Body, LUCI, says};
+use crate::app::import::{Files, Format};
+use crate::app::{App, Who};
 use crate::http::auth::{Route, post};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -39,27 +36,6 @@ pub(super) fn routes() -> Vec<Route> {
                 .gives_as::<Begun>("Task"),
         ),
     ]
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct SourceBody {
-    host: String,
-    port: Option<u16>,
-    /// The output of `ricci fingerprint` on the node.
-    fingerprint: String,
-    /// Password of the system user `ricci`. A paired node needs no password or token.
-    password: Option<String>,
-    /// Token printed by `ricci token`.
-    token: Option<String>,
-}
-
-impl SourceBody {
-    pub(super) async fn read(self, app: &App, who: &Who, format: Format) -> Result<Files, AppError> {
-        let source = Source { host: self.host, port: self.port.unwrap_or(management::api::PORT) };
-        let secret = self.token.map(PairSecret::Token).or(self.password.map(PairSecret::Password));
-        app.read_old_files(who, format, &source, &self.fingerprint, secret).await
-    }
 }
 
 async fn read(State(app): State<App>, who: Who, Body(body): Body<SourceBody>) -> Answer<Json<Files>> {
@@ -89,25 +65,6 @@ impl InputBody {
     }
 }
 
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "HeartbeatPreview")]
-pub(super) struct PreviewBody {
-    report: Report,
-    nodes: Vec<NodeName>,
-    groups: Vec<ImportedGroup>,
-    /// The new cluster.conf; `null` if none can be created.
-    config: Option<String>,
-    /// For `config/edits` of a new cluster with these nodes.
-    #[schemars(with = "Vec<Map<String, Value>>")]
-    edits: Vec<Edit>,
-}
-
-impl From<Import> for PreviewBody {
-    fn from(Import { report, document, edits, nodes, groups }: Import) -> Self {
-        Self { report, nodes, groups, config: document.as_ref().map(Document::print), edits }
-    }
-}
-
 async fn preview(Body(input): Body<InputBody>) -> Json<PreviewBody> {
     Json(input.import().into())
 }
@@ -122,18 +79,6 @@ struct ImportBody {
     /// Import without the parts that have errors.
     #[serde(default)]
     ignore_errors: bool,
-}
-
-/// The nodes to create, which must be those of the import.
-pub(super) fn entries(nodes: Vec<NewNodeBody>, import: &Import) -> Result<Vec<NodeEntry>, AppError> {
-    let entries: Vec<_> = nodes.into_iter().map(NewNodeBody::entry).collect();
-    let is_listed = |name: &NodeName| entries.iter().any(|entry| entry.node.name == *name);
-    if import.blocker().is_none() && (entries.len() != import.nodes.len() || !import.nodes.iter().all(is_listed)) {
-        let names = import.nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
-        let text = format!("the import has the nodes {names}; list exactly these, or use `renamed` and `added`");
-        return Err(AppError::field("nodes", text));
-    }
-    Ok(entries)
 }
 
 async fn create(State(app): State<App>, who: Who, Body(body): Body<ImportBody>) -> Answer<Response> {

@@ -5,7 +5,7 @@ use axum::extract::{Query, State};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, VIEWER, says};
+use super::route::{Answer, VIEWER, says};
 use crate::app::{App, AppError};
 use crate::clock;
 use crate::http::auth::{Asked, Route, get};

@@ -4,11 +4,11 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
 
-use super::{Answer, OPERATOR, says};
+use super::route::{Answer, OPERATOR, says};
 use crate::app::logs::{ClusterLog, LogChoice};
 use crate::app::{App, Who};
 use crate::http::auth::{Asked, Route, get, post};
-use crate::http::logs::saved;
+use crate::http::parts::logs::saved;
 
 const UNTIL: Asked = Asked::optional("until", "string", "End of the period, in the form of `since`; default: now");
 

@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 
-use super::clusters::{Begun, begun};
-use super::{ADMINISTRATOR, Answer, Body, says};
+use super::bodies::clusters::{Begun, begun};
+use super::route::{ADMINISTRATOR, Answer, Body, says};
 use crate::app::maintenance::{Maintenance, failure};
 use crate::app::{App, Who};
 use crate::http::auth::{Route, get, post};
@@ -57,7 +57,8 @@ struct NewMaintenance {
 }
 
 async fn node_readiness(app: &App, cluster: &Cluster, node: &Node) -> MaintenanceNode {
-    let (obstacle, update) = tokio::join!(app.maintenance_obstacle(cluster, &node.name), app.update_obstacle(node));
+    let (obstacle, update) =
+        tokio::join!(app.maintenance_obstacle(cluster, &node.name), app.update_obstacle(cluster, &node.name));
     MaintenanceNode {
         name: node.name.to_string(),
         obstacle: obstacle.unwrap_or_else(|error| Some(error.text())).map(String::from),

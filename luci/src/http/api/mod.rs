@@ -5,6 +5,7 @@ mod account;
 mod audit;
 mod availability;
 mod balancers;
+mod bodies;
 mod checks;
 mod client_checks;
 mod clusters;
@@ -23,6 +24,7 @@ mod pacemaker;
 pub(super) mod placement;
 pub(super) mod problem;
 mod resources;
+mod route;
 mod services;
 mod storage;
 mod survival;
@@ -33,43 +35,24 @@ mod users;
 mod versions;
 mod witness;
 
+use std::sync::LazyLock;
+
 use axum::Json;
-use axum::extract::{FromRequest, Request, State};
-use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use tokio::time::timeout;
 
-use super::auth::{Doc, Route, Rule, get};
-use super::error::PageError;
-use super::forms::BODY_WAIT;
+use self::route::{Answer, says};
+use super::auth::{Route, Rule, get};
 use crate::app::App;
-use crate::repo::users::Role;
-
-pub(super) use problem::ApiError;
-
-const VIEWER: Rule = Rule::Cluster(Role::Viewer);
-const OPERATOR: Rule = Rule::Cluster(Role::Operator);
-const ADMINISTRATOR: Rule = Rule::Cluster(Role::Administrator);
-const LUCI: Rule = Rule::Luci(Role::Administrator);
-
-/// Return type of API handlers.
-type Answer<T> = Result<T, ApiError>;
-
-/// Documentation of a route, with its status on success.
-const fn says(summary: &'static str, status: u16) -> Doc {
-    Doc { summary, body: None, status, answer: None, query: &[] }
-}
 
 pub(super) fn routes() -> Vec<Route> {
     let mut routes = vec![
         get("/api/v1/health", Rule::Open, health).doc(says("Check that luci is running", 200).gives::<Health>()),
         get("/api/v1/ready", Rule::Open, ready)
             .doc(says("Check that luci can write to its database", 200).gives::<Health>()),
-        get("/api/v1/openapi.json", Rule::Open, openapi::document)
+        get("/api/v1/openapi.json", Rule::Open, document)
             .doc(says("Get the OpenAPI description", 200).gives_as::<Map<String, Value>>("Any")),
     ];
     routes.extend(audit::routes());
@@ -103,29 +86,6 @@ pub(super) fn routes() -> Vec<Route> {
     routes
 }
 
-/// A JSON body; an invalid body is reported as a problem.
-struct Body<T>(T);
-
-impl<T: DeserializeOwned> FromRequest<App> for Body<T> {
-    type Rejection = ApiError;
-
-    async fn from_request(request: Request, app: &App) -> Result<Self, ApiError> {
-        match timeout(BODY_WAIT, Json::<T>::from_request(request, app)).await {
-            Ok(Ok(Json(body))) => Ok(Self(body)),
-            Ok(Err(rejection)) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
-                Err(PageError::TooLarge.into())
-            }
-            Ok(Err(rejection)) => Err(PageError::Unreadable(rejection.body_text()).into()),
-            Err(_) => Err(PageError::TooSlow.into()),
-        }
-    }
-}
-
-/// Response for a new object, with its URL.
-fn made(status: StatusCode, location: String, body: impl Serialize) -> Response {
-    (status, [(header::LOCATION, location)], Json(body)).into_response()
-}
-
 #[derive(Serialize, JsonSchema)]
 struct Health {
     #[schemars(extend("enum" = ["ok"]))]
@@ -142,4 +102,9 @@ async fn health() -> Json<Health> {
 async fn ready(State(app): State<App>) -> Answer<Json<Health>> {
     app.repo.can_write().await?;
     Ok(Json(OK))
+}
+
+async fn document() -> Json<Value> {
+    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| openapi::build(&routes()));
+    Json(DOCUMENT.clone())
 }

@@ -6,22 +6,20 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::{FenceKey, NodeReport};
+use management::api::FenceKey;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use shared::ids::NodeName;
-use shared::status::{Command, NodeStatus};
+use shared::status::Command;
 
-use super::clusters::{ActionBody, Begun, NewNodeBody, ask, begun, node_bodies};
-use super::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
+use super::bodies::clusters::{ActionBody, Begun, NewNodeBody, NodeBody, ask, begun, node_bodies};
+use super::route::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
 use crate::app::nodes::NodeOrder;
 use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, delete, get, post};
-use crate::http::fence_key::{FenceKeyBody, KeySentBody, fence_key_body, sent_body};
-use crate::http::fence_tests::{FencingBody, fencing_body};
+use crate::http::parts::fence_key::{FenceKeyBody, KeySentBody, fence_key_body, sent_body};
+use crate::http::parts::fence_tests::{FencingBody, fencing_body};
 use crate::repo::clusters::Cluster;
-use crate::repo::nodes::Node;
-use crate::watcher::Snapshot;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -62,41 +60,6 @@ pub(super) fn routes() -> Vec<Route> {
                 .gives_as::<ActionBody>("Request"),
         ),
     ]
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Node")]
-pub(super) struct NodeBody {
-    name: String,
-    host: String,
-    port: u16,
-    paired: bool,
-    fingerprint: Option<String>,
-    /// Status reported by the cluster members; absent if no member responds.
-    status: Option<NodeStatus>,
-    /// The last report of the node, with its time.
-    report: Option<NodeReport>,
-    report_at: Option<i64>,
-    silent_since: Option<i64>,
-    silent_why: Option<String>,
-}
-
-impl NodeBody {
-    pub(super) fn new(node: &Node, snapshot: &Snapshot) -> Self {
-        let seen = snapshot.nodes.get(&node.name);
-        Self {
-            name: node.name.to_string(),
-            host: node.host.clone(),
-            port: node.port,
-            paired: node.paired_at.is_some(),
-            fingerprint: node.fingerprint.clone(),
-            status: snapshot.live().and_then(|status| status.node(&node.name)).cloned(),
-            report: seen.map_or_else(|| node.report.clone(), |seen| seen.report.clone()),
-            report_at: seen.map_or(node.report_at, |seen| seen.report_at),
-            silent_since: seen.map_or(node.silent_since, |seen| seen.silent_since),
-            silent_why: seen.map_or_else(|| node.silent_why.clone(), |seen| seen.silent_why.clone()),
-        }
-    }
 }
 
 async fn nodes(State(app): State<App>, cluster: Cluster) -> Answer<Json<Vec<NodeBody>>> {

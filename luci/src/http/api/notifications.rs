@@ -7,7 +7,7 @@ use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, Body, LUCI, OPERATOR, made, says};
+use super::route::{Answer, Body, LUCI, OPERATOR, made, says};
 use crate::app::notifications::{NewChannel, address};
 use crate::app::{App, Who};
 use crate::http::auth::{Route, delete, get, post, put};

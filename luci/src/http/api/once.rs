@@ -30,7 +30,7 @@ pub(crate) fn key(request: &Request) -> Option<HeaderValue> {
     let path = request.uri().path();
     let is_bundle =
         matches!(path.split('/').collect::<Vec<_>>()[..], ["", "api", "v1", "clusters", _, "support-bundle"]);
-    if request.method() == Method::GET || path == super::account::TOKENS || is_bundle {
+    if request.method() == Method::GET || path == TOKENS || is_bundle {
         return None;
     }
     request.headers().get(KEY).cloned()
@@ -109,3 +109,7 @@ fn replayed(answer: StoredAnswer) -> Response {
     headers.insert(REPLAYED, HeaderValue::from_static("true"));
     response
 }
+
+/// Path for creating tokens. Its responses contain a secret and are therefore not stored for repeated requests; a
+/// repeated request fails because the name is taken.
+pub(super) const TOKENS: &str = "/api/v1/account/tokens";

@@ -1,9 +1,6 @@
 //! The OpenAPI document, generated from the route table and the types of the bodies, so that it always matches what is
 //! served.
 
-use std::sync::LazyLock;
-
-use axum::Json;
 use management::api::schemas::{BodyType, Schemas};
 use serde_json::{Map, Value, json};
 use shared::conf::edit::Attributes;
@@ -109,7 +106,7 @@ fn operation(route: &Route, doc: &Doc, schemas: &mut Schemas) -> Value {
 }
 
 /// The complete document.
-fn build(routes: &[Route]) -> Value {
+pub(super) fn build(routes: &[Route]) -> Value {
     let mut paths: Map<String, Value> = Map::new();
     let mut schemas = Schemas::default();
     // Other schemas contain it inline, but its name is published.
@@ -135,14 +132,9 @@ fn build(routes: &[Route]) -> Value {
         "components": {
             "securitySchemes": {
                 "token": { "type": "http", "scheme": "bearer" },
-                "session": { "type": "apiKey", "in": "cookie", "name": crate::http::SESSION_COOKIE },
+                "session": { "type": "apiKey", "in": "cookie", "name": crate::http::session::SESSION_COOKIE },
             },
             "schemas": schemas,
         },
     })
-}
-
-pub(super) async fn document() -> Json<Value> {
-    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| build(&crate::http::routes()));
-    Json(DOCUMENT.clone())
 }

@@ -11,9 +11,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use shared::ids::NodeName;
 
-use super::clusters::{Begun, NewNodeBody, begun};
-use super::heartbeat::{PreviewBody, SourceBody, entries};
-use super::{Answer, Body, LUCI, says};
+use super::bodies::clusters::{Begun, NewNodeBody, begun};
+use super::bodies::heartbeat::{PreviewBody, SourceBody, entries};
+use super::route::{Answer, Body, LUCI, says};
 use crate::app::import::{Files, Format, translate_pacemaker};
 use crate::app::{App, Who};
 use crate::http::auth::{Route, Rule, post};

@@ -8,7 +8,7 @@ use shared::conf::placement::PlacementRule;
 use shared::status::Command;
 use shared::why::PredictedChange;
 
-use super::{Answer, VIEWER, says};
+use super::route::{Answer, VIEWER, says};
 use crate::app::{App, AppError};
 use crate::http::auth::{Route, get};
 use crate::repo::clusters::Cluster;

@@ -7,20 +7,20 @@ use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::metadata::{AgentClass, AgentSchema};
+use shared::conf::Loaded;
 use shared::conf::edit::{Attributes, ResourceSpec};
-use shared::conf::{Loaded, sealed};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::text::ocf_meaning;
 
-use super::versions::{ChangedBody, changed};
-use super::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::bodies::resources::{newest, told};
+use super::bodies::versions::{ChangedBody, changed};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::app::resources::tree::{self, TreeChange};
 use crate::app::resources::{AgentWord, Sketch, Verdict, users_of};
 use crate::app::{App, AppError, Who, client_checks};
 use crate::http::auth::{Route, get, post};
 use crate::repo::clusters::Cluster;
-use crate::repo::versions::StoredConf;
-use crate::secrets::{MASK, is_secret};
+use crate::secrets::MASK;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -91,24 +91,6 @@ async fn agent(
 ) -> Answer<Json<AgentSchema>> {
     let schema = app.agent_schema(&cluster, class(&kind)?, &agent).await?;
     Ok(Json(schema.ok_or(AppError::NoSuch { what: "agent", name: agent })?))
-}
-
-/// The latest version, without any draft.
-pub(super) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), AppError> {
-    let stored = app.repo.newest_conf(cluster.id).await?;
-    let stored =
-        stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
-    let loaded = shared::conf::load(&stored.text);
-    Ok((stored, loaded))
-}
-
-/// Attributes without secrets; references to secrets are included.
-pub(super) fn told(attributes: &Attributes) -> Attributes {
-    let shown = |(name, value): (&String, &String)| match is_secret(name) && sealed::referred(value).is_none() {
-        true => (name.clone(), MASK.to_owned()),
-        false => (name.clone(), value.clone()),
-    };
-    attributes.iter().map(shown).collect()
 }
 
 #[derive(Serialize, JsonSchema)]

@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::sentence;
 
-use super::clusters::{RequestBody, request_body};
-use super::versions::{ChangedBody, changed};
-use super::{ADMINISTRATOR, Answer, Body, says};
+use super::bodies::clusters::{RequestBody, request_body};
+use super::bodies::versions::{ChangedBody, changed};
+use super::route::{ADMINISTRATOR, Answer, Body, says};
 use crate::app::conf::Current;
 use crate::app::services::{self, CopyValues};
 use crate::app::{App, Who, tags};
 use crate::http::auth::{Route, Rule, post, put};
-use crate::http::services::requests::command_of;
+use crate::http::parts::requests::command_of;
 use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
 

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 
-use super::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::app::storage::{Begun, Warnings};
 use crate::app::{App, AppError, FieldError, Who};
 use crate::http::auth::{Asked, Route, get, post};

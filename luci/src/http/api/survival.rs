@@ -10,7 +10,7 @@ use shared::forecast::Forecast;
 use shared::ids::{NodeName, ServiceName};
 use shared::survival::{Fault, SurvivalQuery, WeakPoint};
 
-use super::{ADMINISTRATOR, Answer, Body, VIEWER, made, says};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, made, says};
 use crate::app::{App, Who};
 use crate::http::auth::{Route, get, post};
 use crate::repo::clusters::Cluster;

@@ -1,19 +1,20 @@
 //! Tasks in the API: long-running work with its steps, which can be confirmed, retried or cancelled.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, Body, says};
-use crate::app::tasks::PairSecret;
+use super::route::{Answer, Body, says};
+use crate::app::memory::tasks::PairSecret;
 use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
 use crate::ids::NodeRow;
-use crate::repo::tasks::{StepKind, StepState, Task, TaskKind, TaskState};
+use crate::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use crate::repo::users::Role;
 
 /// Maximum number of tasks in a response.
@@ -37,6 +38,21 @@ pub(super) fn routes() -> Vec<Route> {
         post("/api/v1/tasks/{task}/stop", Rule::Task(Role::Administrator), stop)
             .doc(says("Stop a rolling maintenance after its current node", 202).gives_as::<TaskBody>("TaskState")),
     ]
+}
+
+/// The stored name of a step of any procedure.
+#[derive(Serialize)]
+struct StepKind(String);
+
+impl JsonSchema for StepKind {
+    fn schema_name() -> Cow<'static, str> {
+        "StepKind".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let names: BTreeSet<&str> = procedures::Plan::all_steps().map(|(name, _)| name).collect();
+        json_schema!({ "type": "string", "enum": names })
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -97,7 +113,7 @@ async fn body(app: &App, task: Task) -> Answer<TaskBody> {
         steps.push(StepBody {
             node: node.map_or_else(String::new, |node| node.name.to_string()),
             fingerprint: node.and_then(|node| node.fingerprint.clone()),
-            step: step.step,
+            step: StepKind(step.step),
             state: step.state,
             text: step.text,
             started_at: step.started_at,

@@ -8,11 +8,11 @@ use serde::Serialize;
 use shared::ids::ServiceName;
 use shared::sentence::Text;
 
-use super::{ADMINISTRATOR, Answer, Body, says};
+use super::route::{ADMINISTRATOR, Answer, Body, says};
+use crate::app::services::check_name as check_service_name;
 use crate::app::templates::{Created, Review, ServiceLogin, Wanted};
 use crate::app::{App, AppError, FieldError, Who};
 use crate::http::auth::{Route, Rule, get, post};
-use crate::http::services::form::check_service_name;
 use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
 

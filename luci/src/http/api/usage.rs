@@ -8,7 +8,7 @@ use management::usage::NodeUsage;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Answer, VIEWER, says};
+use super::route::{Answer, VIEWER, says};
 use crate::app::App;
 use crate::clock;
 use crate::http::auth::{Route, get};

@@ -9,7 +9,7 @@ use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, Body, LUCI, made, says};
+use super::route::{Answer, Body, LUCI, made, says};
 use crate::app::users::{Listed, Roles};
 use crate::app::{App, Who};
 use crate::http::auth::{Route, delete, get, post, put};

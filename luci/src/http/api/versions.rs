@@ -3,7 +3,6 @@
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
-use axum::http::StatusCode;
 use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,8 +11,8 @@ use shared::conf::diff::{Change, Hunk, diff, line_diff};
 use shared::conf::edit::Edit;
 use shared::ids::ConfVersion;
 
-use super::{ADMINISTRATOR, Answer, Body, VIEWER, made, says};
-use crate::app::conf::Changed;
+use super::bodies::versions::{ChangedBody, changed};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::app::{App, AppError, Who};
 use crate::http::auth::{Asked, Route, get, post, put};
 use crate::repo::clusters::Cluster;
@@ -149,27 +148,6 @@ struct Findings {
 
 async fn check(State(app): State<App>, cluster: Cluster, Body(body): Body<CheckText>) -> Answer<Json<Findings>> {
     Ok(Json(Findings { findings: app.check_text(&cluster, body.text).await? }))
-}
-
-/// A change that created a version.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct ChangedBody {
-    version: u64,
-    /// Nodes that could not be written to; only if the cluster is not running.
-    missed: Vec<String>,
-    /// Agents that the change requires and that are missing or different on a node.
-    warnings: Vec<String>,
-}
-
-pub(super) fn changed(cluster: &Cluster, changed: &Changed) -> Response {
-    let location = format!("/api/v1/clusters/{}/config/versions/{}", cluster.name, changed.version);
-    let missed = changed.missed.iter().map(ToString::to_string).collect();
-    let warnings = changed.warnings.clone();
-    made(
-        StatusCode::CREATED,
-        location,
-        ChangedBody { version: changed.version.0, missed, warnings: warnings.into_iter().map(String::from).collect() },
-    )
 }
 
 #[derive(Deserialize, JsonSchema)]

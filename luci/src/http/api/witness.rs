@@ -6,8 +6,8 @@ use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::clusters::{Begun, begun};
-use super::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use super::bodies::clusters::{Begun, begun};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::app::witness::{NewWitness, is_available_here};
 use crate::app::{App, Who};
 use crate::http::auth::{Route, delete, get, put};

@@ -9,13 +9,13 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::Command;
 
-use super::node_address;
 use crate::app::nodes::NodeOrder;
 use crate::app::{App, Who};
 use crate::http::bulk::{Tally, chosen};
 use crate::http::consequences::{consequences, of_joining};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, follow, form_shell, go, render, render_refused};
+use crate::http::parts::nodes::node_address;
 use crate::http::session::Posted;
 use crate::repo::clusters::Cluster;
 use crate::views::confirm::ConfirmPage;

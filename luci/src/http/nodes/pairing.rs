@@ -3,10 +3,10 @@
 use axum::extract::{Path, State};
 use shared::sentence;
 
-use super::node_address;
 use crate::app::{App, AppError, Who};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, form_shell, render};
+use crate::http::parts::nodes::node_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;

@@ -1,7 +1,7 @@
 //! Shared resources, which any number of services can use.
 
 pub(super) mod balancer;
-mod form;
+pub(super) mod form;
 mod servers;
 pub(super) mod tree;
 mod virtuals;
@@ -9,17 +9,17 @@ mod virtuals;
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;
 use shared::agents::mapping;
-use shared::agents::metadata::AgentClass;
 use shared::conf::edit::{Edit, ResourceSpec};
-use shared::conf::model::Conf;
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Sentence;
 
+use self::form::{Subject, at_fields, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes};
 use super::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, at, render};
+use super::parts::resources::choice_page;
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::conf::{Changed, Current};
@@ -28,23 +28,13 @@ use crate::app::{App, AppError, Who, detach};
 use crate::repo::clusters::Cluster;
 use crate::url::part;
 use crate::views::form_errors::FormErrors;
-use crate::views::resources::kinds::{KindsPage, agent_matches, kind_choices, kind_matches, kind_title};
+use crate::views::resources::kinds::kind_title;
 use crate::views::resources::{ResourcePage, ResourcesPage};
 use crate::views::thing_line::ThingLine;
-pub(super) use form::at_fields;
-use form::{Subject, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes};
 
 /// Services that refer to a shared resource.
 fn users(known: &WorkingConf, kind: &str, name: &str) -> Vec<String> {
     users_of(&known.document, &known.conf, kind, name)
-}
-
-/// Shared resources for a select field: `kind:name` and label.
-pub(super) fn choices(conf: &Conf) -> Vec<(String, String)> {
-    conf.resources
-        .iter()
-        .map(|one| (format!("{}:{}", one.kind, one.name), format!("{} ({})", one.name, kind_title(&one.kind))))
-        .collect()
 }
 
 pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf) -> Page {
@@ -76,39 +66,6 @@ pub(super) struct Chosen {
     agent: String,
     #[serde(default)]
     q: String,
-}
-
-/// Resource types that match the search.
-pub(super) async fn choice_page(
-    app: &App,
-    who: Who,
-    known: &WorkingConf,
-    tab: &'static str,
-    query: String,
-) -> Result<KindsPage, PageError> {
-    let mut agents = app.agent_choices(&known.cluster, AgentClass::Resource).await?;
-    let agents_all = agents.len();
-    agents.retain(|agent| agent_matches(agent, &query));
-    let mut kinds = kind_choices();
-    kinds.retain(|kind| kind_matches(kind, &query));
-    let (shell, head) = frame(app, who, &known.cluster, tab).await?;
-    let root = at(&known.cluster, "");
-    Ok(KindsPage {
-        shell,
-        head,
-        heading: "Add resource".into(),
-        query,
-        kinds,
-        agents,
-        agents_all,
-        to: format!("{root}/add-resource"),
-        back: format!("{root}/resources"),
-        shared: Vec::new(),
-        parent: None,
-        at: None,
-        expected: String::new(),
-        base: known.base(),
-    })
 }
 
 async fn page(

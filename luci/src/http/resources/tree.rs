@@ -11,7 +11,7 @@ use super::form::{
     self, Subject, at_fields, check_kind, checked, chosen_agent, may_be_sent, merged_actions, sent_actions,
     with_changes,
 };
-use super::{balancer, choice_page, choices, servers};
+use super::{balancer, servers};
 use crate::app::conf::Changed;
 use crate::app::resources::tree::{self, Direction, Place, TreeChange};
 use crate::app::{App, AppError, Who, client_checks};
@@ -19,8 +19,8 @@ use crate::http::conf::{WorkingConf, attribute_changes, changed, frame, known, n
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, render};
-use crate::http::services::form::reference;
-use crate::http::services::service_address;
+use crate::http::parts::resources::{choice_page, choices, reference};
+use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;

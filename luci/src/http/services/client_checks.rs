@@ -8,12 +8,12 @@ use shared::conf::edit::Attributes;
 use shared::ids::ServiceName;
 use shared::sentence;
 
-use super::service_address;
 use crate::app::client_checks::{self, ClientCheckChange};
 use crate::app::{App, AppError, FieldError, Who, errors_of};
 use crate::http::conf::{WorkingConf, attribute_changes, frame, known, new_attributes};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, render};
+use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;

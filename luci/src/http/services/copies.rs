@@ -9,13 +9,12 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::DatabaseStatus;
 
-use super::databases::Chosen;
-use super::service_address;
 use crate::app::databases::{Repair, model};
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, follow, form_shell, render, render_refused, snapshot};
+use crate::http::parts::services::{Chosen, service_address};
 use crate::http::session::Posted;
 use crate::repo::clusters::Cluster;
 use crate::views::confirm::ConfirmPage;

@@ -4,21 +4,21 @@ use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
 use management::databases::edits::{self, Change};
 use management::databases::{NewDatabase, OFFERS, Offer, Review};
-use serde::Deserialize;
 use shared::conf::database::DatabaseKind;
 use shared::ids::ServiceName;
 use shared::sentence;
 
-use super::{copies, service_address};
+use super::copies;
 use crate::app::conf::Current;
 use crate::app::databases::{Accepted, model};
 use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
-use crate::http::conf::{WorkingConf, changed, frame, known};
+use crate::http::conf::{WorkingConf, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, form_errors, render, render_refused};
-use crate::http::resources::at_fields;
+use crate::http::parts::services::{Chosen, service_address};
+use crate::http::resources::form::at_fields;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;
@@ -47,15 +47,6 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         get("/clusters/{cluster}/services/{service}/accept-loss", ADMIN, copies::repair_form),
         post("/clusters/{cluster}/services/{service}/accept-loss", ADMIN, copies::repair),
     ]
-}
-
-/// The query of a form: a type of server, or a node.
-#[derive(Debug, Deserialize)]
-pub(super) struct Chosen {
-    #[serde(default, rename = "type")]
-    kind: String,
-    #[serde(default)]
-    pub(super) node: String,
 }
 
 /// The first one if no type is named.
@@ -209,10 +200,7 @@ async fn copy_page(
     let name = ServiceName::parse(service);
     let root = service_address(cluster, name.as_str());
     let (review, errors) = match Box::pin(app.add_copy(&who, cluster, (&name, node, replace), accepted)).await {
-        Ok((_, Some(done))) => {
-            let what = sentence!("copy of {name} added on {node}", name = name.bare(), node);
-            return changed(app, &who, &root, what, &done).await;
-        }
+        Ok((_, Some(task))) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
         Ok((review, None)) => (Some(review), FormErrors::default()),
         Err(error) => (None, form_errors(error)?),
     };

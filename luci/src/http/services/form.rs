@@ -3,21 +3,21 @@
 use axum::extract::{Path, Query, State};
 use management::databases;
 use serde::Deserialize;
-use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec, ServiceSpec};
+use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::{service_address, service_page, templates};
 use crate::app::conf::Current;
-pub(in crate::http) use crate::app::services::check_name as check_service_name;
+use crate::app::services::check_name as check_service_name;
 use crate::app::templates::ServiceTemplate;
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, form_shell, render};
-use crate::http::resources::choices;
+use crate::http::parts::resources::{choices, reference};
+use crate::http::parts::services::{service_address, service_page};
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;
@@ -114,23 +114,11 @@ pub(crate) async fn create_form(
     Query(new): Query<NewService>,
 ) -> Page {
     if !new.template.is_empty() {
-        return templates::form(&app, who, &cluster.name, &new.template).await;
+        return crate::http::parts::templates::form(&app, who, &cluster.name, &new.template).await;
     }
     let known = known(&app, &who, &cluster.name).await?;
     let form = ServiceForm::empty(&known.conf);
     render(&new_page(&app, who, known, form, Vec::new(), FormErrors::default()).await?)
-}
-
-/// A reference to a shared resource, from `kind:name`.
-pub(crate) fn reference(text: &str) -> Result<ResourceSpec, AppError> {
-    let (kind, name) = text.split_once(':').ok_or_else(|| AppError::field("shared", "choose a resource"))?;
-    Ok(ResourceSpec {
-        kind: kind.to_owned(),
-        reference: Some(name.to_owned()),
-        attributes: Attributes::new(),
-        actions: Vec::new(),
-        children: Vec::new(),
-    })
 }
 
 /// Nests each shared resource in the previous one, if selected in the form.
@@ -145,7 +133,7 @@ fn nest(specs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
 
 pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     if fields.checked("template") {
-        return Box::pin(templates::create(State(app), cluster, Posted { who, fields })).await;
+        return Box::pin(crate::http::parts::templates::create(State(app), cluster, Posted { who, fields })).await;
     }
     let bare = fields.text("name").to_owned();
     let name = ServiceName::from(format!("service:{bare}"));

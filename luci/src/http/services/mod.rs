@@ -9,59 +9,15 @@ pub(super) mod requests;
 pub(super) mod tags;
 pub(super) mod templates;
 
-use std::sync::Arc;
-
 use axum::extract::{Path, Query, State};
-use shared::conf::edit::ServiceSpec;
-use shared::ids::ServiceName;
 
-use super::conf::known;
-use super::error::PageError;
-use super::pages::{Page, at, cluster_shell, known_conf, render, snapshot};
-use crate::app::{App, AppError, Who};
+use super::pages::{Page, cluster_shell, render, snapshot};
+use super::parts::services::{Tagged, service_page, services_panel};
+use crate::app::{App, Who};
 use crate::repo::clusters::Cluster;
-use crate::repo::events::EventFilter;
-use crate::url::part;
-use crate::views::events::EventsPanel;
 use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
-use crate::views::requests::RequestsPanel;
-use crate::views::resources::state::{StatePart, States, state_parts};
-use crate::views::resources::tree::resource_nodes;
-use crate::views::services::client_checks::CheckList;
-use crate::views::services::form::ServiceForm;
-use crate::views::services::{ServicePage, ServicePanel, ServicesPage, ServicesPanel};
-use crate::watcher::Snapshot;
-
-/// Number of events on a service's page.
-const EVENTS: i64 = 20;
-/// Number of requests shown for a service.
-const REQUESTS: usize = 5;
-
-pub(super) async fn services_panel(
-    app: &App,
-    who: &Who,
-    cluster: &Cluster,
-    snapshot: &Snapshot,
-    tag: &str,
-) -> Result<ServicesPanel, PageError> {
-    // Includes services that exist only in the user's draft, so that resources can be added to them.
-    let draft = app.repo.draft(cluster.id, who.id).await?;
-    let conf = match draft {
-        Some(_) => {
-            app.working_conf(who, cluster).await?.and_then(|stored| shared::conf::load_view(&stored.text)).map(Arc::new)
-        }
-        None => known_conf(app, cluster).await?,
-    };
-    Ok(ServicesPanel::new(&cluster.name, snapshot, conf.as_deref(), tag, who))
-}
-
-/// A filter by tag; empty for all.
-#[derive(Debug, serde::Deserialize)]
-pub(super) struct Tagged {
-    #[serde(default)]
-    pub(super) tag: String,
-}
+use crate::views::services::ServicesPage;
 
 pub(super) async fn services(
     State(app): State<App>,
@@ -79,89 +35,10 @@ pub(super) async fn services(
     })
 }
 
-pub(super) async fn service_panel(
-    app: &App,
-    who: &Who,
-    cluster: &Cluster,
-    service: &str,
-    snapshot: &Snapshot,
-) -> Result<ServicePanel, PageError> {
-    let name = ServiceName::parse(service);
-    let mut requests = app.repo.recent_requests(cluster.id, 50).await?;
-    requests.retain(|request| request.command.service() == Some(&name));
-    requests.truncate(REQUESTS);
-    let conf = known_conf(app, cluster).await?;
-    Ok(ServicePanel::new(&cluster.name, &name, (snapshot, conf.as_deref()), RequestsPanel::new(&requests), who))
-}
-
-/// States of the resources of an active service.
-pub(super) async fn resource_states(
-    app: &App,
-    cluster: &Cluster,
-    service: &str,
-    snapshot: &Snapshot,
-) -> Result<Vec<StatePart>, PageError> {
-    let name = ServiceName::parse(service);
-    let conf = known_conf(app, cluster).await?;
-    let tree = conf.as_deref().and_then(|conf| conf.service(&name)).map(|service| service.tree.as_slice());
-    Ok(state_parts(tree.unwrap_or_default(), &States::new(snapshot, conf.as_deref(), &name)))
-}
-
-async fn service_page(
-    app: &App,
-    who: Who,
-    cluster: &str,
-    service: &str,
-    errors: FormErrors,
-) -> Result<ServicePage, PageError> {
-    let known = known(app, &who, cluster).await?;
-    let name = ServiceName::parse(service);
-    let snapshot = snapshot(app, &known.cluster);
-    let spec = ServiceSpec::read(&known.document, &name);
-    let in_status = snapshot.status.as_deref().is_some_and(|status| status.service(&name).is_some());
-    if spec.is_none() && !in_status {
-        return Err(AppError::NoSuch { what: "service", name: name.into() }.into());
-    }
-    let form =
-        spec.as_ref().and_then(|spec| Some(ServiceForm::of(known.conf.service(&name)?, &spec.attributes, &known.conf)));
-    let filter = EventFilter { subject: Some(("service", name.to_string())), ..EventFilter::default() };
-    let events = app.repo.events(known.cluster.id, &filter, EVENTS).await?;
-    let incidents = app.incidents_of(&known.cluster, &events).await?;
-    let panels = format!("head,service,states,events&service={}", part(name.as_str()));
-    let balancer = super::resources::balancer::balancer_card(app, &known, &name).await?;
-    let panels = match &balancer {
-        Some(balancer) => format!("balancer,{panels}&balancer={}", part(&balancer.name)),
-        None => panels,
-    };
-    let newest = known_conf(app, &known.cluster).await?;
-    let now = States::new(&snapshot, newest.as_deref(), &name);
-    let (resources, _) = crate::app::client_checks::split(&known.document, &name).unwrap_or_default();
-    Ok(ServicePage {
-        head: HeadPanel::new(&known.cluster.name, &snapshot, &who),
-        service: service_panel(app, &who, &known.cluster, name.as_str(), &snapshot).await?,
-        events: EventsPanel::new(&events, &incidents).with_logs(&known.cluster.name, &who),
-        tree: resource_nodes(&resources, &now),
-        client_checks: known.conf.service(&name).and_then(CheckList::of),
-        form,
-        base: known.base(),
-        tags: known.conf.service(&name).iter().flat_map(|service| service.tags.iter().cloned()).collect(),
-        shell: cluster_shell(app, who, &known.cluster, "services", &panels).await?,
-        root: service_address(&known.cluster, name.as_str()),
-        name: name.into(),
-        entered: Vec::new(),
-        balancer,
-        errors,
-    })
-}
-
 pub(super) async fn service(
     State(app): State<App>,
     who: Who,
     Path((cluster, service)): Path<(String, String)>,
 ) -> Page {
     render(&service_page(&app, who, &cluster, &service, FormErrors::default()).await?)
-}
-
-pub(super) fn service_address(cluster: &Cluster, service: &str) -> String {
-    at(cluster, &format!("/services/{}", part(service)))
 }

@@ -5,30 +5,18 @@ use management::commands;
 use shared::ids::ServiceName;
 use shared::sentence;
 
-use super::service_address;
 use crate::app::services::{self, CopyValues};
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, known};
-use crate::http::error::PageError;
 use crate::http::forms::Fields;
-use crate::http::pages::{Page, cluster_shell, render};
+use crate::http::pages::{Page, render};
+use crate::http::parts::naming::page;
+use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;
 use crate::views::form_errors::FormErrors;
-use crate::views::short_form::{Group, Input, ShortForm, ShortFormPage};
-
-/// The page of a form that changes the configuration of services.
-pub(super) async fn page(
-    app: &App,
-    who: Who,
-    known: &WorkingConf,
-    form: ShortForm,
-    errors: FormErrors,
-) -> Result<ShortFormPage, PageError> {
-    let shell = cluster_shell(app, who, &known.cluster, "services", "").await?;
-    Ok(ShortFormPage { shell, form: ShortForm { base: Some(known.base()), ..form }, errors })
-}
+use crate::views::short_form::{Group, Input, ShortForm};
 
 fn renaming(known: &WorkingConf, name: &ServiceName, to: &str) -> Result<ShortForm, AppError> {
     known.conf.service(name).ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })?;

@@ -1,19 +1,17 @@
 //! Requests for services: from a service's page, from the overview, and for several services at once.
 
 use axum::extract::{Path, State};
-use futures_util::future::join_all;
 use shared::ids::{NodeName, ServiceName};
 use shared::status::Command;
 
-use super::service_address;
 use crate::app::{App, AppError, Who};
-use crate::http::bulk::Tally;
 use crate::http::consequences::{caution, of_request};
 use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, cluster_shell, follow, go, render};
+use crate::http::pages::{Page, at, cluster_shell, follow, render};
+use crate::http::parts::requests::{command_of, request_each};
+use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::repo::clusters::Cluster;
-use crate::repo::requests::RequestState;
 use crate::views::services::effect::{Effect, EffectPage};
 
 /// The command of a button.
@@ -25,25 +23,6 @@ fn command(fields: &Fields, service: ServiceName) -> Result<Command, AppError> {
         None => (fields.text("ask"), None),
     };
     command_of(verb, node, service)
-}
-
-/// The command for a verb; without a node, the failover domain decides.
-pub(crate) fn command_of(verb: &str, node: Option<NodeName>, service: ServiceName) -> Result<Command, AppError> {
-    Ok(match verb {
-        "enable" => Command::Enable { service, by_domain: node.is_none(), on: node },
-        "disable" => Command::Disable { service },
-        "stop" => Command::Stop { service },
-        "restart" => Command::Restart { service },
-        "relocate" => Command::Relocate { service, to: node },
-        "migrate" => match node {
-            Some(to) => Command::Migrate { service, to },
-            None => return Err(AppError::field("node", "choose a target node")),
-        },
-        "freeze" => Command::Freeze { service },
-        "unfreeze" => Command::Unfreeze { service },
-        "convalesce" => Command::Convalesce { service },
-        other => return Err(AppError::NoSuch { what: "request", name: other.to_owned() }),
-    })
 }
 
 /// The effect of the requests, if the form asks for it and they stop or move a service.
@@ -122,21 +101,4 @@ pub(crate) async fn request_services(State(app): State<App>, cluster: Cluster, P
             .await;
     }
     request_each(&app, &who, &cluster, &verb, commands).await
-}
-
-/// Sends one request per service, and shows the list of services with the results.
-pub(crate) async fn request_each(app: &App, who: &Who, cluster: &Cluster, verb: &str, commands: Vec<Command>) -> Page {
-    let names: Vec<ServiceName> = commands.iter().filter_map(Command::service).cloned().collect();
-    let results = join_all(commands.into_iter().map(|command| app.request(who, cluster, command))).await;
-    let mut tally = Tally::default();
-    for (name, result) in names.into_iter().zip(results) {
-        let result = match result {
-            Ok(request) if request.state == RequestState::Refused => Err(request.text.unwrap_or_default()),
-            Ok(_) => Ok(()),
-            Err(error) => Err(error.text()),
-        };
-        tally.add(name.into(), result);
-    }
-    let (kind, text) = tally.told(verb);
-    go(app, who, &at(cluster, "/services"), kind, text).await
 }

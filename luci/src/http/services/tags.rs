@@ -4,12 +4,12 @@ use axum::extract::{Path, State};
 use shared::ids::ServiceName;
 use shared::sentence;
 
-use super::naming::page;
-use super::service_address;
 use crate::app::conf::Current;
 use crate::app::{App, AppError, Who, tags};
 use crate::http::conf::{WorkingConf, known};
 use crate::http::pages::{Page, at, render};
+use crate::http::parts::naming::page;
+use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
 use crate::repo::clusters::Cluster;

@@ -4,6 +4,7 @@
 use management::api::{FenceTest, FenceTestAction};
 use management::checks::{DeviceAnswer, DeviceQuery, evaluate_devices};
 use management::health::telling_line;
+use procedures::fence_test::rung_verdict;
 use shared::agents::metadata::AgentClass;
 use shared::conf::model::{Conf, FenceInstance};
 use shared::sentence;
@@ -13,7 +14,6 @@ use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::repo::fence_tests::{Rung, RungVerdict};
 use crate::repo::nodes::Node;
-use crate::tasks::fence_tests;
 
 const EVERY_MS: i64 = 15 * 60 * 1000;
 /// Devices count failed logins over minutes or an hour.
@@ -158,8 +158,8 @@ async fn query(app: &App, cluster: &Cluster, tester: &Node, device: &FenceInstan
         return Ok(DeviceAnswer::NotAsked(sentence!("the cluster is fencing a node").into()));
     }
     let failed = |said: String| DeviceAnswer::Failed { by: tester.name.clone(), said };
-    Ok(match async { app.clients.paired(tester)?.test_fence(&test).await }.await {
-        Ok(tested) if fence_tests::rung_verdict(Rung::Status, &tested, None) == RungVerdict::Failed => {
+    Ok(match async { app.clients.paired(tester)?.call(calls::TEST_FENCE, &test).await }.await {
+        Ok(tested) if rung_verdict(Rung::Status, &tested, None) == RungVerdict::Failed => {
             failed(telling_line(&tested.output).to_owned())
         }
         Ok(_) => DeviceAnswer::Status,

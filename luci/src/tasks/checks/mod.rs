@@ -135,13 +135,13 @@ async fn collect(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<
 
 /// Queries a node's report.
 async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
-    let report = async { app.clients.paired(node)?.node_report().await };
+    let report = async { app.clients.paired(node)?.call(calls::NODE.briefly(), &()).await };
     // This opens the connection, so the next response time excludes connection setup.
     let report = report.await.map_err(|error: RicciError| error.to_string());
     let health = async {
         let ricci = app.clients.paired(node)?;
         let asked = clock::now_ms();
-        let health = ricci.health().await?;
+        let health = ricci.call(calls::HEALTH, &()).await?;
         let took_ms = i64::try_from(health.took_ms).unwrap_or(i64::MAX);
         let on_the_way = (clock::now_ms() - asked).saturating_sub(took_ms).max(0);
         let there = i64::try_from(health.at_ms).unwrap_or(i64::MAX);

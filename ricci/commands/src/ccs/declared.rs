@@ -6,10 +6,10 @@ use shared::conf::secret::MASK;
 use shared::conf::{Document, Edit, apply, declared, diff, load_view, sealed};
 use shared::ids::ConfVersion;
 
+use super::edit;
 use super::fault::Fault;
 use super::options::Options;
-use super::target::{Target, refuse_new_errors};
-use super::{edit, terms};
+use super::target::{Target, Terms, refuse_new_errors};
 use crate::console::complain;
 
 /// Scripts compare the output with this.
@@ -45,7 +45,7 @@ pub(super) fn read(file: impl Into<PathBuf>) -> Result<Document, Fault> {
 }
 
 /// Makes the result of `next` the next version, unless it is the present one. Returns the changes in words.
-pub(super) fn change(
+fn change(
     target: &mut Target,
     options: &Options,
     next: impl FnOnce(&Document) -> Result<Document, Fault>,
@@ -67,7 +67,7 @@ pub(super) fn change(
     if options.backup {
         target.back_up()?;
     }
-    target.write(&source, &text, terms(options))?;
+    target.write(&source, &text, Terms::of(options))?;
     Ok(if options.dry_run {
         String::new()
     } else {

@@ -380,7 +380,7 @@ fn remove_domain(document: &mut Document, name: &str) -> Result<(), Fault> {
 }
 
 fn parse_priority(text: &str) -> Result<u32, Fault> {
-    let wrong = |text: &str| Fault { text: text.to_owned(), code: 2 };
+    let wrong = |text: &str| Fault { code: 2, ..Fault::new(text) };
     let priority: u32 = text.parse().map_err(|_| wrong("Priority must be an integer between 1 and 100"))?;
     if (1..=100).contains(&priority) { Ok(priority) } else { Err(wrong("Priority must be between 1 and 100")) }
 }

@@ -7,16 +7,18 @@ use shared::conf::EditError;
 pub(super) struct Fault {
     pub(super) text: String,
     pub(super) code: u8,
+    /// A node did not respond, so a later attempt may succeed.
+    pub(super) is_silent: bool,
 }
 
 impl Fault {
     pub(super) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), code: 1 }
+        Self { text: text.into(), code: 1, is_silent: false }
     }
 
     /// An invalid command line.
     pub(super) fn usage(text: impl Into<String>) -> Self {
-        Self { text: format!("{}\nTry 'ccs --help'.", text.into()), code: 2 }
+        Self { text: format!("{}\nTry 'ccs --help'.", text.into()), code: 2, is_silent: false }
     }
 }
 

@@ -137,6 +137,11 @@ impl Home {
         }
     }
 
+    /// The file of a task that has not finished.
+    pub(super) fn task_path(&self, id: &str) -> PathBuf {
+        self.folder.join(format!("task-{}.json", file_name(id)))
+    }
+
     /// Saves a backup named by version and time. Returns its path.
     pub(super) fn back_up(&self, text: &str) -> Result<PathBuf, Fault> {
         let folder = self.folder.join("backup");

@@ -5,16 +5,14 @@ mod sync;
 
 use std::time::{Duration, Instant};
 
-use management::api::{
-    AgentMetadata, AgentSummary, HostOperationKind, NodeReport, Secret, SecretNames, StartCluster, StopCluster, path,
-};
-use reqwest::Method;
+use management::api::{AgentSummary, HostOperationKind, NodeReport, Secret, SecretNames, StartCluster, StopCluster};
 use shared::conf::{Document, Edit, apply, digest, sealed, validation};
 use shared::ids::ConfVersion;
 
 use super::fault::Fault;
 use super::home::Home;
-use super::remote::{Credentials, QUICK, Remote, SLOW};
+use super::options::{Credentials, Options};
+use super::remote::{Remote, runtime};
 use super::target::{complain_of, host_conf, put_to_host};
 use node::catalogue::here;
 
@@ -31,7 +29,11 @@ pub(super) struct Hosts<'a> {
     pub(super) despite_agents: bool,
 }
 
-impl Hosts<'_> {
+impl<'a> Hosts<'a> {
+    pub(super) fn new(options: &Options, home: &'a Home, credentials: &'a Credentials) -> Self {
+        Self { home, credentials, use_alt: options.use_alt, despite_agents: options.despite_agents }
+    }
+
     /// The nodes of a cluster.conf. If the host on the command line has a port, all nodes use that port.
     pub(super) fn nodes(&self, text: &str, near: Option<&str>) -> Vec<String> {
         let (document, _) = Document::parse(text);
@@ -86,14 +88,12 @@ impl Hosts<'_> {
     }
 
     /// Copies the secrets that a host lacks from the source host.
-    pub(super) fn hand_on_secrets(from: &Remote, to: &Remote, text: &str) -> Result<(), Fault> {
-        let there: SecretNames = to.fetch(Method::GET, path::SECRETS, None::<&()>, QUICK)?;
+    fn hand_on_secrets(from: &Remote, to: &Remote, text: &str) -> Result<(), Fault> {
+        let there: SecretNames = to.fetch(calls::SECRET_NAMES, &())?;
         for found in sealed::references(&Document::parse(text).0) {
             let name = sealed::referred(&found.value).unwrap_or_default().to_owned();
             if !there.present.contains(&name) {
-                let path = path::SECRET.replace("{name}", &name);
-                let secret: Secret = from.fetch(Method::GET, &path, None::<&()>, QUICK)?;
-                let _: Option<()> = to.fetch(Method::PUT, &path, Some(&secret), QUICK)?;
+                to.fetch(calls::PUT_SECRET.of(&name), &from.fetch(calls::SECRET.of(&name), &())?)?;
             }
         }
         Ok(())
@@ -116,18 +116,6 @@ impl Hosts<'_> {
     pub(super) fn operate(&self, remote: &Remote, kind: HostOperationKind, keep_boot: bool) -> Result<(), Fault> {
         begin(remote, kind, keep_boot)?;
         wait_for_end(remote, kind)
-    }
-
-    /// `--destroycluster`: nothing stops unless every node responds, and nothing is deleted unless all have stopped.
-    pub(super) fn destroy(&self, text: &str, near: &str) -> Result<String, Fault> {
-        let nodes = self.nodes(text, Some(near));
-        each(&nodes, |host| host_conf(&self.open(host)?).map(drop))?;
-        let stopped = self.operate_all(text, near, HostOperationKind::Stop, false)?;
-        each(&nodes, |host| {
-            let _: Option<()> = self.open(host)?.fetch(Method::DELETE, path::CLUSTER, None::<&()>, OPERATION_LIMIT)?;
-            Ok(())
-        })?;
-        Ok(format!("{stopped}Deleted the configuration and the key on all nodes.\n"))
     }
 
     /// `--startall`, `--stopall`: on all nodes at once, because a node that starts alone has no quorum.
@@ -164,29 +152,26 @@ impl Hosts<'_> {
 }
 
 /// Replaces the passwords with references. Returns their names and values.
-pub(super) fn extract_secrets(document: &mut Document) -> Vec<(String, String)> {
+fn extract_secrets(document: &mut Document) -> Vec<(String, String)> {
     sealed::extract(document, || uuid::Uuid::new_v4().as_fields().0)
 }
 
-pub(super) fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Result<(), Fault> {
+fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Result<(), Fault> {
     for (name, value) in secrets {
-        let (path, secret) = (path::SECRET.replace("{name}", name), Secret { value: value.clone() });
-        let _: Option<()> = remote.fetch(Method::PUT, &path, Some(&secret), QUICK)?;
+        remote.fetch(calls::PUT_SECRET.of(name), &Secret { value: value.clone() })?;
     }
     Ok(())
 }
 
 /// The fence agents of a host, or the metadata of one.
 pub(super) fn fence_agents(remote: &Remote) -> Result<String, Fault> {
-    let agents: Vec<AgentSummary> = remote.fetch(Method::GET, path::FENCE_AGENTS, None::<&()>, SLOW)?;
+    let agents: Vec<AgentSummary> = remote.fetch(calls::FENCE_AGENTS, &())?;
     Ok(list_agents(&agents))
 }
 
 pub(super) fn fence_agent(remote: &Remote, name: &str) -> Result<String, Fault> {
     check_agent_name(name)?;
-    let place = path::FENCE_AGENT_METADATA.replace("{name}", name);
-    let metadata: AgentMetadata = remote.fetch(Method::GET, &place, None::<&()>, SLOW)?;
-    Ok(metadata.xml)
+    Ok(remote.fetch(calls::FENCE_AGENT_METADATA.of(name), &())?.xml)
 }
 
 /// The fence agents of this node, whether or not ricci is running.
@@ -210,11 +195,6 @@ fn check_agent_name(name: &str) -> Result<(), Fault> {
     Err(Fault::new(format!("invalid fence agent name '{name}'")))
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime, Fault> {
-    let built = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    built.map_err(|error| Fault::new(format!("cannot run programs: {error}")))
-}
-
 /// Runs the action for every host and reports all failures together.
 fn each(hosts: &[String], act: impl Fn(&String) -> Result<(), Fault>) -> Result<(), Fault> {
     let faults: Vec<String> = hosts.iter().filter_map(|host| act(host).err()).map(|fault| fault.text).collect();
@@ -223,14 +203,12 @@ fn each(hosts: &[String], act: impl Fn(&String) -> Result<(), Fault>) -> Result<
 
 fn begin(remote: &Remote, kind: HostOperationKind, keep_boot: bool) -> Result<(), Fault> {
     let change_boot = !keep_boot;
-    let _: Option<()> = match kind {
-        HostOperationKind::Start => {
-            remote.fetch(Method::POST, path::CLUSTER_START, Some(&StartCluster { enable: change_boot }), SLOW)?
-        }
+    match kind {
+        HostOperationKind::Start => remote.fetch(calls::START_CLUSTER, &StartCluster { enable: change_boot })?,
         HostOperationKind::Stop | HostOperationKind::Reboot => {
-            remote.fetch(Method::POST, path::CLUSTER_STOP, Some(&StopCluster { disable: change_boot }), SLOW)?
+            remote.fetch(calls::STOP_CLUSTER, &StopCluster { disable: change_boot })?
         }
-    };
+    }
     Ok(())
 }
 
@@ -241,7 +219,7 @@ fn wait_for_end(remote: &Remote, kind: HostOperationKind) -> Result<(), Fault> {
         HostOperationKind::Stop | HostOperationKind::Reboot => ("stop", ""),
     };
     while begun.elapsed() < OPERATION_LIMIT {
-        let report: NodeReport = remote.fetch(Method::GET, path::NODE, None::<&()>, SLOW)?;
+        let report: NodeReport = remote.fetch(calls::NODE, &())?;
         if let Some(operation) =
             report.operation.filter(|operation| operation.kind == kind && operation.ended_ms.is_some())
         {

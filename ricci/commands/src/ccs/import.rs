@@ -16,8 +16,7 @@ use shared::ids::NodeName;
 
 use super::fault::Fault;
 use super::options::Options;
-use super::target::Target;
-use super::terms;
+use super::target::{Target, Terms};
 use crate::console::print;
 
 /// Maximum number of ldirectord files to read per folder.
@@ -144,7 +143,7 @@ fn write(import: &Import, file: &Path, options: &Options) -> Result<(), Fault> {
     };
     let mut target = Target::File(file.to_owned());
     let source = target.nothing()?;
-    target.write(&source, &document.print(), terms(options))
+    target.write(&source, &document.print(), Terms::of(options))
 }
 
 fn read_folder(directory: &Path, renamed: BTreeMap<String, String>) -> Result<Folder, Fault> {

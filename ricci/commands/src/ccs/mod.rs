@@ -4,6 +4,7 @@
 //! Reads the configuration, edits it with the pure modules `edit` and `section`, validates the result and writes it
 //! back. Every change increments the version. Comments and unknown content are preserved.
 
+mod cluster;
 mod databases;
 mod declared;
 mod edit;
@@ -11,10 +12,13 @@ mod fault;
 mod home;
 mod hosts;
 mod import;
+mod journal;
 mod list;
 mod options;
 mod placement;
+mod plans;
 mod remote;
+mod run;
 mod section;
 mod storage;
 mod storage_plan;
@@ -22,6 +26,7 @@ mod take_over;
 mod target;
 mod watchdog;
 mod witness;
+mod wording;
 
 use std::process::ExitCode;
 
@@ -34,8 +39,8 @@ use self::home::Home;
 use self::hosts::Hosts;
 pub use self::options::DEFINITION;
 use self::options::{Options, Parsed, USAGE, parse};
-use self::remote::{Credentials, QUICK, Remote};
-use self::target::{Target, Terms, Timing};
+use self::remote::{QUICK, Remote};
+use self::target::{Target, Terms};
 use super::conf_file::render_findings;
 use super::console::{complain, print};
 use super::{VERSION, getopt, rgmanager_status};
@@ -64,7 +69,7 @@ fn run() -> Result<String, Fault> {
     if options.defer && options.command.is_some_and(is_immediate) {
         return Err(Fault::usage("--defer requires a command that only edits the configuration"));
     }
-    let can_predict = |command| command == "take-over" || !(is_immediate(command) || command == "discard");
+    let can_predict = |command| plans::has_dry_run(command) || !(is_immediate(command) || command == "discard");
     if options.dry_run && !options.command.is_some_and(can_predict) {
         return Err(Fault::usage("--dry-run requires a command that only edits the configuration"));
     }
@@ -81,14 +86,10 @@ fn run() -> Result<String, Fault> {
         Some("discard") => discard(&options)?,
         Some("checkconf") => check_conf(&options)?,
         Some("movesecrets") => move_secrets(&options)?,
-        Some(command) if take_over::COMMANDS.contains(&command) => take_over::run(command, &options)?,
-        Some(command) if witness::COMMANDS.contains(&command) => witness::run(command, &options)?,
-        Some(command) if databases::IMMEDIATE.contains(&command) => databases::add(command, &options)?,
+        Some(command) if plans::is_known(command) => plans::run(command, &options)?,
         Some(command) if databases::EDITS.contains(&command) => databases::edit(command, &options)?,
-        Some(command) if storage::COMMANDS.contains(&command) => storage::run(command, &options)?,
         Some(command) if let Some(format) = import::format_of(command) => import::run(command, format, &options)?,
         Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, &options)?,
-        Some("destroycluster") => destroy(&options)?,
         Some(command) => on_configuration(command, &options)?,
     };
     let is_activated = options.activate && activate(&options)?;
@@ -102,13 +103,8 @@ fn run() -> Result<String, Fault> {
 
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
-    let others = ["movesecrets", "start", "stop", "startall", "stopall", "destroycluster"];
-    storage::COMMANDS.contains(&command)
-        || take_over::COMMANDS.contains(&command)
-        || witness::COMMANDS.contains(&command)
-        || databases::IMMEDIATE.contains(&command)
-        || others.contains(&command)
-        || import::format_of(command).is_some()
+    let others = ["movesecrets", "start", "stop", "startall", "stopall"];
+    plans::is_known(command) || others.contains(&command) || import::format_of(command).is_some()
 }
 
 /// The name of the draft for the selected cluster; `None` for a file.
@@ -131,14 +127,14 @@ fn activate(options: &Options) -> Result<bool, Fault> {
         return Ok(false);
     }
     let mut target = match &options.host {
-        Some(host) => Target::Host(open_host(options, host)?),
+        Some(host) => Target::Host(Remote::of(options, host)?),
         None => Target::local()?,
     };
     if let Target::File(_) = target {
         return Err(Fault::new("cannot activate the draft: rgmanager is not running on this node"));
     }
     let source = target.read()?;
-    target.write(&source, &source.text, terms(options)).map(|()| true)
+    target.write(&source, &source.text, Terms::of(options)).map(|()| true)
 }
 
 /// Whether a command edits the configuration and takes arguments, so that extra words are a typo rather than another
@@ -149,42 +145,19 @@ fn is_edit_of_words(command: &str) -> bool {
         .any(|beginning| command.starts_with(beginning))
 }
 
-fn credentials(options: &Options) -> Credentials {
-    Credentials { password: options.password.clone(), token: options.token.clone(), debug: options.debug }
-}
-
-fn hosts<'a>(options: &Options, home: &'a Home, credentials: &'a Credentials) -> Hosts<'a> {
-    Hosts { home, credentials, use_alt: options.use_alt, despite_agents: options.despite_agents }
-}
-
-fn terms(options: &Options) -> Terms {
-    let timing = match (options.defer, options.activate) {
-        _ if options.dry_run => Timing::Predict,
-        (true, _) => Timing::Defer,
-        (false, true) => Timing::Activate,
-        (false, false) => Timing::Default,
-    };
-    let takes_over = options.command == Some("take-over");
-    Terms { ignore: options.ignore, despite_agents: options.despite_agents, takes_over, timing }
-}
-
-fn open_host(options: &Options, host: &str) -> Result<Remote, Fault> {
-    Remote::open(&Home::open()?, host, &credentials(options))
-}
-
 /// Moves inline secrets to files on each node and replaces them with references.
 fn move_secrets(options: &Options) -> Result<String, Fault> {
     if options.backup {
         return Err(Fault::usage("--backup cannot be used with --movesecrets: the backup would contain the secrets"));
     }
     let home = Home::open()?;
-    let credentials = credentials(options);
+    let credentials = options.credentials();
     let host = options
         .host
         .as_deref()
         .ok_or_else(|| Fault::usage("--movesecrets requires -h HOST: ricci stores the secrets"))?;
     let from = Remote::open(&home, host, &credentials)?;
-    let moved = hosts(options, &home, &credentials).move_secrets(&from)?;
+    let moved = Hosts::new(options, &home, &credentials).move_secrets(&from)?;
     Ok(match moved {
         0 => "The configuration contains no secrets.\n".to_owned(),
         1 => "1 secret moved.\n".to_owned(),
@@ -196,7 +169,7 @@ fn target(options: &Options) -> Result<Target, Fault> {
     match (&options.file, &options.host) {
         (Some(_), Some(_)) => Err(Fault::usage("specify either a host or a file (only --setconf accepts both)")),
         (Some(path), None) => Ok(Target::File(path.clone())),
-        (None, Some(host)) => Ok(Target::Host(open_host(options, host)?)),
+        (None, Some(host)) => Ok(Target::Host(Remote::of(options, host)?)),
         (None, None) => Target::local(),
     }
 }
@@ -227,7 +200,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, Fault> {
     if options.backup {
         target.back_up()?;
     }
-    target.write(&source, &edited.document.print(), terms(options))?;
+    target.write(&source, &edited.document.print(), Terms::of(options))?;
     if let Some(note) = edited.note {
         complain(&format!("ccs: {note}"));
     }
@@ -241,14 +214,14 @@ fn set_conf(options: &Options) -> Result<String, Fault> {
     };
     let text = Target::File(file.clone()).read()?.text;
     let mut target = match &options.host {
-        Some(host) => Target::Host(open_host(options, host)?),
+        Some(host) => Target::Host(Remote::of(options, host)?),
         None => Target::local()?,
     };
     let source = target.nothing()?;
     if options.backup {
         target.back_up()?;
     }
-    target.write(&source, &text, terms(options))?;
+    target.write(&source, &text, Terms::of(options))?;
     Ok(String::new())
 }
 
@@ -265,8 +238,8 @@ fn check_conf(options: &Options) -> Result<String, Fault> {
     if loaded.has_errors() {
         return Err(Fault::new(format!("{name} has errors; correct them first")));
     }
-    let (home, credentials) = (Home::open()?, credentials(options));
-    let hosts = hosts(options, &home, &credentials);
+    let (home, credentials) = (Home::open()?, options.credentials());
+    let hosts = Hosts::new(options, &home, &credentials);
     match &target {
         Target::Host(remote) => hosts.compare(&text, Some(&remote.address)),
         Target::File(_) => hosts.compare(&text, None),
@@ -291,8 +264,8 @@ fn operate(command: &str, options: &Options) -> Result<String, Fault> {
         )));
     };
     let kind = if command.starts_with("start") { HostOperationKind::Start } else { HostOperationKind::Stop };
-    let (home, credentials) = (Home::open()?, credentials(options));
-    let hosts = hosts(options, &home, &credentials);
+    let (home, credentials) = (Home::open()?, options.credentials());
+    let hosts = Hosts::new(options, &home, &credentials);
     let remote = Remote::open(&home, host, &credentials)?;
     if !command.ends_with("all") {
         hosts.operate(&remote, kind, options.keep_boot)?;
@@ -303,24 +276,9 @@ fn operate(command: &str, options: &Options) -> Result<String, Fault> {
     hosts.operate_all(&conf.text, &remote.address, kind, options.keep_boot)
 }
 
-/// `--destroycluster`: the name confirms which cluster is meant.
-fn destroy(options: &Options) -> Result<String, Fault> {
-    let (Some(host), [name]) = (&options.host, &options.words[..]) else {
-        return Err(Fault::usage("--destroycluster requires -h HOST and the name of the cluster"));
-    };
-    let (home, credentials) = (Home::open()?, credentials(options));
-    let remote = Remote::open(&home, host, &credentials)?;
-    let conf = target::host_conf(&remote)?.ok_or_else(|| Fault::new(format!("{host} has no cluster.conf")))?;
-    let own = load(&conf.text).conf.map(|conf| conf.name).unwrap_or_default();
-    if own != *name {
-        return Err(Fault::new(format!("{host} belongs to the cluster {own}, not to {name}")));
-    }
-    hosts(options, &home, &credentials).destroy(&conf.text, &remote.address)
-}
-
 fn sync(options: &Options) -> Result<(), Fault> {
-    let (home, credentials) = (Home::open()?, credentials(options));
-    let hosts = hosts(options, &home, &credentials);
+    let (home, credentials) = (Home::open()?, options.credentials());
+    let hosts = Hosts::new(options, &home, &credentials);
     match (&options.host, &options.file) {
         (Some(host), _) => hosts.sync(&Remote::open(&home, host, &credentials)?),
         (None, Some(file)) => hosts.sync_text(&Target::File(file.clone()).read()?.text),
@@ -343,7 +301,7 @@ fn fence_options(options: &Options) -> Result<String, Fault> {
             Some(agent) => list::render_fence_agent(agent, &hosts::fence_agent_here(&home, agent)?),
         };
     };
-    let remote = open_host(options, host)?;
+    let remote = Remote::of(options, host)?;
     match agent {
         None => hosts::fence_agents(&remote),
         Some(agent) => list::render_fence_agent(agent, &hosts::fence_agent(&remote, agent)?),

@@ -36,6 +36,25 @@ pub(super) struct Options {
     pub(super) words: Vec<String>,
 }
 
+impl Options {
+    pub(super) fn credentials(&self) -> Credentials {
+        Credentials { password: self.password.clone(), token: self.token.clone(), debug: self.debug }
+    }
+
+    /// The error for words that do not fit the command.
+    pub(super) fn misused(&self) -> Fault {
+        Fault::usage(format!("invalid use of --{}", self.command.unwrap_or_default()))
+    }
+}
+
+/// Credentials for pairing this user with a node.
+#[derive(Clone, Default)]
+pub(super) struct Credentials {
+    pub(super) password: Option<String>,
+    pub(super) token: Option<String>,
+    pub(super) debug: bool,
+}
+
 pub(super) enum Parsed {
     Run(Box<Options>),
     Help,
@@ -129,6 +148,12 @@ Shared storage (requires -h):
             [fstype=ext4|xfs] [erase=DISK,DISK]
   --resolvedrbd NAME discard=NODE confirm=NODE
   --addsbd DISK[,DISK,DISK] [timeout=SECONDS] [erase=DISK,...] [softdog=1]
+Templates, tests and maintenance (require -h):
+  --addfromtemplate NAME template=TEMPLATE [OPTIONS] [--dry-run]
+  --rehearse SERVICE  --runfencetest NODE [powercycle]
+  --rundrill node=NODE|service=SERVICE [--dry-run]
+  --rollingmaintenance [update] [reboot] [nodes=NODE,...]
+  --retry TASK (continue a task that has failed or was interrupted)
 Witness (requires -h):
   --setwitness HOST [certificate=FILE]  --rmwitness
 Quorum disk and other sections:
@@ -265,6 +290,13 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("adddrbd", "NAME", NOTHING, "create a DRBD resource and add it to a service").then("OPTIONS"),
     long_value("resolvedrbd", "NAME", NOTHING, "resolve a split brain of a DRBD resource").then("OPTIONS"),
     long_value("addsbd", "DISKS", NOTHING, "set up fencing through shared disks").then("[OPTIONS]"),
+    long_value("addfromtemplate", "NAME", NOTHING, "prepare the nodes, and add a service from a template")
+        .then("OPTIONS"),
+    long_value("rehearse", "SERVICE", SERVICE, "start a service on each of its nodes in turn"),
+    long_value("runfencetest", "NODE", NODE, "test the fence methods of a node").then("[powercycle]"),
+    long("rundrill", "make a node or a service fail, and compare the result with the prediction").then("OPTIONS"),
+    long("rollingmaintenance", "update or reboot one node after the other").then("[update] [reboot] [OPTIONS]"),
+    long_value("retry", "TASK", NOTHING, "continue a task that has failed or was interrupted"),
     long_value("setwitness", "HOST", NOTHING, "make a machine outside the cluster its quorum device").then("[OPTIONS]"),
     long("rmwitness", "remove the quorum device"),
     long("lsquorum", "show the quorum disk"),
@@ -364,6 +396,24 @@ pub(super) fn attributes(words: &[String]) -> Result<Vec<(String, String)>, Faul
         _ => Err(Fault::new(format!("Invalid option: {word}"))),
     };
     words.iter().map(attribute).collect()
+}
+
+/// Takes the options that a command knows out of `NAME=VALUE` words.
+pub(super) fn take<const N: usize>(
+    command: &str,
+    words: &[String],
+    names: [&str; N],
+) -> Result<[Option<String>; N], Fault> {
+    let mut values: [Option<String>; N] = [const { None }; N];
+    for (name, value) in attributes(words)? {
+        let Some(place) = names.iter().position(|known| name.replace('-', "_").eq_ignore_ascii_case(known)) else {
+            return Err(Fault::usage(format!("{name}= is not an option of --{command}; use {}", names.join(", "))));
+        };
+        if values[place].replace(value).is_some() {
+            return Err(Fault::usage(format!("{name}= is given twice")));
+        }
+    }
+    Ok(values)
 }
 
 /// Whether the word is a valid XML name in cluster.conf.

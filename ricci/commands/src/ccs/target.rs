@@ -6,9 +6,8 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use management::api::{ConfAccepted, ConfDocument, ProblemCode, Secret, path};
+use management::api::{ConfAccepted, ConfDocument, ProblemCode, Secret};
 use node::secrets::Secrets;
-use reqwest::Method;
 use shared::conf::check::is_unfinished;
 use shared::conf::diff::line_diff;
 use shared::conf::{Document, Finding, Severity, digest, drop_known_errors, load};
@@ -19,7 +18,8 @@ use shared::why::{Assumption, Prediction};
 use super::declared::in_words;
 use super::fault::Fault;
 use super::home::{Draft, Home, write};
-use super::remote::{CallError, QUICK, Remote, SLOW, STORE};
+use super::options::Options;
+use super::remote::{QUICK, Remote};
 use crate::client::{AskError, Client, socket_path};
 use crate::conf_file::{ConfFileError, default_path, news_of, read, render_findings};
 use crate::console::{complain, print};
@@ -105,6 +105,18 @@ pub(super) struct Terms {
     pub(super) timing: Timing,
 }
 
+impl Terms {
+    pub(super) fn of(options: &Options) -> Self {
+        let timing = match (options.defer, options.activate) {
+            _ if options.dry_run => Timing::Predict,
+            (true, _) => Timing::Defer,
+            (false, true) => Timing::Activate,
+            (false, false) => Timing::Default,
+        };
+        Self { ignore: options.ignore, despite_agents: options.despite_agents, takes_over: false, timing }
+    }
+}
+
 impl Target {
     /// This node: through rgmanager if it runs, else its file.
     pub(super) fn local() -> Result<Self, Fault> {
@@ -177,7 +189,7 @@ impl Target {
             Self::File(file) => Secrets::beside(file).read(name).ok(),
             Self::Local(_) => Secrets::beside(&default_path()).read(name).ok(),
             Self::Host(remote) => {
-                let secret = remote.call(Method::GET, &path::SECRET.replace("{name}", name), None::<&()>, QUICK);
+                let secret = remote.call(calls::SECRET.of(name), &());
                 secret.ok().map(|Secret { value }| value)
             }
         }
@@ -268,9 +280,9 @@ impl Target {
                 Reply::Prediction { prediction } => *prediction,
                 _ => return Err(unexpected()),
             },
-            Self::Host(remote) => match remote.call(Method::POST, path::PREDICT, Some(&assumption), SLOW) {
+            Self::Host(remote) => match remote.call(calls::PREDICT.waiting(60), &assumption) {
                 Err(error) if error.code() == Some(ProblemCode::ClusterNotRunning) => return Ok(()),
-                result => result.map_err(|error| error.into_fault(&remote.host))?,
+                result => result.map_err(|error| remote.fault(&error))?,
             },
         };
         if let Some(refusal) = &prediction.refused {
@@ -362,7 +374,7 @@ fn read_file(path: &Path) -> Result<String, Fault> {
 }
 
 /// The user and the command, for the cluster logs.
-fn origin() -> String {
+pub(super) fn origin() -> String {
     format!("{} with ccs on {}", crate::operator(), rustix::system::uname().nodename().to_string_lossy())
 }
 
@@ -421,19 +433,19 @@ fn wait_until(wanted: ConfVersion, mut in_force: impl FnMut() -> Result<ConfVers
 
 /// The cluster.conf of a host; `None` if it has none.
 pub(super) fn host_conf(remote: &Remote) -> Result<Option<ConfDocument>, Fault> {
-    match remote.call(Method::GET, path::CONF, None::<&()>, QUICK) {
+    match remote.call(calls::CONF, &()) {
         Ok(found) => Ok(Some(found)),
         Err(error) if error.code() == Some(ProblemCode::NotFound) => Ok(None),
-        Err(error) => Err(error.into_fault(&remote.host)),
+        Err(error) => Err(remote.fault(&error)),
     }
 }
 
 /// Sends the configuration to the running cluster, or to the host's disk if no cluster runs there. Returns the
 /// findings.
 pub(super) fn put_to_host(remote: &Remote, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
-    let put = |offline| -> Result<ConfAccepted, CallError> {
+    let put = |offline| -> Result<ConfAccepted, calls::RicciError> {
         let body = management::api::PutConf { text: text.to_owned(), origin: origin(), offline, despite_agents };
-        remote.call(Method::PUT, path::CONF, Some(&body), STORE)
+        remote.call(calls::PUT_CONF, &body)
     };
     let accepted = match put(false) {
         Err(error) if error.code() == Some(ProblemCode::ClusterNotRunning) => put(true),
@@ -441,7 +453,7 @@ pub(super) fn put_to_host(remote: &Remote, text: &str, despite_agents: bool) -> 
     };
     let accepted = accepted.map_err(|error| {
         let what_to_do = error.problem().map_or("", |problem| overruling(&problem.findings));
-        let fault = error.into_fault(&remote.host);
+        let fault = remote.fault(&error);
         Fault { text: format!("{}{what_to_do}", fault.text), ..fault }
     })?;
     wait_until(accepted.version, || Ok(host_conf(remote)?.map_or(ConfVersion::default(), |found| found.version)))?;

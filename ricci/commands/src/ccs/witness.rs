@@ -1,136 +1,53 @@
-//! `ccs --setwitness` and `--rmwitness`. They run the same checks and steps as luci (`management::witness`).
+//! `ccs --setwitness` and `--rmwitness`: gets the certificate of the witness, from a file or from its machine.
 
-use std::fmt::Write as _;
 use std::io::Read as _;
 use std::net::{ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
-use management::api::{ProblemCode, path};
-use management::witness::{self, CERTIFICATE_BYTES_MAX, ProbeWitness, WitnessCertificate, WitnessVote};
-use reqwest::Method;
-use shared::conf::model::Conf;
+use management::witness::{CERTIFICATE_BYTES_MAX, WitnessCertificate};
+use procedures::Failure;
+use procedures::witness::Witness;
 use shared::conf::qdevice::PORT;
-use shared::conf::{Edit, apply, load, load_view};
-use shared::ids::{ConfVersion, NodeName};
-use shared::sentence::Sentence;
-use shared::status::ClusterStatus;
 
+use super::cluster::Nodes;
 use super::fault::Fault;
-use super::home::Home;
 use super::options::Options;
-use super::remote::{QUICK, Remote, SLOW};
-use super::target::{host_conf, put_to_host};
-use super::{credentials, hosts, open_host};
+use super::remote::Remote;
+use super::run::{block_on, start};
 use crate::console::complain;
 
-pub(super) const COMMANDS: [&str; 2] = ["setwitness", "rmwitness"];
 const PROGRAM: &str = "/usr/sbin/cluster-witness";
-/// ricci itself gives up after 120 s.
-const IMPORT: Duration = Duration::from_secs(130);
 
-/// A cluster whose nodes are all online.
-struct Cluster {
-    near: Remote,
-    text: String,
-    conf: Conf,
-    nodes: Vec<(NodeName, Remote)>,
-    despite_agents: bool,
+/// The names of the form's fields are no options of the command.
+fn checked<T>(review: impl Future<Output = procedures::Result<T>>) -> Result<T, Fault> {
+    block_on(async { review.await.map_err(|error| Failure::refused(error.text())) })
 }
 
-pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
-    let near = options.host.as_deref().ok_or_else(|| Fault::usage(format!("--{command} requires -h HOST")))?;
-    let words: Vec<&str> = options.words.iter().map(String::as_str).collect();
-    match (command, &words[..]) {
-        ("rmwitness", []) => Cluster::open(options, near)?.remove(),
-        ("setwitness", [host]) => Cluster::open(options, near)?.set(host, None),
-        ("setwitness", [host, word]) if let Some(file) = word.strip_prefix("certificate=") => {
-            Cluster::open(options, near)?.set(host, Some(file))
-        }
-        _ => Err(Fault::usage(format!("invalid use of --{command}"))),
+pub(super) fn set(options: &Options, near: Remote, words: &[String]) -> Result<String, Fault> {
+    let (typed, file) = match words {
+        [host] => (host, None),
+        [host, word] if let Some(file) = word.strip_prefix("certificate=") => (host, Some(file)),
+        _ => return Err(options.misused()),
+    };
+    let nodes = Nodes::of_host(options, near)?.without_draft()?;
+    let (witness, conf) = checked(Witness::plan(&nodes, Some(typed)))?;
+    let certificate = match file {
+        Some(file) => read_certificate(file)?,
+        None => request_certificate(witness.host.as_deref().unwrap_or_default(), &conf.name)?,
+    };
+    if let Some(warning) = checked(witness.probe(&nodes, &conf, &certificate))? {
+        complain(&format!("ccs: warning: {warning}"));
     }
+    start(options, &nodes, witness, Some(certificate.text))
 }
 
-fn refusal(why: Sentence) -> Fault {
-    Fault::new(format!("nothing was changed: {why}"))
-}
-
-fn refuse(why: Option<Sentence>) -> Result<(), Fault> {
-    why.map_or(Ok(()), |why| Err(refusal(why)))
-}
-
-impl Cluster {
-    fn open(options: &Options, near: &str) -> Result<Self, Fault> {
-        let near = open_host(options, near)?;
-        let text = host_conf(&near)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", near.host)))?.text;
-        let conf = load_view(&text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
-        let status: ClusterStatus = near.fetch(Method::GET, path::STATUS, None::<&()>, QUICK)?;
-        refuse(witness::absence(&conf, Some(&status)))?;
-        let (home, credentials) = (Home::open()?, credentials(options));
-        let hosts = hosts(options, &home, &credentials);
-        let names = conf.nodes.iter().map(|node| node.name.clone());
-        let addresses = hosts.nodes(&text, Some(&near.address));
-        let nodes = names.zip(&addresses).map(|(name, address)| Ok((name, hosts.open(address)?)));
-        let nodes = nodes.collect::<Result<_, Fault>>()?;
-        Ok(Self { near, text, conf, nodes, despite_agents: options.despite_agents })
+pub(super) fn remove(options: &Options, near: Remote, words: &[String]) -> Result<String, Fault> {
+    if !words.is_empty() {
+        return Err(options.misused());
     }
-
-    fn set(&self, typed: &str, file: Option<&str>) -> Result<String, Fault> {
-        refuse(witness::unsuitable(&self.conf))?;
-        let host = witness::clean_host(&self.conf, typed).map_err(refusal)?;
-        refuse(witness::edit(&self.conf, Some(&host)).and_then(|edit| witness::conflict(&self.text, &edit)))?;
-        let certificate = match file {
-            Some(file) => read_certificate(file)?,
-            None => request_certificate(&host, &self.conf.name)?,
-        };
-        let probe = ProbeWitness::new(&self.conf, &host, &certificate).map_err(refusal)?;
-        let mut probes = Vec::new();
-        for (name, remote) in &self.nodes {
-            match remote.call(Method::POST, path::WITNESS_PROBE, Some(&probe), SLOW) {
-                Ok(found) => probes.push((name.clone(), found)),
-                Err(error) if error.code() == Some(ProblemCode::NotFound) => {
-                    return Err(Fault::new(format!("nothing was changed: a witness needs a newer ricci on {name}")));
-                }
-                Err(error) => return Err(error.into_fault(&remote.host)),
-            }
-        }
-        if let Some(warning) = probe.judge(&self.conf, &probes).map_err(refusal)? {
-            complain(&format!("ccs: warning: {warning}"));
-        }
-        for (_, remote) in &self.nodes {
-            let _: Option<()> = remote.fetch(Method::PUT, path::WITNESS, Some(&certificate), IMPORT)?;
-        }
-        self.change(Some(&host))?;
-        let mut said = String::new();
-        for (name, remote) in &self.nodes {
-            let vote: WitnessVote = remote.fetch(Method::GET, path::WITNESS_VOTE, None::<&()>, SLOW)?;
-            let _ = writeln!(said, "{}.", vote.outcome(name).map_err(|why| Fault::new(why.text()))?);
-        }
-        Ok(said)
-    }
-
-    fn remove(&self) -> Result<String, Fault> {
-        refuse(witness::edit(&self.conf, None).and_then(|edit| witness::conflict(&self.text, &edit)))?;
-        self.change(None)?;
-        for (_, remote) in &self.nodes {
-            match remote.call::<Option<()>>(Method::DELETE, path::WITNESS, None::<&()>, SLOW) {
-                // An older ricci has no certificate.
-                Err(error) if error.code() != Some(ProblemCode::NotFound) => return Err(error.into_fault(&remote.host)),
-                _ => {}
-            }
-        }
-        Ok(format!("{} has no witness now.\n", self.conf.name))
-    }
-
-    /// The cluster refuses the new version if another one was saved in the meantime.
-    fn change(&self, host: Option<&str>) -> Result<(), Fault> {
-        let Some(edit) = witness::edit(&self.conf, host) else { return Ok(()) };
-        let mut document = load(&self.text).document;
-        apply(&mut document, &edit)?;
-        apply(&mut document, &Edit::SetVersion { version: ConfVersion(self.conf.version.0 + 1) })?;
-        put_to_host(&self.near, &document.print(), self.despite_agents).map(drop)
-    }
+    let nodes = Nodes::of_host(options, near)?.without_draft()?;
+    start(options, &nodes, checked(Witness::plan(&nodes, None))?.0, None)
 }
 
 fn read_certificate(file: &str) -> Result<WitnessCertificate, Fault> {
@@ -167,14 +84,4 @@ fn is_this_machine(host: &str) -> bool {
         let source = socket.and_then(|socket| socket.connect(address).and_then(|()| socket.local_addr()));
         address.ip().is_loopback() || source.is_ok_and(|source| source.ip() == address.ip())
     })
-}
-
-/// `--sync`: copies the certificate to a node that lacks it, or has another one.
-pub(super) fn hand_on(from: &Remote, to: &Remote) -> Result<(), Fault> {
-    match from.call::<WitnessCertificate>(Method::GET, path::WITNESS, None::<&()>, QUICK) {
-        Ok(certificate) => to.fetch::<Option<()>>(Method::PUT, path::WITNESS, Some(&certificate), IMPORT).map(drop),
-        // The quorum device was set up by hand.
-        Err(error) if error.code() == Some(ProblemCode::NotFound) => Ok(()),
-        Err(error) => Err(error.into_fault(&from.host)),
-    }
 }

@@ -33,6 +33,7 @@ type Shared = State<Arc<App>>;
 
 /// The other members wait 30 s for a daemon that restarts.
 const RELEASE_LIMIT: Duration = Duration::from_secs(15);
+const CONTINUE_TIMER: &str = "keepalived-continue.timer";
 const POLL: Duration = Duration::from_millis(100);
 
 pub(super) async fn ask_pacemaker(State(app): Shared) -> Result<Json<PacemakerForecast>, ApiError> {
@@ -142,11 +143,12 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
             "the hand-back is complete"
         }
         TakeOverStep::PauseKeepalived => {
-            signal_keepalived("STOP").await?;
+            pause_keepalived().await?;
             "keepalived is paused"
         }
         TakeOverStep::ContinueKeepalived => {
             signal_keepalived("CONT").await?;
+            query("systemctl", &["stop", CONTINUE_TIMER]).await?;
             "keepalived continues"
         }
         TakeOverStep::EndKeepalived => {
@@ -154,6 +156,7 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
             signal_keepalived("KILL").await?;
             run("systemctl", &["disable", "--now", "keepalived"]).await?;
             query("systemctl", &["reset-failed", "keepalived"]).await?;
+            query("systemctl", &["stop", CONTINUE_TIMER]).await?;
             "keepalived is stopped and disabled"
         }
     })
@@ -195,6 +198,17 @@ async fn release_services(app: &App, record: &Record) -> Result<(), ApiError> {
         }
     }
     run("systemctl", &["disable", "rgmanager"]).await
+}
+
+/// systemd ends the pause, so that it also ends if the client or ricci has gone.
+async fn pause_keepalived() -> Result<(), ApiError> {
+    if is_active("keepalived").await? {
+        query("systemctl", &["stop", CONTINUE_TIMER]).await?;
+        let (unit, delay) = (format!("--unit={CONTINUE_TIMER}"), format!("--on-active={}", calls::KEEPALIVED_PAUSE_S));
+        let timer = [unit.as_str(), &delay, "--timer-property=AccuracySec=1s", "--collect"];
+        run("systemd-run", &[&timer[..], &["systemctl", "kill", "--signal", "CONT", "keepalived"]].concat()).await?;
+    }
+    signal_keepalived("STOP").await
 }
 
 async fn signal_keepalived(signal: &str) -> Result<(), ApiError> {

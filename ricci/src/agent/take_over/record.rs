@@ -53,9 +53,10 @@ impl Record {
         self.folder.join(ENABLED).exists()
     }
 
-    /// A repetition keeps the files that the first run has saved.
+    /// A repetition keeps the files that the first run has saved. A hand-back has removed cluster.conf, so the files
+    /// are saved again after one, even if it has left the record.
     pub(super) fn begin(&self, text: &str, is_enabled: bool) -> Result<(), ApiError> {
-        if self.text()?.is_none() {
+        if self.text()?.is_none() || !self.cluster_conf.exists() {
             if self.cluster_conf.exists() {
                 return Err(ApiError::refused(format!("{} already exists; move it away", self.cluster_conf.display())));
             }
@@ -65,6 +66,8 @@ impl Record {
             files::write_atomic(&self.folder.join(COROSYNC_CONF), &corosync, 0o600)?;
             if is_enabled {
                 files::write_atomic(&self.folder.join(ENABLED), b"", 0o600)?;
+            } else {
+                files::remove(&self.folder.join(ENABLED))?;
             }
             self.state.iter().try_for_each(|path| files::remove_all(path))?;
         }

@@ -23,7 +23,11 @@ impl BodyType {
 
     /// `T`, published as `name`. Lists need a name, and a published name never changes.
     pub const fn named<T: JsonSchema>(name: &'static str) -> Self {
-        Self { published: Some(name), ..Self::of::<T>() }
+        Self::of::<T>().published_as(name)
+    }
+
+    pub const fn published_as(self, name: &'static str) -> Self {
+        Self { published: Some(name), ..self }
     }
 
     /// The name in the document.

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use shared::agents::footprint::parse_address;
 use shared::conf::database::{DatabaseKind, ReplicationMode, is_valid_name};
 use shared::conf::model::Conf;
@@ -14,7 +14,7 @@ use shared::sentence::Sentence;
 use super::{CopyQuery, OFFERS, Offer};
 
 /// A database to add. Lists are separated by commas or blanks; empty values get their default.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewDatabase {
     /// Also the name of its service.

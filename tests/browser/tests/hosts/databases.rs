@@ -150,6 +150,7 @@ async fn look_after(stage: &Stage) -> Result<()> {
     choose_for_copy(stage, "node3", "remove-copy").await?;
     window.go_well(&test("confirm")).await?;
     client.add_row(2)?;
+    let page = format!("{}{}", browser::suite::Suite::inner_url(), window.path().await?);
     window.click("#add-copy summary").await?;
     window.go(&test("add-copy-node3")).await?;
     until("node3 to report its earlier copy as other data", SOON, async || {
@@ -158,7 +159,9 @@ async fn look_after(stage: &Stage) -> Result<()> {
         window.has(&test("accept-review")).await.then_some(())
     })
     .await?;
-    window.go_well(&test("accept-review")).await?;
+    window.go(&test("accept-review")).await?;
+    window.wait_within(&test("task-done"), SOON).await?;
+    window.visit(&page).await?;
     see(stage, "copy-node3", UP_TO_DATE).await?;
     lab.sh_ok(Place::Host(3), "test -f /var/lib/postgresql/*/main.other/PG_VERSION")?;
 

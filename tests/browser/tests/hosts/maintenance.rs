@@ -1,4 +1,4 @@
-//! Rolling maintenance of three hosts while a client requests a page every 10 ms.
+//! Rolling maintenance of three hosts, alone and beside other tasks, while a client requests a page every 10 ms.
 
 #![expect(clippy::print_stderr, reason = "the outages are worth reading")]
 
@@ -6,7 +6,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Result, ensure};
 use browser::person::until;
-use browser::stage::{FAILOVER, Stage, tell};
+use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, tell};
+use browser::suite::RICCI_PASSWORD;
 use lab::{Place, host_name, longest_gap};
 
 /// A stop and a start of Apache on a busy machine. A boot or a fencing in between would take longer.
@@ -146,6 +147,56 @@ async fn apt_updates_each_node_although_the_update_restarts_ricci() -> Result<()
         let gap = longest_gap(&client.finish());
         ensure!(gap < MOVE_MAX, "the client had no answer for {gap:?}");
         ensure_no_fencing(stage)
+    })
+    .await
+}
+
+/// node3 runs `ccs` and stays up, so its corosync has seen every membership.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_of_luci_and_ccs_that_start_together_take_one_node_at_a_time() -> Result<()> {
+    tell(Stage::with_service(|_| ()), async |stage| {
+        let (lab, console) = (&stage.suite.lab, stage.console()?);
+        let on_third = |script: &str| {
+            let done = lab.exec_within(WHOLE, Place::Host(3), &["sh", "-ec", script])?;
+            ensure!(done.ok(), "{script}\n{}{}", done.stdout, done.stderr);
+            Ok(done.stdout)
+        };
+        console.log_in(USER, PASSWORD).await?;
+        on_third(&format!("ccs -h node3 -p {RICCI_PASSWORD} --runfencetest node1; ccs -h node3 --rehearse web"))?;
+        lab.sh_ok(Place::Host(2), "mv /usr/sbin/fence_ipmilan /root")?;
+        let form = format!("/clusters/{CLUSTER}/nodes/node1/fence-test");
+        let test = console.submit(&form, &form, &[("power", "1"), ("type-name", "node1")]).await?.path;
+        ensure!(console.see_task_through(&test).await.is_err(), "the missing agent was not noticed");
+        lab.sh_ok(Place::Host(2), "mv /root/fence_ipmilan /usr/sbin")?;
+
+        let alone = || on_third("journalctl -u corosync | grep -c ' Members.1.:' || true");
+        let (watch, client, alone_before) = (stage.watch_address(), stage.poll_service()?, alone()?);
+        client.wait_page(SystemTime::UNIX_EPOCH, FAILOVER, |page| page.starts_with("node"))?;
+        let token = console.create_token("script", "administrator").await?;
+        on_third(
+            "start() { systemd-run --setenv=HOME=/root sh -c \"ccs -h node3 $2 >/root/$1 2>&1; echo exit \\$\\$? >>/root/$1\"; }
+            start drill '-i --rundrill node=node1'; start test '--runfencetest node2 powercycle'",
+        )?;
+        let (path, wish) = (format!("clusters/{CLUSTER}/maintenance"), serde_json::json!({"reboot": true, "nodes": ["node2"]}));
+        let maintenance = console.post_api(&token, &path, &wish).await?;
+        console.submit(&test, &format!("{test}/retry"), &[]).await?;
+        stage.browser.visit(&format!("{}{test}", browser::suite::Suite::inner_url())).await?;
+        stage.browser.wait("[data-test=task-in-line]").await?;
+        stage.browser.pictures("task-in-line").await?;
+
+        let said = on_third("cd /root; until grep -q ^exit drill && grep -q ^exit test; do sleep 1; done; cat drill test")?;
+        eprintln!("{said}");
+        ensure!(said.matches("exit 0").count() == 2 && said.contains("Waiting in line for"), "{said}");
+        console.see_task_through(&format!("/tasks/{}", maintenance["id"].as_str().unwrap_or_default())).await?;
+        console.see_task_through(&test).await?;
+        client.wait_page(SystemTime::now(), FAILOVER, |page| page.starts_with("node"))?;
+        let gap = longest_gap(&client.finish());
+        eprintln!("longest outage {gap:.2?}");
+        ensure!(gap < 2 * MOVE_MAX, "the client had no answer for {gap:?}");
+        ensure!(alone()? == alone_before, "two nodes were down together");
+        ensure!(on_third("journalctl -u corosync | grep -c ' Members.2.:'")?.trim().parse::<u32>()? >= 4);
+        ensure!(watch.overlaps().is_empty(), "{:?}", watch.overlaps());
+        Ok(())
     })
     .await
 }

@@ -127,12 +127,19 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
         site.refusal("ccs -h node1 --hand-back", "the resources of service:extra differ");
         site.run(1, "ccs --rmservice extra");
         site.wait(1, "! clustat | grep -q extra");
+        site.on_all("cp -a /var/lib/ricci/take-over record");
         println!("{}", site.run(1, "ccs -h node1 --hand-back"));
         site.on_all("! pidof rgmanager && systemctl is-enabled pacemaker && ! systemctl is-enabled rgmanager");
     });
     assert_eq!((site.on_all("cat /etc/corosync/corosync.conf"), site.fencings()), (corosync_conf, fencings));
     site.run(1, "pcs node standby node3 --wait=60");
     site.client("node2");
+
+    // A hand-back that ends in maintenance mode leaves its record. The next take-over must read the CIB again.
+    site.on_all("cp -a record /var/lib/ricci/take-over");
+    site.run(1, "pcs node unstandby node3 --wait=60; pcs resource create later ocf:heartbeat:Dummy --wait=60");
+    site.run(1, &take_over);
+    site.on_all("grep -q later /etc/cluster/cluster.conf");
     watch.finish().unwrap();
 }
 
@@ -159,6 +166,18 @@ fn keepalived_pair_is_taken_over_after_its_fencing_answers() {
     site.run(1, "ccs --import-keepalived node1=node1.conf node2=node2.conf -f new.conf");
     let take_over = format!("ccs -h node1 -p {PASSWORD} -f new.conf --take-over keepalived");
     site.refusal(&take_over, "node1 has no fence method");
+    // A client that dies during the pause. The test does not wait for the timer.
+    let step = r#"-H 'content-type: application/json' -d '{"step":"pause-keepalived"}'"#;
+    site.run(
+        1,
+        &format!("curl -fk --cert .ccs/cacert.pem --key .ccs/privkey.pem {step} https://node1:11111/v1/take-over/step"),
+    );
+    let is_paused = "ps -o stat= -C keepalived | grep -q T";
+    site.run(
+        1,
+        &format!("{is_paused}; systemctl is-active keepalived-continue.timer; systemctl start keepalived-continue"),
+    );
+    site.wait(1, &format!("! {is_paused}"));
     for host in 1..=2 {
         site.run(1, &format!("ccs -f new.conf --addfencedev bmc{host} agent=fence_ipmilan {}", device(host)));
         site.run(1, &format!("ccs -f new.conf --addmethod power node{host}; ccs -f new.conf --addfenceinst bmc{host} node{host} power"));

@@ -1,15 +1,14 @@
 //! `ccs --sync`: gives every node the key, the secrets and the cluster.conf of a host or a file, whatever the node has
 //! now. The ricci of each node decides whether that is safe.
 
-use management::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode, path};
+use management::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode};
 use management::diagnosis::repair::{RepairNode, Repaired};
-use reqwest::Method;
 use shared::conf::{Document, digest, sealed};
 use shared::status::ClusterStatus;
 
 use super::{Hosts, each, wait_for_end};
 use crate::ccs::fault::Fault;
-use crate::ccs::remote::{QUICK, Remote, SLOW, STORE};
+use crate::ccs::remote::Remote;
 use crate::ccs::target::{complain_of, host_conf};
 use crate::console::complain;
 
@@ -28,7 +27,7 @@ impl Hosts<'_> {
     pub(in crate::ccs) fn sync(&self, from: &Remote) -> Result<(), Fault> {
         let conf = host_conf(from)?
             .ok_or_else(|| Fault::new(format!("{} has no cluster.conf; create one with --createcluster", from.host)))?;
-        let key = from.fetch(Method::POST, path::COROSYNC_KEY, None::<&()>, SLOW)?;
+        let key = from.fetch(calls::MAKE_COROSYNC_KEY, &())?;
         let source = Source { text: &conf.text, key, host: Some(from), active: quorate_status(from).is_some() };
         let mut hosts = self.nodes(&conf.text, Some(&from.address));
         hosts.retain(|host| *host != from.address);
@@ -49,11 +48,11 @@ impl Hosts<'_> {
     fn key_of(&self, hosts: &[String]) -> Result<Option<CorosyncKey>, Fault> {
         let ranked = hosts.iter().filter_map(|host| {
             let remote = self.open(host).ok()?;
-            let report: NodeReport = remote.fetch(Method::GET, path::NODE, None::<&()>, SLOW).ok()?;
+            let report: NodeReport = remote.fetch(calls::NODE, &()).ok()?;
             Some(((quorate_status(&remote).is_none(), !report.rgmanager.running), remote))
         });
         let best = ranked.min_by_key(|(rank, _)| *rank);
-        best.map(|(_, remote)| remote.fetch(Method::POST, path::COROSYNC_KEY, None::<&()>, SLOW)).transpose()
+        best.map(|(_, remote)| remote.fetch(calls::MAKE_COROSYNC_KEY, &())).transpose()
     }
 
     /// Members of a quorate cluster come first: if they refuse, the source may be the node that is wrong.
@@ -85,16 +84,16 @@ impl Hosts<'_> {
             Self::hand_on_secrets(from, to, source.text)?;
         }
         if let Some(from) = source.host.filter(|_| !document.select("/cluster/qdevice").is_empty()) {
-            crate::ccs::witness::hand_on(from, to)?;
+            hand_on_certificate(from, to)?;
         }
-        let key: Option<CorosyncKey> = to.call(Method::GET, path::COROSYNC_KEY, None::<&()>, QUICK).ok();
+        let key: Option<CorosyncKey> = to.call(calls::COROSYNC_KEY, &()).ok();
         let has_key = key.as_ref() == Some(&source.key);
         let cluster = document.root().and_then(|root| document.attribute(root, "name"));
         let is_ours = status.is_some_and(|status| has_key && Some(status.cluster.as_str()) == cluster);
         if is_ours && host_conf(to)?.is_none_or(|in_force| in_force.digest != wanted) {
             return self.hand_over(to, source.text);
         }
-        let report: NodeReport = to.fetch(Method::GET, path::NODE, None::<&()>, SLOW)?;
+        let report: NodeReport = to.fetch(calls::NODE, &())?;
         if has_key && report.conf.is_some_and(|conf| conf.digest == wanted) {
             return Ok(());
         }
@@ -104,9 +103,9 @@ impl Hosts<'_> {
             origin: format!("{} with ccs --sync", crate::operator()),
             active: source.active,
         };
-        let repaired: Repaired = match to.call(Method::POST, path::CLUSTER_REPAIR, Some(&repair), STORE) {
+        let repaired: Repaired = match to.call(calls::REPAIR_NODE, &repair) {
             Err(error) if error.code() == Some(ProblemCode::NotFound) => return self.sync_older_node(source, to),
-            result => result.map_err(|error| error.into_fault(&to.host))?,
+            result => result.map_err(|error| to.fault(&error))?,
         };
         complain_of(&format!("{}: cluster.conf", to.host), &repaired.findings);
         if !repaired.backups.is_empty() {
@@ -117,7 +116,7 @@ impl Hosts<'_> {
 
     /// The ricci of earlier releases accepts only a newer version of the same cluster.
     fn sync_older_node(&self, source: &Source<'_>, to: &Remote) -> Result<(), Fault> {
-        let _: Option<()> = to.fetch(Method::PUT, path::COROSYNC_KEY, Some(&source.key), SLOW)?;
+        to.fetch(calls::PUT_COROSYNC_KEY, &source.key)?;
         match host_conf(to)? {
             Some(present) if present.digest == digest(source.text) => Ok(()),
             _ => self.hand_over(to, source.text),
@@ -127,6 +126,16 @@ impl Hosts<'_> {
 
 /// The status of a host that is a member of a quorate cluster.
 fn quorate_status(remote: &Remote) -> Option<ClusterStatus> {
-    let status: ClusterStatus = remote.call(Method::GET, path::STATUS, None::<&()>, QUICK).ok()?;
+    let status: ClusterStatus = remote.call(calls::STATUS, &()).ok()?;
     (status.quorum.quorate && status.conf.is_some()).then_some(status)
+}
+
+/// Copies the certificate of the witness to a node that lacks it, or has another one.
+fn hand_on_certificate(from: &Remote, to: &Remote) -> Result<(), Fault> {
+    match from.call(calls::WITNESS_CERTIFICATE, &()) {
+        Ok(certificate) => to.fetch(calls::PUT_WITNESS_CERTIFICATE, &certificate),
+        // The quorum device was set up by hand.
+        Err(error) if error.code() == Some(ProblemCode::NotFound) => Ok(()),
+        Err(error) => Err(from.fault(&error)),
+    }
 }

@@ -1,0 +1,32 @@
+//! The latest events and incidents.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use crate::ids::ClusterId;
+use crate::incidents::Incident;
+use crate::repo::events::Event;
+
+/// The latest events and incidents of each cluster, because every open page needs them.
+#[derive(Debug, Default)]
+pub(crate) struct RecentEvents(Mutex<HashMap<ClusterId, Arc<Recent>>>);
+
+#[derive(Debug, Default)]
+pub(in crate::app) struct Recent {
+    /// The highest event ID, and the events. Empty for a cluster without events.
+    pub(in crate::app) events: tokio::sync::Mutex<(i64, Arc<Vec<Event>>)>,
+    /// `None` after a change.
+    pub(in crate::app) incidents: tokio::sync::Mutex<Option<Vec<Incident>>>,
+}
+
+impl RecentEvents {
+    /// For stored events that have changed.
+    pub(in crate::app) fn forget(&self, cluster: ClusterId) {
+        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&cluster);
+    }
+
+    pub(in crate::app) fn of(&self, cluster: ClusterId) -> Arc<Recent> {
+        let mut all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        Arc::clone(all.entry(cluster).or_default())
+    }
+}

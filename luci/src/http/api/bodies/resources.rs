@@ -1,0 +1,27 @@
+//! The latest configuration and its resources, for the API.
+
+use shared::conf::edit::Attributes;
+use shared::conf::{Loaded, sealed};
+
+use crate::app::{App, AppError};
+use crate::repo::clusters::Cluster;
+use crate::repo::versions::StoredConf;
+use crate::secrets::{MASK, is_secret};
+
+/// The latest version, without any draft.
+pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), AppError> {
+    let stored = app.repo.newest_conf(cluster.id).await?;
+    let stored =
+        stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
+    let loaded = shared::conf::load(&stored.text);
+    Ok((stored, loaded))
+}
+
+/// Attributes without secrets; references to secrets are included.
+pub(in crate::http::api) fn told(attributes: &Attributes) -> Attributes {
+    let shown = |(name, value): (&String, &String)| match is_secret(name) && sealed::referred(value).is_none() {
+        true => (name.clone(), MASK.to_owned()),
+        false => (name.clone(), value.clone()),
+    };
+    attributes.iter().map(shown).collect()
+}

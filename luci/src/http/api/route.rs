@@ -1,0 +1,52 @@
+//! What every API route is written with: its rule, its description, its body and its response.
+
+use axum::Json;
+use axum::extract::{FromRequest, Request};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use super::problem::ApiError;
+use crate::app::App;
+use crate::http::auth::{Doc, Rule};
+use crate::http::error::PageError;
+use crate::http::forms::BODY_WAIT;
+use crate::repo::users::Role;
+
+pub(super) const VIEWER: Rule = Rule::Cluster(Role::Viewer);
+pub(super) const OPERATOR: Rule = Rule::Cluster(Role::Operator);
+pub(super) const ADMINISTRATOR: Rule = Rule::Cluster(Role::Administrator);
+pub(super) const LUCI: Rule = Rule::Luci(Role::Administrator);
+
+/// Return type of API handlers.
+pub(super) type Answer<T> = Result<T, ApiError>;
+
+/// Documentation of a route, with its status on success.
+pub(super) const fn says(summary: &'static str, status: u16) -> Doc {
+    Doc { summary, body: None, status, answer: None, query: &[] }
+}
+
+/// A JSON body; an invalid body is reported as a problem.
+pub(super) struct Body<T>(pub(super) T);
+
+impl<T: DeserializeOwned> FromRequest<App> for Body<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, app: &App) -> Result<Self, ApiError> {
+        match timeout(BODY_WAIT, Json::<T>::from_request(request, app)).await {
+            Ok(Ok(Json(body))) => Ok(Self(body)),
+            Ok(Err(rejection)) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
+                Err(PageError::TooLarge.into())
+            }
+            Ok(Err(rejection)) => Err(PageError::Unreadable(rejection.body_text()).into()),
+            Err(_) => Err(PageError::TooSlow.into()),
+        }
+    }
+}
+
+/// Response for a new object, with its URL.
+pub(super) fn made(status: StatusCode, location: String, body: impl Serialize) -> Response {
+    (status, [(header::LOCATION, location)], Json(body)).into_response()
+}

@@ -1,0 +1,18 @@
+//! The panel of a drill.
+
+use crate::app::{App, AppError, Who};
+use crate::http::pages::at;
+use crate::repo::clusters::Cluster;
+use crate::repo::users::Role;
+use crate::views::drills::DrillPanel;
+
+pub(in crate::http) async fn drill_panel(
+    app: &App,
+    who: &Who,
+    cluster: &Cluster,
+    id: &str,
+) -> Result<DrillPanel, AppError> {
+    let drill = app.drill(cluster, id).await?;
+    let csrf = who.may(Role::Administrator).then(|| who.csrf());
+    Ok(DrillPanel::new(at(cluster, ""), &drill, &app.repo.steps(id).await?, csrf))
+}

@@ -1,0 +1,20 @@
+//! The page of a form with one name or list of tags.
+
+use crate::app::{App, Who};
+use crate::http::conf::WorkingConf;
+use crate::http::error::PageError;
+use crate::http::pages::cluster_shell;
+use crate::views::form_errors::FormErrors;
+use crate::views::short_form::{ShortForm, ShortFormPage};
+
+/// The page of a form that changes the configuration of services.
+pub(in crate::http) async fn page(
+    app: &App,
+    who: Who,
+    known: &WorkingConf,
+    form: ShortForm,
+    errors: FormErrors,
+) -> Result<ShortFormPage, PageError> {
+    let shell = cluster_shell(app, who, &known.cluster, "services", "").await?;
+    Ok(ShortFormPage { shell, form: ShortForm { base: Some(known.base()), ..form }, errors })
+}

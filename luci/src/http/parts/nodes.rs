@@ -1,0 +1,111 @@
+//! The panels and the page of a node.
+
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::fence_tests::standings_panel;
+use crate::app::{App, Who};
+use crate::clock;
+use crate::http::error::PageError;
+use crate::http::pages::{at, cluster_shell, known_conf, snapshot};
+use crate::repo::clusters::Cluster;
+use crate::repo::events::EventFilter;
+use crate::url::part;
+use crate::views::events::EventsPanel;
+use crate::views::fence_methods::{DeviceChoice, methods};
+use crate::views::form_errors::FormErrors;
+use crate::views::head::HeadPanel;
+use crate::views::nodes::{NodePage, NodePanel, NodesPanel};
+use crate::views::usage::GraphsPanel;
+use crate::watcher::Snapshot;
+
+/// Number of events on a node's page.
+const EVENTS: i64 = 20;
+
+pub(in crate::http) async fn nodes_panel(
+    app: &App,
+    who: &Who,
+    cluster: &Cluster,
+    snapshot: &Snapshot,
+) -> Result<NodesPanel, PageError> {
+    let rows = app.repo.nodes_of(cluster.id).await?;
+    let conf = known_conf(app, cluster).await?;
+    Ok(NodesPanel::new(&cluster.name, &rows, snapshot, conf.as_deref(), who))
+}
+
+pub(in crate::http) async fn node_panel(
+    app: &App,
+    who: &Who,
+    cluster: &Cluster,
+    name: &str,
+    snapshot: &Snapshot,
+) -> Result<NodePanel, PageError> {
+    let row = app.node(cluster, name).await?;
+    let conf = known_conf(app, cluster).await?;
+    Ok(NodePanel::new(&cluster.name, &row, snapshot, conf.as_deref(), who))
+}
+
+pub(in crate::http) async fn graphs_panel(
+    app: &App,
+    cluster: &Cluster,
+    name: &str,
+    snapshot: &Snapshot,
+) -> Result<GraphsPanel, PageError> {
+    let (node, now) = (app.node(cluster, name).await?, clock::now_ms());
+    Ok(GraphsPanel::new(snapshot.nodes.get(&node.name), &app.repo.usage_of(node.id, now).await?, now))
+}
+
+pub(in crate::http) async fn node_page(
+    app: &App,
+    who: Who,
+    cluster: &str,
+    name: &str,
+    errors: FormErrors,
+) -> Result<NodePage, PageError> {
+    let cluster = app.cluster(cluster).await?;
+    let snapshot = snapshot(app, &cluster);
+    let working = app.working_conf(&who, &cluster).await?;
+    let version = working.as_ref().map_or_else(String::new, |stored| stored.version.to_string());
+    let conf = working.and_then(|stored| shared::conf::load_view(&stored.text));
+    let filter = EventFilter { subject: Some(("node", name.to_owned())), ..EventFilter::default() };
+    let events = app.repo.events(cluster.id, &filter, EVENTS).await?;
+    let incidents = app.incidents_of(&cluster, &events).await?;
+    let configured = conf.as_ref().and_then(|conf| conf.node(&name.into()));
+    let domains = conf.iter().flat_map(|conf| &conf.domains).filter_map(|domain| {
+        let (_, priority) = domain.nodes.iter().find(|(node, _)| node.as_str() == name)?;
+        let text =
+            if domain.ordered { sentence!("priority {priority}", priority).into() } else { Text::from("member") };
+        Some((domain.name.to_string(), text))
+    });
+    let devices = conf.iter().flat_map(|conf| &conf.fence_devices);
+    Ok(NodePage {
+        head: HeadPanel::new(&cluster.name, &snapshot, &who),
+        node: node_panel(app, &who, &cluster, name, &snapshot).await?,
+        graphs: graphs_panel(app, &cluster, name, &snapshot).await?,
+        events: EventsPanel::new(&events, &incidents).with_logs(&cluster.name, &who),
+        name: name.to_owned(),
+        root: node_address(&cluster, name),
+        methods: methods(configured, conf.as_ref()),
+        standings: standings_panel(app, &cluster, Some(name)).await?,
+        devices: devices.map(|d| DeviceChoice { name: d.name.clone(), agent: d.agent.clone() }).collect(),
+        domains: domains.collect(),
+        votes: configured.map_or_else(String::new, |node| node.votes.to_string()),
+        altname: configured.and_then(|node| node.altname.clone()).unwrap_or_default(),
+        configured: configured.is_some(),
+        base: version,
+        errors,
+        shell: cluster_shell(
+            app,
+            who,
+            &cluster,
+            "nodes",
+            &format!("head,node,graphs,standings,events&node={}", part(name)),
+        )
+        .await?,
+        cluster: cluster.name,
+    })
+}
+
+pub(in crate::http) fn node_address(cluster: &Cluster, node: &str) -> String {
+    at(cluster, &format!("/nodes/{}", part(node)))
+}

@@ -1,0 +1,14 @@
+//! The panel of the notifications.
+
+use crate::app::{App, Who};
+use crate::http::error::PageError;
+use crate::views::notifications::NotificationsPanel;
+
+/// Number of messages on the page.
+const MESSAGES: i64 = 30;
+
+pub(in crate::http) async fn notifications_panel(app: &App, who: &Who) -> Result<NotificationsPanel, PageError> {
+    let (channels, clusters) = (app.repo.channels().await?, app.repo.clusters().await?);
+    let notices = app.repo.recent_notices(MESSAGES).await?;
+    Ok(NotificationsPanel::new(who.csrf(), &channels, notices, &clusters))
+}

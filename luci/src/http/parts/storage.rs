@@ -1,0 +1,14 @@
+//! The panel of the storage.
+
+use crate::app::{App, Who};
+use crate::http::error::PageError;
+use crate::http::pages::known_conf;
+use crate::repo::clusters::Cluster;
+use crate::views::storage::StoragePanel;
+
+/// The last reports of the nodes; never waits for a node.
+pub(in crate::http) async fn storage_panel(app: &App, who: &Who, cluster: &Cluster) -> Result<StoragePanel, PageError> {
+    app.follow_storage(cluster).await?;
+    let conf = known_conf(app, cluster).await?;
+    Ok(StoragePanel::new(&cluster.name, who, &app.seen_storage(cluster).await?, conf.as_deref()))
+}

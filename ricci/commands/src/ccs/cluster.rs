@@ -1,0 +1,256 @@
+//! A cluster as procedures see it in `ccs`: the ricci of each node, asked again for every status.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use calls::Exchange;
+use management::api::ProblemCode;
+use management::health::{Observation, Records, UnprovenMethod, health};
+use procedures::{Boxed, Cluster, Event, Failure, Result, View};
+use shared::conf::load_view;
+use shared::ids::{NodeName, Time};
+use shared::status::{ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Phase, StreamItem, Subject};
+use tokio::sync::Mutex;
+
+use super::fault::Fault;
+use super::home::Home;
+use super::hosts::Hosts;
+use super::options::{Credentials, Options};
+use super::remote::{Remote, describe};
+use super::target::{Target, host_conf};
+use crate::clock;
+
+const POLL: Duration = Duration::from_millis(250);
+/// The minimum time between two attempts to connect to a node that was down.
+const REOPEN_PAUSE: Duration = Duration::from_secs(5);
+
+/// The nodes of the cluster of `-h`.
+pub(super) struct Nodes {
+    pub(super) host: Remote,
+    all: Vec<Node>,
+    credentials: Credentials,
+    /// The configuration includes the changes that `--defer` has collected.
+    pub(super) uses_draft: bool,
+    /// `-i`: untested fencing is no problem.
+    accepts_risks: bool,
+    /// The place of the node that reported the last status.
+    reporter: AtomicUsize,
+    /// A member keeps only its recent events.
+    events: Mutex<Vec<Event>>,
+    /// Many fence devices accept only one session.
+    fence_test: Mutex<()>,
+}
+
+struct Node {
+    name: NodeName,
+    address: String,
+    /// With the time of the attempt.
+    remote: Mutex<(std::result::Result<Remote, Fault>, Instant)>,
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Self {
+        Self::Unreachable(fault.text.into())
+    }
+}
+
+/// Runs code that blocks, while the leases are renewed.
+pub(super) async fn unblocked<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+}
+
+impl Nodes {
+    /// Connects to the nodes of the host's cluster.conf.
+    pub(super) fn of_host(options: &Options, host: Remote) -> std::result::Result<Self, Fault> {
+        let conf = host_conf(&host)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", host.host)))?;
+        Self::of_text(options, host, &conf.text)
+    }
+
+    pub(super) fn of_text(options: &Options, host: Remote, text: &str) -> std::result::Result<Self, Fault> {
+        let conf = load_view(text).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
+        let (home, credentials) = (Home::open()?, options.credentials());
+        let addresses = Hosts::new(options, &home, &credentials).nodes(text, Some(&host.address));
+        Self::open(options, host, conf.nodes.into_iter().map(|node| node.name).zip(addresses).collect())
+    }
+
+    /// A node that cannot be reached is no error yet.
+    pub(super) fn open(
+        options: &Options,
+        host: Remote,
+        addresses: Vec<(NodeName, String)>,
+    ) -> std::result::Result<Self, Fault> {
+        let (home, credentials) = (Home::open()?, options.credentials());
+        let all = addresses.into_iter().map(|(name, address)| {
+            let remote =
+                if address == host.address { Ok(host.clone()) } else { Remote::open(&home, &address, &credentials) };
+            Node { remote: Mutex::new((remote, Instant::now())), name, address }
+        });
+        Ok(Self {
+            all: all.collect(),
+            host,
+            credentials,
+            uses_draft: false,
+            accepts_risks: options.ignore,
+            reporter: AtomicUsize::new(0),
+            events: Mutex::default(),
+            fence_test: Mutex::default(),
+        })
+    }
+
+    pub(super) fn addresses(&self) -> Vec<(NodeName, String)> {
+        self.all.iter().map(|node| (node.name.clone(), node.address.clone())).collect()
+    }
+
+    pub(super) fn names(&self) -> Vec<NodeName> {
+        self.all.iter().map(|node| node.name.clone()).collect()
+    }
+
+    /// All names, beginning with the node that has reported the last status.
+    pub(super) fn reporter_first(&self) -> Vec<NodeName> {
+        let mut names = self.names();
+        names.rotate_left(self.reporter.load(Ordering::Relaxed));
+        names
+    }
+
+    /// For a procedure that saves a version, which would make a draft useless.
+    pub(super) fn without_draft(self) -> std::result::Result<Self, Fault> {
+        Target::Host(self.host.clone()).read_without_draft().map(|_| self)
+    }
+
+    async fn remote(&self, name: &NodeName) -> Result<Remote> {
+        let node = self.all.iter().find(|node| node.name == *name);
+        let node = node.ok_or_else(|| Failure::NoSuch { what: "node", name: name.to_string() })?;
+        let mut known = node.remote.lock().await;
+        if known.0.as_ref().is_err_and(|fault| fault.is_silent) && known.1.elapsed() >= REOPEN_PAUSE {
+            let (address, credentials) = (node.address.clone(), self.credentials.clone());
+            *known = (unblocked(move || Remote::open(&Home::open()?, &address, &credentials)).await, Instant::now());
+        }
+        Ok(known.0.clone()?)
+    }
+
+    /// The status of a member with quorum if there is one. Without a status: whether the cluster is stopped.
+    async fn status(&self) -> std::result::Result<ClusterStatus, bool> {
+        let mut found = Err(true);
+        for name in self.reporter_first() {
+            match (self as &dyn Cluster).call(&name, calls::STATUS, &()).await {
+                Ok(status) if status.phase == Phase::Member && status.quorum.quorate => {
+                    let place = self.all.iter().position(|node| node.name == name);
+                    self.reporter.store(place.unwrap_or_default(), Ordering::Relaxed);
+                    return Ok(status);
+                }
+                Ok(status) => found = found.or(Ok(status)),
+                Err(error) if error.code() == Some(ProblemCode::ClusterNotRunning) => {}
+                Err(_) => found = found.map_err(|_| false),
+            }
+        }
+        found
+    }
+
+    /// Adds the recent events of a member to those that are known.
+    async fn read_events(&self) -> Vec<Event> {
+        let mut known = self.events.lock().await;
+        for name in self.reporter_first() {
+            let first =
+                async { Ok::<_, Failure>(self.remote(&name).await?.ricci.status_stream(None).await?.next().await?) };
+            let Ok(StreamItem::Whole { facts, .. }) = first.await else { continue };
+            for fact in facts {
+                let subject = match &fact.subject {
+                    Subject::Node(node) => node.to_string(),
+                    Subject::Service(service) => service.to_string(),
+                    _ => continue,
+                };
+                let kind = serde_json::json!(fact.kind).as_str().unwrap_or_default().to_owned();
+                let event = Event::new(fact.at.0.cast_signed(), kind, subject, fact.text.sentence());
+                if !known.contains(&event) {
+                    known.push(event);
+                }
+            }
+            break;
+        }
+        known.sort_by_key(|event| event.at);
+        known.clone()
+    }
+}
+
+/// The fence methods for which the members have no valid proof. A single node has no peer to fence it.
+fn unproven(status: &ClusterStatus) -> Vec<UnprovenMethod> {
+    let is_proven = |proof: &FenceProof| {
+        proof.verdict == FenceVerdict::Proven
+            && proof.at.is_some_and(|at| status.at.since_ms(at) <= FENCE_PROOF_LIFE_MS)
+    };
+    let proofs = status.nodes.iter().flat_map(|node| node.fence_proofs.iter().map(move |proof| (node, proof)));
+    let methods = proofs.filter(|(_, proof)| status.nodes.len() > 1 && !is_proven(proof)).map(|(node, proof)| {
+        let failed_at = proof.at.filter(|_| matches!(proof.verdict, FenceVerdict::Failed | FenceVerdict::Disproved));
+        UnprovenMethod { node: node.name.clone(), method: proof.method.clone(), failed_at }
+    });
+    methods.collect()
+}
+
+impl Cluster for Nodes {
+    fn nodes(&self) -> Boxed<'_, Result<Vec<NodeName>>> {
+        Box::pin(std::future::ready(Ok(self.names())))
+    }
+
+    fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> Boxed<'a, Result<Vec<u8>>> {
+        Box::pin(async move {
+            let is_fence_test = exchange.spec == calls::TEST_FENCE.spec;
+            let _one_at_a_time = if is_fence_test { Some(self.fence_test.lock().await) } else { None };
+            Ok(self.remote(node).await?.exchange(exchange).await?)
+        })
+    }
+
+    fn view(&self) -> Boxed<'_, View> {
+        Box::pin(async {
+            let (status, now) = (self.status().await, clock::now());
+            let observation = match &status {
+                Ok(status) => Observation::Live(status),
+                Err(true) => Observation::Stopped { since: now },
+                Err(false) => Observation::Unknown { since: now, why: "no cluster member responded; try again".into() },
+            };
+            let unproven = status.iter().filter(|_| !self.accepts_risks).flat_map(unproven).collect();
+            let problems = health(&observation, &[], &Records { unproven, ..Records::default() }, now).problems;
+            View { is_stopped: matches!(status, Err(true)), status: status.ok().map(Into::into), problems, revision: 0 }
+        })
+    }
+
+    fn wait(&self, limit: Duration, seen: Option<u64>) -> Boxed<'_, ()> {
+        Box::pin(tokio::time::sleep(if seen.is_some() { limit.min(POLL) } else { limit }))
+    }
+
+    fn conf(&self) -> Boxed<'_, Result<String>> {
+        Box::pin(async {
+            if self.uses_draft {
+                let mut target = Target::Host(self.host.clone());
+                return Ok(unblocked(move || target.read()).await?.text);
+            }
+            // The host may be the node that a procedure has taken down.
+            let mut last = match self.host.ricci.call(calls::CONF, &()).await {
+                Ok(conf) => return Ok(conf.text),
+                Err(error) => describe(&self.host.host, &error).into(),
+            };
+            for name in self.reporter_first() {
+                match (self as &dyn Cluster).call(&name, calls::CONF, &()).await {
+                    Ok(conf) => return Ok(conf.text),
+                    Err(error) => last = error,
+                }
+            }
+            Err(last)
+        })
+    }
+
+    fn last_event(&self) -> Boxed<'_, Result<i64>> {
+        Box::pin(async { Ok(self.read_events().await.last().map_or(0, |event| event.at)) })
+    }
+
+    fn events(&self, after: i64) -> Boxed<'_, Result<Vec<Event>>> {
+        Box::pin(async move { Ok(self.read_events().await.into_iter().filter(|event| event.at > after).collect()) })
+    }
+
+    fn now(&self) -> Time {
+        clock::now()
+    }
+
+    fn random(&self) -> u128 {
+        uuid::Uuid::new_v4().as_u128()
+    }
+}

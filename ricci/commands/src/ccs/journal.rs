@@ -1,0 +1,274 @@
+//! A task as its procedure sees it in `ccs`: a file in `~/.ccs` from its first step until it has finished, so that
+//! `--retry` can continue it, and a line for each step.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use procedures::{
+    Boxed, Cluster, EditConf, Failure, Note, Plan, Registration, RequestState, Result, StepRecord, StepState, Task,
+    Wish,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use shared::conf::load_view;
+use shared::ids::{ConfVersion, NodeName, RequestId, Time};
+use shared::sentence::Text;
+use shared::status::{Command, Request};
+
+use super::cluster::{Nodes, unblocked};
+use super::fault::Fault;
+use super::home::{Home, write};
+use super::options::Options;
+use super::target::{Target, Terms, origin};
+use super::wording;
+use crate::clock;
+use crate::console::{complain, print};
+
+/// The minimum time between two lines about the progress of one step.
+const LINE_PAUSE: Duration = Duration::from_secs(2);
+
+/// The content of the file.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Saved {
+    pub(super) plan: Plan,
+    /// The nodes with their addresses. They may have no cluster.conf.
+    pub(super) addresses: Vec<(NodeName, String)>,
+    started: Time,
+    steps: Vec<StepRecord>,
+    notes: BTreeMap<String, Value>,
+    requests: BTreeMap<String, RequestState>,
+}
+
+impl Saved {
+    pub(super) fn new(plan: Plan, nodes: &Nodes) -> Self {
+        let (steps, addresses) = (plan.procedure().steps(), nodes.addresses());
+        Self { plan, addresses, started: clock::now(), steps, notes: BTreeMap::new(), requests: BTreeMap::new() }
+    }
+}
+
+/// The file of a task, which only one process may use.
+pub(super) struct TaskFile {
+    pub(super) id: String,
+    path: PathBuf,
+    _lock: File,
+}
+
+impl TaskFile {
+    pub(super) fn lock(id: &str) -> std::result::Result<Self, Fault> {
+        let path = Home::open()?.task_path(id);
+        let lock = File::create(path.with_extension("lock"));
+        let lock = lock.map_err(|error| Fault::new(format!("cannot create {}: {error}", path.display())))?;
+        if matches!(lock.try_lock(), Err(std::fs::TryLockError::WouldBlock)) {
+            return Err(Fault::new(format!("the task {id} is still running")));
+        }
+        Ok(Self { id: id.to_owned(), path, _lock: lock })
+    }
+
+    pub(super) fn read(&self) -> std::result::Result<Saved, Fault> {
+        let text = std::fs::read_to_string(&self.path);
+        let text =
+            text.map_err(|_| Fault::new(format!("this user has no unfinished task {} on this machine", self.id)))?;
+        serde_json::from_str(&text).map_err(|error| Fault::new(format!("{} is damaged ({error})", self.path.display())))
+    }
+
+    /// A file that stays behind does no harm.
+    pub(super) fn remove(&self) {
+        let _ = std::fs::remove_file(&self.path);
+    }
+}
+
+impl Drop for TaskFile {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(self.path.with_extension("lock"));
+    }
+}
+
+pub(super) struct Journal<'a> {
+    pub(super) file: TaskFile,
+    nodes: &'a Nodes,
+    saved: Mutex<Saved>,
+    secret: Option<String>,
+    terms: Terms,
+    backs_up: bool,
+    /// When each step last printed its progress.
+    printed: Mutex<BTreeMap<(i64, i64), Instant>>,
+}
+
+impl<'a> Journal<'a> {
+    pub(super) fn new(
+        file: TaskFile,
+        saved: Saved,
+        nodes: &'a Nodes,
+        options: &Options,
+        secret: Option<String>,
+    ) -> Self {
+        let terms = Terms { takes_over: matches!(saved.plan, Plan::Keepalived(_)), ..Terms::of(options) };
+        Self {
+            file,
+            nodes,
+            saved: Mutex::new(saved),
+            secret,
+            terms,
+            backs_up: options.backup,
+            printed: Mutex::default(),
+        }
+    }
+
+    fn saved(&self) -> MutexGuard<'_, Saved> {
+        self.saved.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.saved().steps.iter().any(|step| step.has_begun)
+    }
+
+    pub(super) fn noted(&self, note: Note<'_>) -> Option<Value> {
+        self.saved().notes.get(&note.to_string()).cloned()
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Saved)) -> Result<()> {
+        let mut saved = self.saved();
+        change(&mut saved);
+        let text = serde_json::to_string(&*saved).map_err(|error| Failure::Store(error.to_string()))?;
+        write(&self.file.path, text.as_bytes(), 0o600).map_err(|fault| Failure::Store(fault.text))
+    }
+
+    fn state_of(&self, word: &str) -> RequestState {
+        self.saved().requests.get(word).cloned().unwrap_or(RequestState::NotSent)
+    }
+
+    fn set_request(&self, word: &str, state: RequestState) -> Result<()> {
+        self.change(|saved| drop(saved.requests.insert(word.to_owned(), state)))
+    }
+
+    fn request_id(&self, word: &str) -> RequestId {
+        RequestId(format!("{}-{word}", self.file.id))
+    }
+}
+
+fn ready<'a, T: Send + 'a>(value: T) -> Boxed<'a, T> {
+    Box::pin(std::future::ready(value))
+}
+
+impl Task for Journal<'_> {
+    fn id(&self) -> &str {
+        &self.file.id
+    }
+
+    fn origin(&self) -> String {
+        origin()
+    }
+
+    fn started(&self) -> Time {
+        self.saved().started
+    }
+
+    fn steps(&self) -> Boxed<'_, Result<Vec<StepRecord>>> {
+        ready(Ok(self.saved().steps.clone()))
+    }
+
+    fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> Boxed<'a, Result<()>> {
+        let result = self.change(|saved| {
+            for own in saved.steps.iter_mut().filter(|own| (own.stage, own.id) == (step.stage, step.id)) {
+                (own.state, own.has_begun) = (state, own.has_begun || state == StepState::Running);
+            }
+        });
+        if state == StepState::Done {
+            let saved = self.saved();
+            print(&wording::step_done(&saved.plan, &saved.addresses, step, text));
+        }
+        ready(result)
+    }
+
+    fn say<'a>(&'a self, step: &'a StepRecord, text: &'a Text) -> Boxed<'a, Result<()>> {
+        let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (step.stage, step.id);
+        let is_running =
+            self.saved().steps.iter().any(|own| (own.stage, own.id) == key && own.state == StepState::Running);
+        if !is_running {
+            complain(&format!("ccs: {text}"));
+        } else if printed.get(&key).is_none_or(|at| at.elapsed() >= LINE_PAUSE) {
+            print(&wording::line(step, text));
+            printed.insert(key, Instant::now());
+        }
+        ready(Ok(()))
+    }
+
+    fn wish(&self) -> Boxed<'_, Result<Wish>> {
+        ready(Ok(Wish::Continue))
+    }
+
+    fn is_confirmed<'a>(&'a self, _: &'a StepRecord) -> Boxed<'a, Result<bool>> {
+        ready(Ok(true))
+    }
+
+    fn note<'a>(&'a self, note: Note<'a>) -> Boxed<'a, Result<Option<Value>>> {
+        ready(Ok(self.noted(note)))
+    }
+
+    fn set_note<'a>(&'a self, note: Note<'a>, value: Value) -> Boxed<'a, Result<()>> {
+        ready(self.change(|saved| drop(saved.notes.insert(note.to_string(), value))))
+    }
+
+    fn secret(&self, _: &StepRecord) -> Option<String> {
+        self.secret.clone()
+    }
+
+    fn save<'a>(&'a self, _: Text, edit: EditConf<'a>) -> Boxed<'a, Result<ConfVersion>> {
+        Box::pin(async move {
+            let mut target = Target::Host(self.nodes.host.clone());
+            let (source, mut target) = unblocked(move || target.read().map(|source| (source, target))).await?;
+            let next = edit(&source.text)?;
+            let version = load_view(&next).map(|conf| conf.version).unwrap_or_default();
+            let (terms, backs_up) = (self.terms, self.backs_up);
+            let written = unblocked(move || {
+                if backs_up {
+                    target.back_up()?;
+                }
+                target.write(&source, &next, terms)
+            });
+            written.await.map(|()| version).map_err(Failure::from)
+        })
+    }
+
+    fn send<'a>(&'a self, word: &'a str, command: Command) -> Boxed<'a, Result<()>> {
+        Box::pin(async move {
+            if matches!(self.state_of(word), RequestState::Accepted | RequestState::Done(_) | RequestState::Failed(_)) {
+                return Ok(());
+            }
+            // The cluster carries out an ID only once, so the request can be offered to every member.
+            self.set_request(word, RequestState::Sending)?;
+            let request = Request { id: self.request_id(word), command, origin: origin() };
+            let mut last = Failure::unreachable("no cluster member responded; try again");
+            for node in self.nodes.reporter_first() {
+                match (self.nodes as &dyn Cluster).call(&node, calls::REQUEST.unread(), &request).await {
+                    Ok(()) => return self.set_request(word, RequestState::Accepted),
+                    Err(error) if error.is_about_the_node() => last = error,
+                    Err(error) => return self.set_request(word, RequestState::Refused(error.text())),
+                }
+            }
+            Err(last)
+        })
+    }
+
+    fn request<'a>(&'a self, word: &'a str) -> Boxed<'a, Result<RequestState>> {
+        Box::pin(async move {
+            let (state, reporter) = (self.state_of(word), self.nodes.reporter_first().into_iter().next());
+            let (RequestState::Accepted, Some(node)) = (&state, reporter) else { return Ok(state) };
+            // ricci responds only when the request has ended.
+            let call = calls::OUTCOME.of(self.request_id(word).as_str()).optional().waiting(2);
+            let Ok(Some(outcome)) = (self.nodes as &dyn Cluster).call(&node, call, &()).await else { return Ok(state) };
+            let text = if outcome.text.is_empty() { outcome.code.text().into() } else { outcome.text.into() };
+            let state =
+                if outcome.code.exit_status() == 0 { RequestState::Done(text) } else { RequestState::Failed(text) };
+            self.set_request(word, state.clone()).map(|()| state)
+        })
+    }
+
+    fn register<'a>(&'a self, _: &'a StepRecord, _: Registration) -> Boxed<'a, Result<Text>> {
+        ready(Ok(Text::default()))
+    }
+}

@@ -1,0 +1,237 @@
+//! The commands of `ccs` that run a procedure: each turns its words into a plan, and `run` does the rest.
+
+use management::databases::{NewDatabase, Review};
+use procedures::copy::AddCopy;
+use procedures::database::AddDatabase;
+use procedures::drill::{self, Drill, DrillReport, DrillTarget};
+use procedures::fence_test::FenceTest;
+use procedures::leave::DestroyCluster;
+use procedures::maintenance::Maintenance;
+use procedures::rehearsal::Rehearsal;
+use procedures::template::{self, ServiceTemplate, Wanted};
+use procedures::{Cluster as _, Plan};
+use serde_json::Value;
+use shared::ids::{NodeName, ServiceName};
+
+use super::cluster::Nodes;
+use super::fault::Fault;
+use super::options::{Options, take};
+use super::remote::Remote;
+use super::run::{admit, block_on, retry, start};
+use super::target::host_conf;
+use super::{storage, take_over, witness, wording};
+use crate::console::{complain, print};
+
+/// Returns the last lines of the output.
+type Command = fn(&Options, Remote, &[String]) -> Result<String, Fault>;
+
+/// The option of each command, and whether it supports `--dry-run`.
+const COMMANDS: &[(&str, Command, bool)] = &[
+    ("addcopy", add_copy, false),
+    ("adddatabase", add_database, false),
+    ("addfromtemplate", add_from_template, true),
+    ("destroycluster", destroy, false),
+    ("hand-back", take_over::hand_back, false),
+    ("rehearse", rehearse, false),
+    ("retry", continue_task, false),
+    ("rmwitness", witness::remove, false),
+    ("rollingmaintenance", maintain, false),
+    ("rundrill", run_drill, true),
+    ("runfencetest", test_fencing, false),
+    ("setwitness", witness::set, false),
+    ("take-over", take_over::take_over, true),
+];
+
+pub(super) fn is_known(command: &str) -> bool {
+    storage::COMMANDS.contains(&command) || COMMANDS.iter().any(|(name, ..)| *name == command)
+}
+
+pub(super) fn has_dry_run(command: &str) -> bool {
+    COMMANDS.iter().any(|(name, _, has_dry_run)| *name == command && *has_dry_run)
+}
+
+pub(super) fn run(command: &str, options: &Options) -> Result<String, Fault> {
+    if command == "destroycluster" && (options.host.is_none() || options.words.len() != 1) {
+        return Err(Fault::usage("--destroycluster requires -h HOST and the name of the cluster"));
+    }
+    let host = options.host.as_deref().ok_or_else(|| Fault::usage(format!("--{command} requires -h HOST")))?;
+    let host = Remote::of(options, host)?;
+    match COMMANDS.iter().find(|(name, ..)| *name == command) {
+        Some((_, command, _)) => command(options, host, &options.words),
+        None => storage::run(command, options, host),
+    }
+}
+
+fn continue_task(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [id] = words else { return Err(options.misused()) };
+    retry(options, host, id)
+}
+
+/// The name confirms which cluster is meant.
+fn destroy(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let conf = host_conf(&host)?.ok_or_else(|| Fault::new(format!("{} has no cluster.conf", host.host)))?;
+    let own = shared::conf::load(&conf.text).conf.map(|conf| conf.name).unwrap_or_default();
+    if own != *name {
+        return Err(Fault::new(format!("{} belongs to the cluster {own}, not to {name}", host.host)));
+    }
+    let nodes = Nodes::of_text(options, host, &conf.text)?;
+    start(options, &nodes, DestroyCluster { name: own, nodes: nodes.names() }, None)
+}
+
+/// Prints the warnings and the changes; fails with the errors.
+fn announce(review: &Review) -> Result<(), Fault> {
+    let findings = review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy));
+    wording::findings(findings).map_err(|fault| match review.other_data.as_slice() {
+        [] => fault,
+        nodes => {
+            let names = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
+            Fault::new(format!("{}\nThe option is: replace={names}", fault.text))
+        }
+    })?;
+    print(&wording::changes(&review.changes));
+    Ok(())
+}
+
+fn add_database(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let names = ["type", "address", "clients", "nodes", "source", "read_address", "mode", "replace"];
+    let [kind, address, clients, nodes, source, read_address, mode, replace] =
+        take("adddatabase", rest, names)?.map(Option::unwrap_or_default);
+    if kind.is_empty() {
+        return Err(Fault::usage("type= is missing"));
+    }
+    let name = name.clone();
+    let entries =
+        NewDatabase { name, kind, address, clients, nodes, source, read_address, mode, replace, accept: true };
+    let nodes = Nodes::of_host(options, host)?.without_draft()?;
+    let (review, database) = block_on(AddDatabase::plan(&nodes, &entries))?;
+    announce(&review)?;
+    start(options, &nodes, database.ok_or_else(|| Fault::new("no node can hold the database"))?, None)
+}
+
+fn add_copy(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, node, rest @ ..] = words else { return Err(options.misused()) };
+    let [replace] = take("addcopy", rest, ["replace"])?.map(Option::unwrap_or_default);
+    let nodes = Nodes::of_host(options, host)?.without_draft()?;
+    let (review, copy) = block_on(AddCopy::plan(&nodes, &ServiceName::parse(name), node, &replace))?;
+    announce(&review)?;
+    start(options, &nodes, copy.ok_or_else(|| Fault::new("the node cannot hold a copy"))?, None)
+}
+
+/// The options have the names of the API's fields.
+fn wanted(name: &str, words: &[String]) -> Result<Wanted, Fault> {
+    const NAMES: [&str; 16] = [
+        "template",
+        "domain",
+        "address",
+        "interface",
+        "cloud",
+        "route_table",
+        "probe_port",
+        "device",
+        "mountpoint",
+        "source",
+        "unit",
+        "file",
+        "port",
+        "target",
+        "options",
+        "xmlfile",
+    ];
+    let values = take("addfromtemplate", words, NAMES)?;
+    if values[0].as_deref().and_then(|id| ServiceTemplate::parse(&id.to_lowercase())).is_none() {
+        let all: Vec<&str> = ServiceTemplate::ALL.iter().map(|template| template.id()).collect();
+        return Err(Fault::usage(format!("template= must be one of {}", all.join(", "))));
+    }
+    let mut fields = serde_json::Map::from_iter([("name".to_owned(), name.into())]);
+    for (key, value) in NAMES.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))) {
+        let value: Value = match key {
+            "port" | "probe_port" => {
+                value.parse::<u16>().map_err(|_| Fault::usage(format!("{key}= requires a port, not '{value}'")))?.into()
+            }
+            "template" | "cloud" => value.to_lowercase().into(),
+            _ => value.into(),
+        };
+        fields.insert(key.to_owned(), value);
+    }
+    serde_json::from_value(fields.into()).map(Wanted::trimmed).map_err(|error| Fault::usage(error.to_string()))
+}
+
+fn add_from_template(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let wanted = wanted(name, rest)?;
+    let nodes = Nodes::of_host(options, host)?.without_draft()?;
+    let review = block_on(async { template::review(&nodes, &wanted, &nodes.conf().await?).await })?;
+    wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
+    print(&wording::changes(&review.corrections));
+    if options.dry_run {
+        return Ok("The service can be created. Nothing was changed.\n".to_owned());
+    }
+    start(options, &nodes, review.creation, None)
+}
+
+fn rehearse(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let nodes = Nodes::of_host(options, host)?;
+    let (rehearsal, absent) = block_on(Rehearsal::plan(&nodes, &ServiceName::parse(name)))?;
+    absent.iter().for_each(|node| complain(&format!("ccs: {node} is offline or in standby, and is left out")));
+    start(options, &nodes, rehearsal, None)
+}
+
+/// Refuses at once what cannot begin now and would not wait in line.
+fn admit_and_start(options: &Options, nodes: &Nodes, plan: Plan) -> Result<String, Fault> {
+    admit(nodes, &plan)?;
+    start(options, nodes, plan, None)
+}
+
+fn maintain(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let (switches, rest): (Vec<String>, Vec<String>) = words.iter().cloned().partition(|word| !word.contains('='));
+    let has = |name: &str| switches.iter().any(|word| word.eq_ignore_ascii_case(name));
+    let (update, reboot) = (has("update"), has("reboot"));
+    if switches.is_empty() || switches.len() != usize::from(update) + usize::from(reboot) {
+        return Err(Fault::usage("--rollingmaintenance requires update, reboot, or both"));
+    }
+    let [listed] = take("rollingmaintenance", &rest, ["nodes"])?;
+    let nodes = Nodes::of_host(options, host)?;
+    let order = listed.map_or_else(|| nodes.names(), |names| names.split(',').map(|name| name.trim().into()).collect());
+    let maintenance = Maintenance { nodes: order, update, reboot };
+    block_on(maintenance.check(&nodes))?;
+    admit_and_start(options, &nodes, maintenance.into())
+}
+
+fn test_fencing(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let (name, power) = match words {
+        [name] => (name, false),
+        [name, word] if word.eq_ignore_ascii_case("powercycle") => (name, true),
+        _ => return Err(options.misused()),
+    };
+    let (name, nodes) = (NodeName::from(name.as_str()), Nodes::of_host(options, host)?);
+    if !nodes.names().contains(&name) {
+        return Err(Fault::new(format!("there is no node {name}")));
+    }
+    let test = block_on(FenceTest::plan(&nodes, &name, &nodes.names(), power))?;
+    admit_and_start(options, &nodes, test.into())
+}
+
+fn run_drill(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let target = match take("rundrill", words, ["node", "service"])? {
+        [Some(node), None] => DrillTarget::Node(node.into()),
+        [None, Some(service)] => DrillTarget::Service(ServiceName::parse(&service)),
+        _ => return Err(Fault::usage("--rundrill requires either node=NODE or service=SERVICE")),
+    };
+    let nodes = Nodes::of_host(options, host)?;
+    let accepted = match block_on(drill::predict(&nodes, &target)) {
+        Ok(report) => {
+            print(&wording::prediction(&report));
+            report
+        }
+        Err(fault) if options.dry_run => return Err(fault),
+        // While another task has a node down, the drill is predicted when its turn comes.
+        Err(_) => DrillReport::unpredicted(target),
+    };
+    if options.dry_run {
+        return Ok("Nothing was changed.\n".to_owned());
+    }
+    admit_and_start(options, &nodes, Drill { accepted }.into())
+}

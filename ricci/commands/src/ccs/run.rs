@@ -1,0 +1,166 @@
+//! Runs any procedure and prints it. A task that fails or is interrupted ends with the command that continues it.
+
+use procedures::drill::{DrillResult, Record};
+use procedures::{Cluster, End, Note, Plan, Task as _};
+use shared::conf::load_view;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::cluster::Nodes;
+use super::fault::Fault;
+use super::journal::{Journal, Saved, TaskFile};
+use super::options::Options;
+use super::remote::{Remote, ask_password, runtime};
+use super::wording;
+use crate::console::print;
+
+/// Waits for a review.
+pub(super) fn block_on<T>(work: impl Future<Output = procedures::Result<T>>) -> Result<T, Fault> {
+    Ok(runtime()?.block_on(Box::pin(work))?)
+}
+
+/// Fails if the procedure cannot begin now, unless it will wait in line; returns whether it will.
+pub(super) fn admit(nodes: &Nodes, plan: &Plan) -> Result<bool, Fault> {
+    block_on(procedures::admit(plan.procedure(), &plan.procedure().steps(), nodes))
+}
+
+/// Returns the last lines of the output. `secret` is not saved.
+pub(super) fn start(
+    options: &Options,
+    nodes: &Nodes,
+    plan: impl Into<Plan>,
+    secret: Option<String>,
+) -> Result<String, Fault> {
+    let file = TaskFile::lock(&uuid::Uuid::new_v4().simple().to_string()[..12])?;
+    let plan = plan.into();
+    let saved = Saved::new(plan.clone(), nodes);
+    run(&plan, nodes, &Journal::new(file, saved, nodes, options, secret))
+}
+
+/// `--retry`.
+pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String, Fault> {
+    let file = TaskFile::lock(id)?;
+    let saved = file.read()?;
+    let (plan, mut nodes) = (saved.plan.clone(), Nodes::open(options, host, saved.addresses.clone())?);
+    // A version is saved through the host.
+    if let Ok(conf) = nodes.host.call(calls::CONF, &())
+        && load_view(&conf.text).is_some_and(|conf| !nodes.names().iter().any(|name| conf.node(name).is_some()))
+    {
+        return Err(Fault::new(format!("{} is not a node of the task {id}", nodes.host.host)));
+    }
+    let mut secret = None;
+    if let Plan::Storage(storage) = &plan {
+        nodes.uses_draft = true;
+        secret = chap_password(&storage.plan)?;
+    }
+    run(&plan, &nodes, &Journal::new(file, saved, &nodes, options, secret))
+}
+
+pub(super) fn chap_password(plan: &management::storage::Plan) -> Result<Option<String>, Fault> {
+    match plan {
+        management::storage::Plan::LogIn { target, user: Some(_), .. } => ask_password(target).map(Some),
+        _ => Ok(None),
+    }
+}
+
+async fn interruption() {
+    match (signal(SignalKind::interrupt()), signal(SignalKind::terminate())) {
+        (Ok(mut interrupt), Ok(mut terminate)) => tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        },
+        _ => std::future::pending().await,
+    }
+}
+
+fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Fault> {
+    let procedure = plan.procedure();
+    let end = runtime()?.block_on(async {
+        tokio::select! {
+            biased;
+            () = interruption() => None,
+            end = Box::pin(procedures::run(procedure, nodes, journal)) => Some(end),
+        }
+    });
+    let mut lines = match end {
+        Some(Ok(End::Done)) => {
+            journal.file.remove();
+            return closing(plan, nodes, journal);
+        }
+        Some(Ok(End::Failed(failures))) if !journal.has_begun() => {
+            journal.file.remove();
+            return Err(failures
+                .into_iter()
+                .next()
+                .map_or_else(|| Fault::new("nothing was changed"), |(_, it)| it.into()));
+        }
+        Some(Ok(End::Failed(failures))) => {
+            let lines = failures.iter().map(|(step, error)| {
+                let label = Plan::all_steps().find(|(name, _)| *name == step.name).map_or("", |(_, label)| label);
+                let place = step.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+                wording::titled(&format!("\"{label}\" failed{place}"), &wording::failure(error))
+            });
+            lines.collect()
+        }
+        Some(Err(error)) => vec![wording::failure(&error)],
+        Some(Ok(_)) | None => {
+            // A second signal ends the wait for the nodes.
+            let undone = runtime()?.block_on(async {
+                tokio::select! {
+                    () = interruption() => None,
+                    undone = Box::pin(procedures::cancel(procedure, nodes, journal)) => undone.err(),
+                }
+            });
+            ["interrupted".to_owned()].into_iter().chain(undone.as_ref().map(wording::failure)).collect()
+        }
+    };
+    if !journal.has_begun() {
+        lines.push("Nothing was changed.".to_owned());
+    } else if procedure.can_retry() {
+        let steps = block_on(journal.steps())?;
+        let open = steps.iter().find(|step| step.state != procedures::StepState::Done);
+        lines.extend(open.and_then(|step| wording::aftermath(plan, step)).map(str::to_owned));
+        let command = management::commands::line(["ccs", "-h", &nodes.host.host, "--retry", journal.id()]);
+        lines.push(format!("The steps above are done. To continue, run: {command}"));
+        return Err(Fault::new(lines.join("\n")));
+    } else {
+        lines.push("The cluster recovers by itself, but services are not moved back; see clustat.".to_owned());
+    }
+    journal.file.remove();
+    Err(Fault::new(lines.join("\n")))
+}
+
+fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Fault> {
+    let services = || {
+        let view = runtime()?.block_on(nodes.view());
+        let all = view.live().into_iter().flat_map(|status| &status.services);
+        let lines = all.map(|it| format!("{}: {} {}\n", it.name, it.state.name(), wording::list(it.running_on())));
+        Ok::<String, Fault>(lines.collect())
+    };
+    Ok(match plan {
+        Plan::DestroyCluster(_) => "Deleted the configuration and the key on all nodes.\n".to_owned(),
+        Plan::Witness(witness) if witness.host.is_none() => {
+            format!(
+                "{} has no witness now.\n",
+                load_view(&block_on(nodes.conf())?).map(|it| it.name).unwrap_or_default()
+            )
+        }
+        Plan::TakeOver(_) => {
+            format!(
+                "{}rgmanager manages the cluster. To return, run: ccs -h {} --hand-back\n",
+                services()?,
+                nodes.host.host
+            )
+        }
+        Plan::HandBack(_) => "Pacemaker manages the cluster.\n".to_owned(),
+        Plan::Keepalived(_) => format!("{}rgmanager manages the addresses.\n", services()?),
+        Plan::Drill(_) => {
+            let record: Option<Record> = journal.noted(Note::Drill).and_then(|note| serde_json::from_value(note).ok());
+            record.iter().for_each(|record| print(&wording::observation(&record.report)));
+            if record.is_none_or(|record| record.result != DrillResult::AsPredicted) {
+                return Err(Fault::new("the result differs from the prediction"));
+            }
+            "The cluster did what was predicted, and the services are back in place.\n".to_owned()
+        }
+        _ => String::new(),
+    })
+}

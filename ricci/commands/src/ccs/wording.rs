@@ -1,0 +1,184 @@
+//! How `ccs` prints the texts of procedures. Some commands keep the lines that earlier releases printed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use imports::take_over::Row;
+use management::checks::Severity;
+use management::servers::{Account, Server};
+use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillService};
+use procedures::{Failure, Plan, StepRecord, database, leave, template, witness};
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::fault::Fault;
+use super::remote::describe;
+use crate::conf_file::render_findings;
+use crate::console::complain;
+
+/// Empty for an empty text.
+pub(super) fn line(step: &StepRecord, text: &Text) -> String {
+    match &step.node {
+        _ if text.is_empty() => String::new(),
+        Some(node) => format!("{node}: {text}\n"),
+        None => format!("{}\n", sentence!("{^text}.", text)),
+    }
+}
+
+pub(super) fn step_done(plan: &Plan, addresses: &[(NodeName, String)], step: &StepRecord, text: &Text) -> String {
+    let (name, line) = (step.name.as_str(), line(step, text));
+    match plan {
+        Plan::DestroyCluster(_) => {
+            let own = addresses
+                .iter()
+                .filter(|(node, _)| step.node.as_ref() == Some(node) && name == leave::Step::Leave.name());
+            own.map(|(_, address)| format!("Stopped {address}\n")).collect()
+        }
+        Plan::Witness(_) if name == witness::Step::Vote.name() => format!("{text}.\n"),
+        Plan::Witness(_) => String::new(),
+        Plan::Database(own) if name == database::Step::Save.name() => {
+            line + &login(&own.creation.account, Some(own.creation.query.server))
+        }
+        Plan::Template(own) if name == template::Step::Save.name() => {
+            line + &own.setup.account.as_ref().map(|account| login(account, own.setup.server)).unwrap_or_default()
+        }
+        _ => line,
+    }
+}
+
+fn login(Account { user, secret }: &Account, server: Option<Server>) -> String {
+    let user = match server {
+        Some(Server::Redis | Server::Valkey) => String::new(),
+        Some(Server::Samba) => format!("User: {user}. "),
+        _ => format!("User and database: {user}. "),
+    };
+    format!("{user}The password is in /etc/cluster/secrets/{secret} on the nodes.\n")
+}
+
+/// What a failed task leaves behind that needs attention soon.
+pub(super) fn aftermath(plan: &Plan, step: &StepRecord) -> Option<&'static str> {
+    match plan {
+        Plan::TakeOver(_) => Some(
+            "The services keep running, but nothing may be watching them. \
+             Run the command again, or undo it with: ccs -h HOST --hand-back",
+        ),
+        Plan::HandBack(_) if step.stage > 2 => Some("The services keep running, but nothing watches them."),
+        Plan::Keepalived(_) if step.stage > 2 => Some("The addresses stay, but nothing may be watching them."),
+        Plan::Maintenance(_) => Some("A node may be in standby; to end that, run: clusvcadm --unstandby NODE"),
+        Plan::Database(_) | Plan::Copy(_) if step.name == database::Step::Copy.name() => {
+            Some("The cluster keeps trying. To see the state, run: clustat --problems")
+        }
+        _ => None,
+    }
+}
+
+pub(super) fn failure(failure: &Failure) -> String {
+    match failure {
+        Failure::Ricci(error) => {
+            error.node().map_or_else(|| error.to_string(), |node| describe(node.as_str(), error).text)
+        }
+        Failure::Refused(texts) if texts.len() > 1 => texts.iter().map(|text| format!("\n- {text}")).collect(),
+        Failure::Findings(findings) => {
+            format!("\n{}", render_findings("cluster.conf", findings, shared::conf::Severity::Error).trim_end())
+        }
+        Failure::Invalid(fields) => {
+            fields.iter().map(|it| format!("{}: {}", it.field, it.text)).collect::<Vec<_>>().join("\n")
+        }
+        other => other.to_string(),
+    }
+}
+
+/// `text` may be a list on lines of its own.
+pub(super) fn titled(title: &str, text: &str) -> String {
+    format!("{title}:{}{text}", if text.starts_with('\n') { "" } else { " " })
+}
+
+/// For a failure before the first step.
+impl From<Failure> for Fault {
+    fn from(error: Failure) -> Self {
+        match error {
+            Failure::Refused(_) | Failure::Findings(_) => Self::new(titled("nothing was changed", &failure(&error))),
+            _ => Self::new(failure(&error)),
+        }
+    }
+}
+
+/// Prints the warnings of a review; fails with its errors. Each finding is its severity, its text and its remedy.
+pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Text)>) -> Result<(), Fault> {
+    let mut errors = Vec::new();
+    for (severity, text, remedy) in all {
+        match severity {
+            Severity::Error => errors.push(format!("{text}. {remedy}")),
+            _ => complain(&format!("ccs: {text}. {remedy}")),
+        }
+    }
+    if errors.is_empty() { Ok(()) } else { Err(Fault::new(errors.join("\n"))) }
+}
+
+pub(super) fn changes(changes: &[Text]) -> String {
+    changes.iter().map(|change| format!("- {change}\n")).collect()
+}
+
+fn effect(service: &DrillService, effect: &DrillEffect) -> String {
+    match effect {
+        DrillEffect::Unaffected => "is not affected".to_owned(),
+        DrillEffect::Starts { node } if *node == service.before => format!("restarts on {node}"),
+        DrillEffect::Starts { node } => format!("moves to {node}"),
+        DrillEffect::StaysDown => "stays down".to_owned(),
+    }
+}
+
+pub(super) fn prediction(report: &DrillReport) -> String {
+    let lines =
+        report.services.iter().map(|it| format!("Prediction: {} {}.\n", it.name.bare(), effect(it, &it.predicted)));
+    if report.services.is_empty() { "Prediction: no service is affected.\n".to_owned() } else { lines.collect() }
+}
+
+pub(super) fn observation(report: &DrillReport) -> String {
+    let seconds = |ms: i64| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
+    let detected = report
+        .detected_ms
+        .map(|ms| format!("The failure of {} was handled after {}.\n", report.target.name(), seconds(ms)));
+    let lines = report.services.iter().filter_map(|service| {
+        let observed = effect(service, service.observed.as_ref()?);
+        let started = service.started_ms.map(|ms| format!(" after {}", seconds(ms))).unwrap_or_default();
+        let clients = match &service.clients {
+            DrillClients::Interrupted { least_ms, most_ms } => {
+                format!("; clients got no answer for {} to {}", seconds(*least_ms), seconds(*most_ms))
+            }
+            DrillClients::NotServed { cause } => format!("; clients get no answer: {cause}"),
+            _ => String::new(),
+        };
+        Some(format!("Observed: {} {observed}{started}{clients}.\n", service.name.bare()))
+    });
+    detected.into_iter().chain(lines).collect()
+}
+
+/// After a loss, only the services that move under either manager.
+pub(super) fn placements(rows: &[Row]) -> String {
+    let now: BTreeMap<_, _> = rows.iter().filter(|row| row.lost.is_none()).map(|row| (&row.service, row)).collect();
+    let stays = |row: &Row| {
+        let same = |now: &Row| now.pacemaker == row.pacemaker && now.rgmanager == row.rgmanager;
+        row.lost.is_some() && now.get(&row.service).is_some_and(|now| same(now))
+    };
+    let mut lines = vec![["", "Service", "Pacemaker", "rgmanager", ""].map(str::to_owned)];
+    lines.extend(rows.iter().filter(|row| !stays(row)).map(|row| {
+        let case = row.lost.as_ref().map_or_else(|| "now".to_owned(), |node| format!("without {node}"));
+        let mark = if row.pacemaker == row.rgmanager { "" } else { "differs" };
+        [case, row.service.bare().to_owned(), list(&row.pacemaker), list(&row.rgmanager), mark.to_owned()]
+    }));
+    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let widths = [0, 1, 2, 3, 4].map(width);
+    let mut text = String::new();
+    for line in &lines {
+        let cells: Vec<String> = line.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+        text += cells.join("  ").trim_end();
+        text.push('\n');
+    }
+    text
+}
+
+pub(super) fn list<'a>(nodes: impl IntoIterator<Item = &'a NodeName>) -> String {
+    let names: BTreeSet<&str> = nodes.into_iter().map(NodeName::as_str).collect();
+    if names.is_empty() { "-".to_owned() } else { Vec::from_iter(names).join(",") }
+}

@@ -1,0 +1,95 @@
+//! Decides whether a failure may be caused now, and predicts its effect.
+
+use calls::RicciError;
+use management::api::ProblemCode;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::status::{ClusterStatus, FactKind, Membership, ServiceStatus, Subject};
+use shared::text::ServiceState;
+use shared::why::{Assumption, Prediction};
+
+use super::report::{DrillEffect, DrillReport, DrillService, DrillTarget, unobserved};
+use crate::cluster::{Cluster, is_changing, model, unsolved};
+use crate::failure::{Failure, Result};
+
+/// The failure for the engine, if the target can fail now.
+fn assumption(status: &ClusterStatus, target: &DrillTarget) -> Result<Assumption> {
+    if let Some(busy) = status.services.iter().find(|service| is_changing(service)) {
+        return Err(Failure::refused(sentence!(
+            "wait until {service} has started or stopped",
+            service = busy.name.bare()
+        )));
+    }
+    let node = match target {
+        DrillTarget::Service(service) => {
+            status.service(service).ok_or_else(|| Failure::NoSuch { what: "service", name: service.to_string() })?;
+            return Ok(Assumption::ServiceFails { service: service.clone() });
+        }
+        DrillTarget::Node(node) => node,
+    };
+    let own = status.node(node).ok_or_else(|| Failure::NoSuch { what: "node", name: node.to_string() })?;
+    if own.member != Membership::Member {
+        return Err(Failure::refused(sentence!("{node} is not a cluster member", node)));
+    }
+    if let Some(frozen) = status.services.iter().find(|one| one.frozen && one.running_on().contains(&node)) {
+        return Err(Failure::refused(sentence!(
+            "{service} is frozen on {node}; unfreeze it first",
+            service = frozen.name.bare(),
+            node
+        )));
+    }
+    Ok(Assumption::NodeLost { node: node.clone() })
+}
+
+/// The services that the prediction stops or starts. A restart on the same node is a step, but no change.
+fn affected(status: &ClusterStatus, prediction: &Prediction) -> Vec<DrillService> {
+    let effect = |name: &ServiceName, owner: &NodeName| {
+        let subject = Subject::Service(name.clone());
+        let restarts = prediction.steps.iter().any(|it| it.kind == FactKind::ServiceStarted && it.subject == subject);
+        match prediction.changes.iter().find(|change| change.service == *name).map(|change| &change.to) {
+            Some((ServiceState::Started, Some(node))) => Some(DrillEffect::Starts { node: node.clone() }),
+            Some(_) => Some(DrillEffect::StaysDown),
+            None => restarts.then(|| DrillEffect::Starts { node: owner.clone() }),
+        }
+    };
+    running(status).filter_map(|(one, owner)| Some(unobserved(one, owner, effect(&one.name, owner)?))).collect()
+}
+
+fn running(status: &ClusterStatus) -> impl Iterator<Item = (&ServiceStatus, &NodeName)> {
+    let started = status.services.iter().filter(|service| service.state == ServiceState::Started);
+    started.filter_map(|service| Some((service, service.owner.as_ref()?)))
+}
+
+/// The prediction for a drill that could start now. Changes nothing. An accepted risk is not a problem.
+pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<DrillReport> {
+    let view = cluster.view().await;
+    if let Some(problem) = view.problems.first() {
+        return Err(unsolved(problem));
+    }
+    let status = view.require_live()?;
+    let prediction = match cluster.predict(&assumption(status, target)?).await {
+        // An older ricci does not know the failure of a service.
+        Err(Failure::Ricci(RicciError::Problem { node, problem })) if problem.code == ProblemCode::BadRequest => {
+            return Err(Failure::refused(RicciError::Older { node, what: "run drills" }.text()));
+        }
+        told => told?,
+    };
+    if let Some(refusal) = prediction.refused {
+        return Err(Failure::refused(refusal.text));
+    }
+    if let DrillTarget::Node(node) = target {
+        if prediction.steps.iter().any(|step| step.kind == FactKind::QuorumLost) {
+            return Err(Failure::refused(sentence!("the cluster would lose quorum without {node}", node)));
+        }
+        if model(&cluster.conf().await?)?.node(node).is_none_or(|node| node.methods.is_empty()) {
+            return Err(Failure::refused(sentence!("{name} has no fence method; add one first", name = node)));
+        }
+    }
+    let last_event = cluster.last_event().await?;
+    Ok(DrillReport {
+        placement: running(status).map(|(one, owner)| (one.name.clone(), owner.clone())).collect(),
+        services: affected(status, &prediction),
+        last_event,
+        ..DrillReport::unpredicted(target.clone())
+    })
+}

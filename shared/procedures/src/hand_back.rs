@@ -1,0 +1,105 @@
+//! Hands a cluster back to Pacemaker, after a take-over that has ended or failed. The services keep running.
+
+use calls::claims::Claim;
+use imports::pacemaker::successors;
+use imports::take_over::{Review, TakeOverStep, hand_back_obstacles};
+use serde::{Deserialize, Serialize};
+use shared::conf::load_view;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use crate::context::Context;
+use crate::failure::{Result, refuse};
+use crate::managers::{Nodes, accept, not_taken_over};
+use crate::procedure::{Pause, Procedure, Stage, Terms, called};
+
+steps! {
+    /// Pacemaker must know everything that runs. Changes nothing.
+    Check = "hand-back-check": "Check the cluster",
+    /// All daemons exit, and the services keep running.
+    Release = "hand-back-release": "Stop rgmanager",
+    StartPacemaker = "start-pacemaker": "Start Pacemaker",
+    End = "hand-back-end": "End maintenance mode",
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HandBack {
+    pub nodes: Vec<NodeName>,
+}
+
+/// If the take-over has failed early, a node has no daemon, and perhaps no record.
+async fn check(nodes: Nodes<'_>) -> Result<Text> {
+    for node in nodes.all {
+        let record = nodes.record(node).await?;
+        if let Ok(status) = nodes.cluster.call(node, calls::STATUS, &()).await
+            && let Some(now) = load_view(&nodes.cluster.call(node, calls::CONF, &()).await?.text)
+        {
+            refuse(hand_back_obstacles(&accept(&record.ok_or_else(not_taken_over)?)?, &now, &status))?;
+        }
+    }
+    Ok("Pacemaker knows all resources".into())
+}
+
+async fn release(nodes: Nodes<'_>) -> Result<Text> {
+    check(nodes).await?;
+    let released = nodes.on_all(TakeOverStep::ReleaseServices).await;
+    if released.is_err() {
+        // The daemons that are left would fence the other nodes. The first error is the one to report.
+        let _ = nodes.on_all(TakeOverStep::StartRgmanager).await;
+    }
+    released
+}
+
+async fn end_maintenance(nodes: Nodes<'_>) -> Result<Text> {
+    let (cluster, first) = (nodes.cluster, nodes.first()?);
+    // An earlier attempt may have deleted some records.
+    if let Some(text) = nodes.record(first).await? {
+        nodes.on(first, TakeOverStep::Reprobe).await?;
+        let files = cluster.call(first, calls::PACEMAKER_FILES, &()).await?;
+        let pacemaker = cluster.call(first, calls::PACEMAKER_FORECAST, &()).await?;
+        // An administrator who has ended maintenance mode has accepted the moves.
+        if pacemaker.now.is_in_maintenance {
+            let (conf, facts) = (accept(&text)?, nodes.inspect(&text).await?);
+            let review = Review { conf: &conf, successors: &successors(&files), facts: &facts, pacemaker: &pacemaker };
+            let mut problems = review.disagreements();
+            if !problems.is_empty() {
+                problems.push("to accept this, run: crm_attribute --name maintenance-mode --update false".into());
+            }
+            refuse(problems)?;
+            nodes.on(first, TakeOverStep::EndMaintenance).await?;
+        }
+    }
+    nodes.on_all(TakeOverStep::DeleteRecord).await
+}
+
+impl Procedure for HandBack {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!("Handing {cluster} back to Pacemaker", cluster = called(cluster))
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        let start = Stage::on(Step::StartPacemaker, &self.nodes);
+        vec![Stage::once(Step::Check), Stage::once(Step::Release), start, Stage::once(Step::End)]
+    }
+
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+        match step {
+            Step::Check => Terms::of(Claim::Nothing),
+            Step::Release => Terms::of(Claim::Cluster).pausing(Pause::Confirm),
+            Step::StartPacemaker | Step::End => Terms::of(Claim::Cluster),
+        }
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        let nodes = Nodes { cluster: ctx.cluster, all: &self.nodes };
+        match step {
+            Step::Check => check(nodes).await,
+            Step::Release => release(nodes).await,
+            Step::StartPacemaker => nodes.on(ctx.node()?, TakeOverStep::StartPacemaker).await,
+            Step::End => end_maintenance(nodes).await,
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Takes nodes out of a cluster for good: deletes one node, or destroys the cluster. Data on disks stays.
+
+use std::time::Duration;
+
+use calls::claims::Claim;
+use management::api::{HostOperationKind, ProblemCode, StopCluster};
+use serde::{Deserialize, Serialize};
+use shared::conf::Edit;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use crate::cluster::{Cluster, model};
+use crate::context::{Context, saved};
+use crate::failure::{Failure, Result};
+use crate::procedure::{Procedure, Risk, Stage, Terms, called};
+use crate::task::Registration;
+
+/// Timeout for a node to move its services away and stop.
+const LEAVE_WAIT: Duration = Duration::from_secs(600);
+/// ricci does not report the end of a stop by itself.
+const POLL: Duration = Duration::from_millis(500);
+
+steps! {
+    Leave = "leave": "Leave the cluster",
+    ClusterConf = "cluster-conf": "Prepare the configuration",
+    Forget = "forget": "Delete key and configuration",
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeleteNode {
+    pub node: NodeName,
+    /// The node is only removed from the configuration.
+    pub out_of_reach: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DestroyCluster {
+    pub name: String,
+    pub nodes: Vec<NodeName>,
+}
+
+impl Procedure for DeleteNode {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!("Deleting a node from {cluster}", cluster = called(cluster))
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        let conf = Stage::once(Step::ClusterConf);
+        if self.out_of_reach {
+            return vec![conf];
+        }
+        vec![Stage::at(Step::Leave, &self.node), conf, Stage::at(Step::Forget, &self.node)]
+    }
+
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+        match step {
+            Step::Leave => Terms::node(&self.node, Risk::Planned),
+            Step::ClusterConf => Terms::node(&self.node, Risk::None),
+            Step::Forget => Terms::of(Claim::Nothing),
+        }
+    }
+
+    /// A node that another procedure reboots is out of reach, too.
+    async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
+        let node = &self.node;
+        if self.out_of_reach && cluster.view().await.node(node).is_some_and(|own| own.online) {
+            return Err(Failure::refused(sentence!(
+                "{node} is online again; cancel this task, and start it again",
+                node
+            )));
+        }
+        Ok(())
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        let name = &self.node;
+        let remove = |text: &str| {
+            let edit = Edit::RemoveNode { name: name.clone(), from_domains: true };
+            Ok(Vec::from_iter(model(text)?.node(name).is_some().then_some(edit)))
+        };
+        match step {
+            Step::Leave => leave(ctx).await,
+            Step::ClusterConf => ctx.change_conf(sentence!("node {name} deleted", name), &remove).await.map(saved),
+            Step::Forget => forget(ctx).await,
+        }
+    }
+}
+
+impl Procedure for DestroyCluster {
+    type Step = Step;
+
+    /// The cluster must not vanish hours after the command.
+    const LINE_LIMIT: Duration = Duration::from_secs(60);
+
+    fn title(&self, _: Option<&str>) -> Sentence {
+        sentence!("Destroying {cluster}", cluster = self.name)
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        vec![Stage::on(Step::Leave, &self.nodes), Stage::on(Step::Forget, &self.nodes)]
+    }
+
+    /// A node that is no longer paired could not end the lease.
+    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
+        Terms::of(if step == Step::Leave { Claim::Cluster } else { Claim::Nothing })
+    }
+
+    /// A node that keeps the configuration and the key would start the services again.
+    async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
+        for node in &self.nodes {
+            match cluster.call(node, calls::CONF, &()).await {
+                Err(error) if error.code() != Some(ProblemCode::NotFound) => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        if step == Step::Leave { leave(ctx).await } else { forget(ctx).await }
+    }
+}
+
+async fn leave(ctx: &Context<'_>) -> Result<Text> {
+    let (node, deadline) = (ctx.node()?, ctx.cluster.deadline(LEAVE_WAIT));
+    ctx.call(calls::STOP_CLUSTER, &StopCluster { disable: true }).await?;
+    while !deadline.has_passed(ctx.cluster) {
+        let report = ctx.call(calls::NODE, &()).await?;
+        let stop = report.operation.filter(|operation| operation.kind == HostOperationKind::Stop);
+        let is_over = stop.as_ref().is_none_or(|stop| stop.ended_ms.is_some());
+        if is_over && !report.rgmanager.running && !report.corosync.running {
+            ctx.cluster.refresh();
+            return Ok("cluster software stopped".into());
+        }
+        if let Some(failure) = stop.and_then(|stop| stop.failure) {
+            let text = sentence!("the cluster software failed to stop on {node}: {failure}", node, failure);
+            return Err(Failure::unreachable(text));
+        }
+        ctx.wait(POLL, None).await?;
+    }
+    Err(Failure::unreachable(sentence!(
+        "the cluster software on {node} did not stop within {seconds} s; check for services that fail to stop",
+        node,
+        seconds = LEAVE_WAIT.as_secs()
+    )))
+}
+
+async fn forget(ctx: &Context<'_>) -> Result<Text> {
+    match ctx.call(calls::FORGET_CLUSTER, &()).await {
+        // An earlier attempt has come to the end.
+        Err(error) if error.code() == Some(ProblemCode::NotPaired) && ctx.step.has_begun => {}
+        Err(error) if error.code() != Some(ProblemCode::NotFound) => return Err(error),
+        _ => drop(ctx.task.register(ctx.step, Registration::Unpair).await?),
+    }
+    Ok("key and configuration deleted".into())
+}

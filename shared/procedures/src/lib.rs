@@ -1,0 +1,85 @@
+//! Procedures: work with several steps that changes nodes. Each is written once, in one module, with its review, its
+//! claim, its steps and their texts. It runs against [`Cluster`] and [`Task`]: luci implements them with its database,
+//! `ccs` with a file and the terminal, and the tests with a fake.
+//!
+//! This crate is pure: it uses no files, sockets, clocks or randomness of its own.
+// SPDX-License-Identifier: MIT OR Apache-2.0
+
+#[macro_use]
+mod macros;
+
+pub mod claims;
+mod cluster;
+mod context;
+pub mod entries;
+mod failure;
+mod managers;
+mod procedure;
+mod runner;
+mod service;
+mod task;
+
+pub mod copy;
+pub mod database;
+pub mod drill;
+pub mod fence_test;
+pub mod hand_back;
+pub mod join;
+pub mod keepalived;
+pub mod leave;
+pub mod maintenance;
+pub mod rehearsal;
+pub mod storage;
+pub mod take_over;
+pub mod template;
+pub mod witness;
+
+pub use cluster::{Boxed, Cluster, Event, View, check_edits};
+pub use failure::{Failure, Result, UnknownName};
+pub use procedure::{AnyProcedure, Pause, Stage};
+pub use runner::{End, admit, cancel, run};
+pub use task::{EditConf, Note, Registration, RequestState, StepRecord, StepState, Task, Wish};
+
+plans! {
+    CreateCluster(join::CreateCluster) is CreateCluster,
+    ImportCluster(join::ImportCluster) is ImportCluster,
+    AddNode(join::AddNode) is AddNode,
+    PairNode(join::PairNode) is PairNode,
+    DeleteNode(leave::DeleteNode) is DeleteNode,
+    DestroyCluster(leave::DestroyCluster) is DestroyCluster,
+    FenceTest(fence_test::FenceTest) is ProveFencing,
+    Storage(storage::Storage) is Storage,
+    Maintenance(maintenance::Maintenance) is Maintenance,
+    Template(template::Creation) is CreateService,
+    Database(database::AddDatabase) is CreateService,
+    Copy(copy::AddCopy) is AddCopy,
+    Rehearsal(rehearsal::Rehearsal) is Rehearse,
+    Drill(drill::Drill) is Drill,
+    Witness(witness::Witness) is Witness,
+    TakeOver(take_over::TakeOver) is TakeOver,
+    HandBack(hand_back::HandBack) is HandBack,
+    Keepalived(keepalived::TakeOverKeepalived) is TakeOver,
+}
+
+named! {
+    /// The type of a task.
+    #[schemars(rename = "TaskKind")]
+    pub enum Kind {
+        CreateCluster = "create-cluster",
+        ImportCluster = "import-cluster",
+        AddNode = "add-node",
+        PairNode = "pair-node",
+        DeleteNode = "delete-node",
+        DestroyCluster = "destroy-cluster",
+        ProveFencing = "prove-fencing",
+        Storage = "storage",
+        Maintenance = "maintenance",
+        CreateService = "create-service",
+        AddCopy = "add-copy",
+        Rehearse = "rehearse",
+        Drill = "drill",
+        Witness = "witness",
+        TakeOver = "take-over",
+        HandBack = "hand-back",
+    }
+}

@@ -1,0 +1,199 @@
+//! What every procedure says about itself.
+
+use std::time::Duration;
+
+use calls::claims::Claim;
+use serde::{Deserialize, Serialize};
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use crate::cluster::{Boxed, Cluster};
+use crate::context::Context;
+use crate::failure::{Failure, Result, UnknownName};
+use crate::task::{StepRecord, StepState};
+
+/// Implemented by `steps!`.
+pub(crate) trait Steps: Copy + Send + TryFrom<String, Error = UnknownName> {
+    /// Stored names and labels.
+    const LABELS: &'static [(&'static str, &'static str)];
+
+    fn stored(self) -> &'static str;
+}
+
+pub(crate) trait Procedure: Sync {
+    type Step: Steps;
+
+    /// After a failure, the task ends.
+    const CAN_RETRY: bool = true;
+    /// How long it waits for other procedures.
+    const LINE_LIMIT: Duration = Duration::from_secs(24 * 3600);
+
+    /// `cluster`: its name, if it has one yet.
+    fn title(&self, cluster: Option<&str>) -> Sentence;
+
+    fn stages(&self) -> Vec<Stage<Self::Step>>;
+
+    /// `node`: the first node of the stage.
+    fn terms(&self, step: Self::Step, node: Option<&NodeName>) -> Terms;
+
+    /// Fails if it must not begin now. Changes nothing. It runs again when the turn of the task has come.
+    fn review(&self, _cluster: &dyn Cluster) -> impl Future<Output = Result<()>> + Send {
+        async { Ok(()) }
+    }
+
+    /// Runs a step, which may have run before in part or whole. Returns a sentence about its result.
+    fn perform(&self, step: Self::Step, ctx: &Context<'_>) -> impl Future<Output = Result<Text>> + Send;
+
+    /// Ends what must not outlast a canceled task. Disks, data and the configuration stay as they are.
+    fn undo(&self, _ctx: &Context<'_>) -> impl Future<Output = Result<()>> + Send {
+        async { Ok(()) }
+    }
+}
+
+/// Steps that run at the same time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stage<S> {
+    pub step: S,
+    /// `None`: once, for the cluster as a whole.
+    pub nodes: Option<Vec<NodeName>>,
+}
+
+impl<S> Stage<S> {
+    pub fn once(step: S) -> Self {
+        Self { step, nodes: None }
+    }
+
+    pub fn on(step: S, nodes: &[NodeName]) -> Self {
+        Self { step, nodes: Some(nodes.to_vec()) }
+    }
+
+    pub(crate) fn at(step: S, node: &NodeName) -> Self {
+        Self::on(step, std::slice::from_ref(node))
+    }
+}
+
+/// What must hold before a step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Terms {
+    pub claim: Claim,
+    pub risk: Risk,
+    pub pause: Pause,
+}
+
+/// What a step does to the node of its claim.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Risk {
+    /// It waits for the node, or brings it back.
+    None,
+    /// It takes the node away. Quorum must remain, and every service must find another node.
+    Planned,
+    /// Quorum must remain; the administrator has seen which services stay down.
+    Outage,
+}
+
+/// What the user can do before a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pause {
+    Nothing,
+    /// luci waits for a confirmation. For `ccs`, the command is one.
+    Confirm,
+    /// The task can end here and leaves nothing half done.
+    Stop,
+}
+
+impl Terms {
+    pub(crate) fn of(claim: Claim) -> Self {
+        Self { claim, risk: Risk::None, pause: Pause::Nothing }
+    }
+
+    pub(crate) fn node(node: &NodeName, risk: Risk) -> Self {
+        Self { risk, ..Self::of(Claim::Node(node.clone())) }
+    }
+
+    pub(crate) fn pausing(self, pause: Pause) -> Self {
+        Self { pause, ..self }
+    }
+}
+
+/// The name of a cluster in a title.
+pub(crate) fn called(cluster: Option<&str>) -> Text {
+    cluster.map_or_else(|| sentence!("a cluster").into(), Text::from)
+}
+
+/// A procedure whose steps are known by their stored names.
+pub trait AnyProcedure: Sync {
+    fn title(&self, cluster: Option<&str>) -> Text;
+
+    /// The steps of a new task.
+    fn steps(&self) -> Vec<StepRecord>;
+
+    fn can_retry(&self) -> bool;
+
+    fn line_limit(&self) -> Duration;
+
+    fn terms(&self, step: &StepRecord) -> Result<Terms>;
+
+    fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> Boxed<'a, Result<()>>;
+
+    fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<Text>>;
+
+    fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<()>>;
+}
+
+fn parse<S: Steps>(step: &StepRecord) -> Result<S> {
+    S::try_from(step.name.clone()).map_err(|_| Failure::refused("this task has no such step"))
+}
+
+fn records(stages: Vec<Stage<&'static str>>) -> Vec<StepRecord> {
+    let mut steps = Vec::new();
+    for (stage, Stage { step, nodes }) in (1..).zip(stages) {
+        let nodes: Vec<_> = nodes.map_or_else(|| vec![None], |nodes| nodes.into_iter().map(Some).collect());
+        steps.extend((0..).zip(nodes).map(|(id, node)| StepRecord {
+            stage,
+            id,
+            node,
+            name: step.to_owned(),
+            state: StepState::Waiting,
+            has_begun: false,
+        }));
+    }
+    steps
+}
+
+impl<P: Procedure> AnyProcedure for P {
+    fn title(&self, cluster: Option<&str>) -> Text {
+        Procedure::title(self, cluster).into()
+    }
+
+    fn steps(&self) -> Vec<StepRecord> {
+        records(self.stages().into_iter().map(|it| Stage { step: it.step.stored(), nodes: it.nodes }).collect())
+    }
+
+    fn can_retry(&self) -> bool {
+        P::CAN_RETRY
+    }
+
+    fn line_limit(&self) -> Duration {
+        P::LINE_LIMIT
+    }
+
+    fn terms(&self, step: &StepRecord) -> Result<Terms> {
+        Ok(Procedure::terms(self, parse(step)?, step.node.as_ref()))
+    }
+
+    fn review<'a>(&'a self, cluster: &'a dyn Cluster) -> Boxed<'a, Result<()>> {
+        Box::pin(Procedure::review(self, cluster))
+    }
+
+    fn perform<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<Text>> {
+        match parse(ctx.step) {
+            Ok(step) => Box::pin(Procedure::perform(self, step, ctx)),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn undo<'a>(&'a self, ctx: &'a Context<'a>) -> Boxed<'a, Result<()>> {
+        Box::pin(Procedure::undo(self, ctx))
+    }
+}

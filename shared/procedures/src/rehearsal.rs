@@ -1,0 +1,81 @@
+//! Starts a service on each node of its failover domain in turn, and ends on the node where it ran.
+
+use calls::claims::Claim;
+use serde::{Deserialize, Serialize};
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::text::ServiceState;
+
+use crate::cluster::{Cluster, View, model};
+use crate::context::Context;
+use crate::failure::{Failure, Result, outdated};
+use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::service::Start;
+
+steps! {
+    Start = "service-start": "Start and test the service",
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rehearsal {
+    pub service: ServiceName,
+    /// Where the service starts, in this order.
+    pub nodes: Vec<NodeName>,
+}
+
+fn is_ready(view: &View, node: &NodeName) -> bool {
+    view.is_member(node) && view.node(node).is_some_and(|node| !node.standby)
+}
+
+impl Rehearsal {
+    /// Also returns the nodes that are left out because they are offline or in standby.
+    pub async fn plan(cluster: &dyn Cluster, name: &ServiceName) -> Result<(Self, Vec<NodeName>)> {
+        let (conf, view) = (model(&cluster.conf().await?)?, cluster.view().await);
+        let service =
+            conf.service(name).ok_or_else(|| Failure::NoSuch { what: "service", name: name.bare().to_owned() })?;
+        let own = view.live().and_then(|status| status.service(name));
+        let owner =
+            own.filter(|own| own.state == ServiceState::Started && !own.frozen).and_then(|own| own.owner.clone());
+        let owner = owner.ok_or_else(|| {
+            Failure::refused("only a service that runs on one node and is not frozen can be rehearsed")
+        })?;
+        let mut nodes: Vec<NodeName> = match service.domain.as_ref().and_then(|domain| conf.domain(domain)) {
+            Some(domain) => domain.nodes.iter().map(|(node, _)| node.clone()).collect(),
+            None => conf.nodes.iter().map(|node| node.name.clone()).collect(),
+        };
+        nodes.retain(|node| *node != owner);
+        let (mut nodes, absent): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|node| is_ready(&view, node));
+        if nodes.is_empty() {
+            return Err(Failure::refused("no other node of the failover domain is available"));
+        }
+        nodes.push(owner);
+        Ok((Self { service: name.clone(), nodes }, absent))
+    }
+}
+
+impl Procedure for Rehearsal {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!("Rehearsing {name} in {cluster}", name = self.service.bare(), cluster = called(cluster))
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        self.nodes.iter().map(|node| Stage::at(Step::Start, node)).collect()
+    }
+
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
+        Terms::of(Claim::Cluster)
+    }
+
+    async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
+        let (now, _) = Self::plan(cluster, &self.service).await?;
+        let is_same = self.nodes.last() == now.nodes.last() && self.nodes.iter().all(|node| now.nodes.contains(node));
+        if is_same { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn perform(&self, _: Step, ctx: &Context<'_>) -> Result<Text> {
+        Start { ctx, service: &self.service }.run().await
+    }
+}

@@ -1,0 +1,143 @@
+//! Changes the shared storage: runs each node's steps, compares what the nodes then see, and adds a new volume to the
+//! configuration. `management::storage` has the checks and chooses the steps.
+
+use calls::claims::Claim;
+use futures_util::future::join_all;
+use management::checks::Severity;
+use management::storage::{self, Finding, Inspect, Inspected, NodeFacts, Plan, StepRequest};
+use serde::{Deserialize, Serialize};
+use shared::conf::{Document, load};
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use crate::cluster::Cluster;
+use crate::context::{Context, saved};
+use crate::failure::{Failure, Result, outdated};
+use crate::procedure::{Procedure, Stage, Terms, called};
+
+steps! {
+    Prepare = "storage": "Prepare the storage",
+    Compare = "storage-compare": "Compare the nodes",
+}
+
+/// The password of an iSCSI target is the secret of the task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Storage {
+    pub plan: Plan,
+    /// Which node does what, as planned when the storage was checked.
+    pub stages: Vec<Vec<(NodeName, storage::Step)>>,
+}
+
+pub fn has_errors(findings: &[Finding]) -> bool {
+    findings.iter().any(|finding| finding.severity == Severity::Error)
+}
+
+/// Fails with the errors among the findings, each with its remedy.
+pub(crate) fn refuse_errors(findings: &[Finding]) -> Result<()> {
+    let errors = findings.iter().filter(|finding| finding.severity == Severity::Error);
+    refuse_all(errors)
+}
+
+fn refuse_all<'a>(findings: impl Iterator<Item = &'a Finding>) -> Result<()> {
+    let told: Vec<Text> = findings.map(|it| Text::sentences([it.text.clone(), it.remedy.clone()])).collect();
+    if told.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::refused(Text::join(&told, |first, rest| sentence!("{first} {rest}", first, rest))))
+}
+
+/// The storage of every node, as the nodes report it now.
+pub async fn facts(cluster: &dyn Cluster) -> Result<Vec<NodeFacts>> {
+    let nodes = cluster.nodes().await?;
+    let found = join_all(nodes.iter().map(|node| cluster.call(node, calls::STORAGE, &()))).await;
+    let facts =
+        |(name, storage): (NodeName, Result<_>)| NodeFacts { name, storage: storage.map_err(|it| it.to_string()) };
+    Ok(nodes.into_iter().zip(found).map(facts).collect())
+}
+
+async fn inspect(cluster: &dyn Cluster, node: NodeName, subjects: Inspect) -> Inspected {
+    let result = cluster.call(&node, calls::INSPECT_STORAGE, &subjects).await.map_err(|error| error.to_string());
+    Inspected { node, subjects, result, received_ms: cluster.now().0 }
+}
+
+impl Storage {
+    /// Checks a plan on all nodes. There are no steps if the findings contain an error.
+    pub async fn plan(cluster: &dyn Cluster, plan: &Plan) -> Result<(Vec<Finding>, Option<Self>)> {
+        let facts = facts(cluster).await?;
+        let current = load(&cluster.conf().await?);
+        let conf = current.conf.as_ref().ok_or_else(|| Failure::refused("correct the errors in cluster.conf first"))?;
+        let mut findings = storage::check(plan, &facts, conf);
+        if !has_errors(&findings) {
+            findings.extend(storage::check_edits(plan, &current, &facts));
+        }
+        if !has_errors(&findings) {
+            let asked = |it: &NodeFacts| Some(inspect(cluster, it.name.clone(), Inspect::of(plan, &it.name, conf)?));
+            let asked: Vec<_> = facts.iter().filter_map(asked).collect();
+            findings.extend(storage::check_inspections(plan, &join_all(asked).await));
+        }
+        let steps =
+            (!has_errors(&findings)).then(|| Self { plan: plan.clone(), stages: storage::stages(plan, &facts) });
+        Ok((findings, steps))
+    }
+
+    async fn prepare(&self, ctx: &Context<'_>) -> Result<Text> {
+        let node = ctx.node()?;
+        let stage = usize::try_from(ctx.step.stage - 1).ok().and_then(|place| self.stages.get(place));
+        let step = stage.into_iter().flatten().find(|(own, _)| own == node).map(|(_, step)| step.clone());
+        let step = step.ok_or_else(|| Failure::refused("this task has no such step"))?;
+        let password = ctx.task.secret(ctx.step);
+        if password.is_none() && matches!(step, storage::Step::LogIn { user: Some(_), .. }) {
+            return Err(Failure::refused(
+                "the password is not stored; cancel this task and log in to the target again",
+            ));
+        }
+        Ok(ctx.call(calls::STORAGE_STEP, &StepRequest { step, password }).await?.text)
+    }
+
+    /// Storage created on one node must be visible on all nodes before the configuration refers to it.
+    async fn compare(&self, ctx: &Context<'_>) -> Result<Text> {
+        let facts = facts(ctx.cluster).await?;
+        refuse_all(storage::compare(&self.plan, &facts).iter())?;
+        let message = match self.plan {
+            Plan::SetUpSbd(_) => sentence!("SBD added as a fence method"),
+            _ => sentence!("volume added to its service"),
+        };
+        let edits = |text: &str| Ok(storage::edits(&self.plan, &Document::parse(text).0, &facts)?);
+        Ok(match ctx.change_conf(message, &edits).await? {
+            None => "all nodes see the same storage".into(),
+            version => saved(version),
+        })
+    }
+}
+
+impl Procedure for Storage {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!("Changing the storage of {cluster}", cluster = called(cluster))
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        let nodes = |stage: &Vec<(NodeName, _)>| Some(stage.iter().map(|(node, _)| node.clone()).collect());
+        let stages = self.stages.iter().map(|stage| Stage { step: Step::Prepare, nodes: nodes(stage) });
+        stages.chain([Stage::once(Step::Compare)]).collect()
+    }
+
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
+        Terms::of(Claim::Configuration)
+    }
+
+    async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
+        let (findings, now) = Self::plan(cluster, &self.plan).await?;
+        refuse_errors(&findings)?;
+        if now.as_ref() == Some(self) { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        match step {
+            Step::Prepare => self.prepare(ctx).await,
+            Step::Compare => self.compare(ctx).await,
+        }
+    }
+}

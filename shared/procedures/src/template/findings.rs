@@ -1,0 +1,325 @@
+//! The checks of a template, from what the nodes report and from the other services. Asks no node.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use management::checks::Severity;
+use management::servers::{Login, ServerFacts, Settings};
+use schemars::JsonSchema;
+use serde::Serialize;
+use shared::agents::footprint::{Thing, is_on_device, things};
+use shared::conf::client_check::{self, CheckKind};
+use shared::conf::model::{Conf, Service};
+use shared::ids::{NodeName, ServiceName};
+use shared::placement::is_allowed;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::tree::start_order;
+
+use super::wanted::{Resolved, ServiceTemplate, Wanted};
+
+/// An error prevents the service from being created. A warning must be accepted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "TemplateFinding")]
+pub struct Finding {
+    pub severity: Severity,
+    pub text: Text,
+    pub remedy: Text,
+}
+
+fn error(text: Sentence, remedy: Sentence) -> Finding {
+    Finding { severity: Severity::Error, text: text.into(), remedy: remedy.into() }
+}
+
+fn warning(text: Sentence, remedy: Sentence) -> Finding {
+    Finding { severity: Severity::Warning, ..error(text, remedy) }
+}
+
+/// The report of one node.
+#[derive(Debug, Clone)]
+pub struct Report {
+    pub node: NodeName,
+    /// The failover domain allows the service there.
+    pub may_run: bool,
+    pub facts: Result<ServerFacts, Text>,
+}
+
+/// A node that responded.
+pub type Known<'a> = (&'a NodeName, &'a ServerFacts);
+
+/// The nodes that can run the service and responded.
+pub fn hosts(reports: &[Report]) -> Vec<Known<'_>> {
+    reports.iter().filter(|it| it.may_run).filter_map(|it| Some((&it.node, it.facts.as_ref().ok()?))).collect()
+}
+
+/// The names of the nodes for each value that they report.
+pub(super) fn grouped<'a, K: Ord>(nodes: &[Known<'a>], key: impl Fn(&'a ServerFacts) -> Option<K>) -> Vec<(K, String)> {
+    let mut groups: BTreeMap<K, Vec<&str>> = BTreeMap::new();
+    for &(node, facts) in nodes {
+        if let Some(key) = key(facts) {
+            groups.entry(key).or_default().push(node.as_str());
+        }
+    }
+    groups.into_iter().map(|(key, nodes)| (key, nodes.join(", "))).collect()
+}
+
+/// The names of the nodes for which this is true, if there are any.
+pub fn those<'a>(nodes: &[Known<'a>], test: impl Fn(&'a ServerFacts) -> bool) -> Option<String> {
+    grouped(nodes, |facts| test(facts).then_some(())).pop().map(|((), names)| names)
+}
+
+fn overlaps(one: IpAddr, other: IpAddr) -> bool {
+    one == other || (one.is_ipv4() == other.is_ipv4() && (one.is_unspecified() || other.is_unspecified()))
+}
+
+pub(super) fn listens_on(settings: &Settings, address: IpAddr) -> bool {
+    settings.addresses.iter().any(|own| overlaps(*own, address))
+}
+
+pub(super) fn of_nodes(wanted: &Wanted, found: &Resolved, reports: &[Report]) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = reports.iter().filter_map(|report| unanswered(wanted, report)).collect();
+    let hosts = hosts(reports);
+    findings.extend(missing_program(wanted, found, &hosts));
+    findings.extend(differences(wanted, &hosts));
+    findings.extend(network(wanted, found, &hosts));
+    findings.extend(logins(wanted, found, &hosts));
+    findings.extend(local_data(wanted, found, &hosts));
+    if let Some(device) = &wanted.device {
+        findings.extend(disk(device, &found.mountpoint, &hosts));
+        findings.extend(disk_in_use(device, reports));
+    }
+    findings
+}
+
+fn unanswered(wanted: &Wanted, report: &Report) -> Option<Finding> {
+    let (node, why) = (&report.node, report.facts.as_ref().err()?);
+    let text = sentence!("Cannot check {node}: {why}", node, why);
+    let remedy = sentence!("Correct this and try again, or choose a restricted failover domain without {node}.", node);
+    match (report.may_run, wanted.template.server().is_some(), wanted.device.is_some()) {
+        (true, false, false) => Some(warning(text, sentence!("The service may fail to start there."))),
+        (true, ..) => Some(error(text, remedy)),
+        (false, _, true) => Some(warning(text, sentence!("Make sure that {node} has not mounted the disk.", node))),
+        (false, _, false) => None,
+    }
+}
+
+fn missing_program(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+    let script = wanted.file.as_ref().filter(|_| wanted.template == ServiceTemplate::Script);
+    if script.is_some_and(|file| wanted.device.is_some() && is_below(file, &found.mountpoint)) {
+        return Vec::new();
+    }
+    let program = script.or(wanted.unit.as_ref());
+    let finding = |(package, nodes): (Option<&str>, String)| match (program, package) {
+        (None, Some(package)) => error(
+            sentence!("{program} is not installed on {nodes}", program = package, nodes),
+            sentence!("Install the package {package} on {node}.", package, node = nodes),
+        ),
+        _ => error(
+            sentence!(
+                "{program} is not installed on {nodes}",
+                program = program.map_or(wanted.template.id(), String::as_str),
+                nodes
+            ),
+            sentence!("Correct the name, or install it on every node of the service."),
+        ),
+    };
+    grouped(hosts, |facts| facts.program.is_none().then_some(facts.package.as_deref()))
+        .into_iter()
+        .map(finding)
+        .collect()
+}
+
+/// What must be the same on all nodes, because cluster.conf or the disk has it only once.
+fn differences(wanted: &Wanted, hosts: &[Known<'_>]) -> Vec<Finding> {
+    let differing = |groups: Vec<(String, String)>| {
+        let values: Vec<String> = groups.iter().map(|(value, nodes)| format!("{value} ({nodes})")).collect();
+        (values.len() > 1).then(|| values.join(", "))
+    };
+    let setting = |value: fn(&Settings) -> Option<String>| differing(grouped(hosts, |it| value(it.settings.as_ref()?)));
+    let mut texts = vec![
+        differing(grouped(hosts, |facts| Some(facts.program.as_ref()?.name.clone())))
+            .map(|values| sentence!("The nodes have different units: {values}", values)),
+        setting(|it| Some(it.port.to_string()))
+            .map(|values| sentence!("The nodes use different ports: {values}", values)),
+    ];
+    let has = |login: &Login| those(hosts, |facts| facts.settings.as_ref().is_some_and(|it| it.login == *login));
+    let passwords = has(&Login::OwnPassword).filter(|_| has(&Login::NewAccount).is_some());
+    texts.push(passwords.map(|nodes| sentence!("The server has a password only on {nodes}", nodes)));
+    let mut users = None;
+    if wanted.device.is_some() {
+        let places = setting(|it| Some(it.data.as_ref()?.directory.clone()));
+        texts
+            .push(places.map(|values| sentence!("The nodes keep the data in different directories: {values}", values)));
+        users = setting(|it| Some(it.data.as_ref()?.user_id?.to_string())).map(|values| {
+            error(
+                sentence!("The user of the server has different IDs: {values}", values),
+                sentence!("Give it the same ID on all nodes with usermod, or they cannot read each other's files."),
+            )
+        });
+    }
+    let same = |text| error(text, sentence!("Install and configure the server in the same way on all nodes."));
+    texts.into_iter().flatten().map(same).chain(users).collect()
+}
+
+fn network(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+    let Some(address) = wanted.ip() else {
+        let text = sentence!("The service has no IP address, so clients cannot follow it to another node");
+        let remedy = sentence!("Enter an address. Without one, the service gets no client check.");
+        return wanted.template.server().map(|_| warning(text, remedy)).into_iter().collect();
+    };
+    let mut findings = Vec::new();
+    if let Some(nodes) = those(hosts, |facts| facts.network.is_none() && wanted.interface.is_none()) {
+        let text = sentence!("{address} is in no network of {nodes}", address, nodes);
+        findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
+    }
+    let Some(port) = found.port else { return findings };
+    // ricci changes the addresses of databases itself.
+    let is_fixed = matches!(wanted.template, ServiceTemplate::Apache | ServiceTemplate::Nginx | ServiceTemplate::Samba);
+    let deaf = grouped(hosts, |facts| {
+        let settings = facts.settings.as_ref().filter(|it| is_fixed && !it.addresses.is_empty())?;
+        (!listens_on(settings, address)).then_some(&settings.config)
+    });
+    findings.extend(deaf.into_iter().map(|(config, nodes)| {
+        error(
+            sentence!("The server on {nodes} does not listen on {address}", nodes, address),
+            sentence!("Add the address in {config}, or in a file that it includes.", config),
+        )
+    }));
+    let taken = grouped(hosts, |facts| {
+        let own = || facts.settings.iter().flat_map(|it| it.addresses.iter().copied()).chain([address]);
+        facts.listeners.iter().find(|other| own().any(|own| overlaps(own, other.address))).map(|other| &other.program)
+    });
+    findings.extend(taken.into_iter().map(|(program, nodes)| {
+        error(
+            sentence!("Port {port} is in use by {program} on {nodes}", port, program, nodes),
+            sentence!("Stop and disable that program, or let each server listen only on its own address."),
+        )
+    }));
+    findings
+}
+
+fn logins(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Vec<Finding> {
+    if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() && !found.target.is_empty() {
+        return vec![warning(
+            sentence!("NFS has no passwords: every machine in {network} can read and write", network = found.target),
+            sentence!("To admit fewer machines, enter them as clients."),
+        )];
+    }
+    let open = grouped(hosts, |facts| match &facts.settings.as_ref()?.login {
+        Login::Passwordless { file, setting } if wanted.address.is_some() => Some((file, setting)),
+        _ => None,
+    });
+    let finding = |((file, setting), nodes): ((&String, &String), String)| {
+        error(
+            sentence!("The server on {nodes} admits clients without a password: {setting}", nodes, setting),
+            sentence!("Require a password in {file}.", file),
+        )
+    };
+    open.into_iter().map(finding).collect()
+}
+
+fn is_below(path: &str, directory: &str) -> bool {
+    std::path::Path::new(path).starts_with(directory)
+}
+
+fn local_data(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Option<Finding> {
+    let data = hosts.iter().filter_map(|(_, facts)| facts.settings.as_ref()?.data.as_ref()).find(|it| !it.is_shared);
+    let directory = match data {
+        Some(data) => &data.directory,
+        None if wanted.template == ServiceTemplate::Samba => &found.mountpoint,
+        None => return None,
+    };
+    if wanted.device.is_some() && is_below(directory, &found.mountpoint) {
+        return None;
+    }
+    let text = sentence!(
+        "The data in {directory} stays on the local disk of each node. After a move, clients lose what they wrote",
+        directory
+    );
+    Some(match wanted.device {
+        Some(_) => warning(text, sentence!("Leave the mount point empty, so that the disk holds the data.")),
+        None => warning(text, sentence!("Enter a shared disk, unless all nodes have the same read-only data.")),
+    })
+}
+
+fn disk(device: &str, mountpoint: &str, hosts: &[Known<'_>]) -> Vec<Finding> {
+    let shared = || sentence!("Enter a disk that all nodes reach, by its name in /dev/disk/by-id.");
+    let mut findings = Vec::new();
+    if let Some(nodes) = those(hosts, |facts| facts.disk.is_none()) {
+        findings.push(error(sentence!("The disk {device} does not exist on {nodes}", device, nodes), shared()));
+    }
+    let contents = grouped(hosts, |facts| facts.disk.as_ref().map(|disk| (&disk.content, &disk.uuid)));
+    match contents.as_slice() {
+        [_, _, ..] => findings.push(error(sentence!("{device} is not the same disk on all nodes", device), shared())),
+        [((Some(content), _), _)] if !is_on_device(content) => findings.push(error(
+            sentence!("{device} contains {content}, which the template cannot mount", device, content),
+            sentence!("Enter a blank disk, or one with ext4 or xfs."),
+        )),
+        _ if ["/dev/sd", "/dev/vd", "/dev/nvme", "/dev/dm-"].iter().any(|start| device.starts_with(start)) => {
+            findings.push(warning(sentence!("The name {device} can change when a node reboots", device), shared()));
+        }
+        _ => {}
+    }
+    if let Some(nodes) = those(hosts, |facts| facts.is_mountpoint_taken) {
+        findings.push(error(
+            sentence!("Another file system is mounted at {mountpoint} on {nodes}", mountpoint, nodes),
+            sentence!("Unmount it, and remove it from /etc/fstab."),
+        ));
+    }
+    findings
+}
+
+/// After one node has created the file system, all nodes of the service must read it.
+pub(super) fn unshared_disk(device: &str, reports: &[Report]) -> Vec<Finding> {
+    let mut findings = disk(device, "", &hosts(reports));
+    findings.extend(reports.iter().filter(|report| report.may_run).filter_map(|Report { node, facts, .. }| {
+        let text = sentence!("Cannot check {node}: {why}", node, why = facts.as_ref().err()?);
+        Some(error(text, sentence!("Start or update ricci on {node}, then try again.", node)))
+    }));
+    findings
+}
+
+/// On any node of the cluster.
+pub(super) fn disk_in_use(device: &str, reports: &[Report]) -> Option<Finding> {
+    let all: Vec<Known<'_>> = reports.iter().filter_map(|it| Some((&it.node, it.facts.as_ref().ok()?))).collect();
+    let nodes = those(&all, |facts| facts.disk.as_ref().is_some_and(|disk| !disk.users.is_empty()))?;
+    Some(error(
+        sentence!("The disk {device} is in use on {nodes}", device, nodes),
+        sentence!("Unmount it, and remove it from /etc/fstab."),
+    ))
+}
+
+/// Conflicts with the other services of a configuration that contains the new one.
+pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
+    let Some(own) = conf.service(name) else { return Vec::new() };
+    let used = |service: &Service| start_order(service).into_iter().flat_map(things).collect::<Vec<Thing>>();
+    let port_of = |service: &Service| {
+        service.checks.iter().find_map(|check| check.port).or(client_check::defaults(CheckKind::Tcp, &service.tree).1)
+    };
+    let (ours, own_port) = (used(own), port_of(own));
+    let conflict = |other: &Service| {
+        let meets = conf.nodes.iter().any(|node| is_allowed(conf, own, node.id) && is_allowed(conf, other, node.id));
+        let (theirs, service) = (used(other), other.name.bare());
+        let is_taken = |thing: &&Thing| theirs.iter().any(|their| their == *thing || their.collides(thing));
+        let thing = ours.iter().filter(is_taken).find_map(|thing| match thing {
+            Thing::Disk(device) => Some(device.clone()),
+            Thing::Address(address) => Some(address.to_string()),
+            Thing::MountPoint { path, .. } if meets => Some(path.clone()),
+            Thing::Server { agent, own, .. } if meets && agent == "systemd" => own.first().cloned(),
+            Thing::Server { agent, .. } if meets => Some(agent.clone()),
+            _ => None,
+        });
+        let apart = sentence!("Give the services restricted failover domains without a common node.");
+        match (thing, own_port.filter(|port| meets && port_of(other) == Some(*port))) {
+            (Some(thing), _) => Some(error(
+                sentence!("The service {service} already uses {thing}", service, thing),
+                sentence!("Each service needs its own address and disk, and on a common node its own server."),
+            )),
+            (None, Some(port)) => {
+                Some(warning(sentence!("The service {service} also uses port {port}", service, port), apart))
+            }
+            (None, None) => None,
+        }
+    };
+    conf.services.iter().filter(|other| other.name != *name).filter_map(conflict).take(10).collect()
+}

@@ -1,0 +1,200 @@
+//! Creates a service from a template: checks every node, prepares their servers, saves the service and tests it with a
+//! client. A generated password is stored only on the nodes.
+
+mod cloud;
+pub mod findings;
+mod review;
+mod wanted;
+
+use calls::claims::Claim;
+use futures_util::future::join_all;
+use management::checks::Severity;
+use management::servers::{self, InspectServer, Server, ServerStep};
+use shared::conf::client_check;
+use shared::conf::edit::{Edit, ResourceSpec, ServiceSpec};
+use shared::conf::model::Conf;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use self::findings::Report;
+use crate::cluster::{Cluster, check_edits};
+use crate::context::{Context, saved};
+use crate::entries::{FieldError, Sketch, nodes_of};
+use crate::failure::{Failure, Result, outdated};
+use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::service::{Start, generate_secrets, is_saved};
+
+pub use cloud::Cloud;
+pub use findings::Finding;
+pub use review::{Creation, Review, Step};
+pub use wanted::{ServiceTemplate, Wanted};
+
+/// The configuration with the service added; fails if that causes errors.
+pub fn with_service(text: &str, service: &ServiceSpec) -> Result<Conf> {
+    check_edits(text, &[Edit::AddService { service: service.clone() }])
+}
+
+/// The errors in the resources of a service, by the field of `Wanted` that caused them.
+fn faults(resources: &[ResourceSpec]) -> Vec<FieldError> {
+    let mut all = Vec::new();
+    for spec in resources.iter().filter(|spec| spec.kind != client_check::ELEMENT) {
+        let sketch = Sketch { kind: &spec.kind, attributes: &spec.attributes, actions: &[], is_reference: false };
+        let own = sketch.faults(None).into_iter();
+        all.extend(own.map(|fault| FieldError::new(fault.field.trim_start_matches("a-"), fault.text)));
+        all.extend(faults(&spec.children));
+    }
+    all
+}
+
+fn check_entries(wanted: &Wanted, service: &ServiceSpec) -> Result<()> {
+    let mut fields = faults(&service.resources);
+    fields.extend(cloud::faults(wanted));
+    if wanted.template == ServiceTemplate::Nfs {
+        let needed = [("device", &wanted.device), ("address", &wanted.address)];
+        let missing = needed.into_iter().filter(|(_, value)| value.is_none());
+        fields.extend(
+            missing.map(|(parameter, _)| FieldError::new(parameter, sentence!("{parameter} is required", parameter))),
+        );
+    }
+    if wanted.mountpoint.is_some() && wanted.device.is_none() && wanted.template != ServiceTemplate::Samba {
+        fields.push(FieldError::new("device", sentence!("{parameter} is required", parameter = "device")));
+    }
+    if fields.is_empty() { Ok(()) } else { Err(Failure::Invalid(fields)) }
+}
+
+/// The reports of all nodes. `hosts`: those that can run the service; the others report only the disk.
+pub async fn inspect(cluster: &dyn Cluster, subject: &InspectServer, hosts: &[NodeName]) -> Result<Vec<Report>> {
+    let disk = InspectServer { device: subject.device.clone(), ..InspectServer::default() };
+    let mut nodes = cluster.nodes().await?;
+    nodes.retain(|node| subject.device.is_some() || hosts.contains(node));
+    let disk = &disk;
+    let asked = nodes.into_iter().map(|node| async move {
+        let may_run = hosts.contains(&node);
+        let facts = cluster.call(&node, calls::INSPECT_SERVER, if may_run { subject } else { disk }).await;
+        Report { facts: facts.map_err(|error| error.text()), node, may_run }
+    });
+    Ok(join_all(asked).await)
+}
+
+/// Checks a new service against the nodes and the configuration `text`. Changes nothing.
+pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Result<Review> {
+    let assumed = wanted.service(&wanted.assumed());
+    check_entries(wanted, &assumed)?;
+    let hosts = nodes_of(&with_service(text, &assumed)?, std::slice::from_ref(&assumed.name));
+    if let Some(node) = wanted.source.as_ref().filter(|node| !hosts.contains(node)) {
+        return Err(Failure::field("source", sentence!("the service cannot run on {node}", node)));
+    }
+    let subject = InspectServer {
+        server: wanted.template.server(),
+        unit: wanted.unit.clone().filter(|_| wanted.template != ServiceTemplate::Script),
+        script: wanted.file.clone(),
+        port: wanted.port,
+        address: wanted.ip(),
+        device: wanted.device.clone(),
+        mountpoint: match wanted.template.server() {
+            None | Some(Server::Nfs | Server::Samba) => Some(wanted.assumed().mountpoint),
+            Some(_) => wanted.mountpoint.clone(),
+        },
+    };
+    let reports = match wanted.template {
+        ServiceTemplate::Vm => Vec::new(),
+        _ => inspect(cluster, &subject, &hosts).await?,
+    };
+    let mut review = review::review(wanted, &reports, cluster.unique());
+    if !review.has_errors() {
+        check_entries(wanted, &review.creation.service)?;
+        let conf = with_service(text, &review.creation.service)?;
+        review.add(findings::of_services(&conf, &assumed.name));
+    }
+    Ok(review)
+}
+
+fn refuse(findings: impl IntoIterator<Item = Finding>) -> Result<()> {
+    match findings.into_iter().find(|finding| finding.severity == Severity::Error) {
+        Some(Finding { text, remedy, .. }) => Err(Failure::refused(Text::sentences([text, remedy]))),
+        None => Ok(()),
+    }
+}
+
+impl Creation {
+    /// A task can be retried long after its review, when another service has taken the unit or the disk.
+    fn refuse_conflicts(&self, text: &str) -> Result<Conf> {
+        let conf = with_service(text, &self.service)?;
+        refuse(findings::of_services(&conf, &self.service.name)).map(|()| conf)
+    }
+
+    fn disk(&self) -> InspectServer {
+        InspectServer { device: self.setup.device.clone(), ..InspectServer::default() }
+    }
+
+    async fn prepare(&self, ctx: &Context<'_>, step: servers::Step) -> Result<Text> {
+        self.refuse_conflicts(&ctx.cluster.conf().await?)?;
+        if let (servers::Step::Data, Some(device)) = (step, &self.setup.device) {
+            let mut reports = inspect(ctx.cluster, &self.disk(), &[]).await?;
+            // The node checks itself, after it has removed what an interrupted step has left.
+            reports.retain(|report| Some(&report.node) != ctx.step.node.as_ref());
+            refuse(findings::disk_in_use(device, &reports))?;
+        }
+        Ok(ctx.call(calls::SERVER_STEP, &ServerStep { step, setup: self.setup.clone() }).await?.text)
+    }
+
+    async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
+        let (service, text) = (&self.service, ctx.cluster.conf().await?);
+        if is_saved(&text, service) {
+            return Ok(saved(None));
+        }
+        let conf = self.refuse_conflicts(&text)?;
+        // Blank disks cannot be told apart, so they are compared when one has its file system.
+        if let Some(device) = self.setup.device.as_ref().filter(|_| self.setup.format) {
+            let hosts = nodes_of(&conf, std::slice::from_ref(&service.name));
+            refuse(findings::unshared_disk(device, &inspect(ctx.cluster, &self.disk(), &hosts).await?))?;
+        }
+        let add = |_: &str| Ok(vec![Edit::AddService { service: service.clone() }]);
+        ctx.change_conf(sentence!("{subject} added", subject = service.name), &add).await.map(saved)
+    }
+}
+
+impl Procedure for Creation {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!(
+            "Creating the service {name} in {cluster}",
+            name = self.service.name.bare(),
+            cluster = called(cluster)
+        )
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        self.stages.clone()
+    }
+
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
+        Terms::of(Claim::Configuration)
+    }
+
+    async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
+        let Some((wanted, corrections)) = &self.accepted else { return Ok(()) };
+        let now = review(cluster, wanted, &cluster.conf().await?).await?;
+        refuse(now.findings)?;
+        if now.corrections == *corrections { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        match step {
+            Step::Passwords => {
+                let names = Vec::from_iter(self.setup.account.as_ref().map(|account| account.secret.clone()));
+                let mut nodes: Vec<NodeName> = self.stages.iter().filter_map(|it| it.nodes.clone()).flatten().collect();
+                nodes.sort();
+                nodes.dedup();
+                generate_secrets(ctx, &names, &nodes).await
+            }
+            Step::Stop => self.prepare(ctx, servers::Step::Stop).await,
+            Step::Data => self.prepare(ctx, servers::Step::Data).await,
+            Step::Configure => self.prepare(ctx, servers::Step::Configure).await,
+            Step::Save => self.save(ctx).await,
+            Step::Start => Start { ctx, service: &self.service.name }.run().await,
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! What a template would do with the nodes as they are: the service, the corrections, and the steps that make them.
+//! Asks no node.
+
+use management::checks::Severity;
+use management::servers::{Account, Login, Settings, Setup};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use shared::conf::edit::ServiceSpec;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use super::findings::{self, Finding, Known, Report, hosts, listens_on, those};
+use super::wanted::{Resolved, ServiceTemplate, Wanted};
+use crate::procedure::Stage;
+
+steps! {
+    Passwords = "service-passwords": "Store the passwords",
+    /// Stops the server, and disables it at boot.
+    Stop = "server-stop": "Stop the server",
+    /// Copies its data to the shared disk, and creates its account.
+    Data = "server-data": "Prepare the data",
+    Configure = "server-configure": "Configure the server",
+    Save = "service-save": "Save the service",
+    Start = "service-start": "Start and test the service",
+}
+
+/// The procedure that creates a service from a template.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Creation {
+    pub service: ServiceSpec,
+    pub setup: Setup,
+    pub stages: Vec<Stage<Step>>,
+    /// The entries, and the corrections of their review. Earlier releases did not store them.
+    pub accepted: Option<(Wanted, Vec<Text>)>,
+}
+
+/// The result of the checks.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "TemplateReview")]
+pub struct Review {
+    /// Errors first.
+    pub findings: Vec<Finding>,
+    /// The changes on the nodes.
+    pub corrections: Vec<Text>,
+    /// The unit that the service starts.
+    pub unit: Option<String>,
+    /// The configuration of the server on the first node.
+    pub settings: Option<Settings>,
+    /// The node whose data is copied to an empty disk.
+    pub source: Option<NodeName>,
+    /// The nodes that have data, with its size in bytes.
+    #[serde(skip)]
+    pub sources: Vec<(NodeName, u64)>,
+    #[serde(skip)]
+    pub creation: Creation,
+}
+
+impl Review {
+    pub fn has_errors(&self) -> bool {
+        self.findings.iter().any(|finding| finding.severity == Severity::Error)
+    }
+
+    pub fn is_clean(&self) -> bool {
+        self.findings.is_empty() && self.corrections.is_empty()
+    }
+
+    /// Identifies what the administrator has read, so that nothing else is accepted.
+    pub fn digest(&self) -> String {
+        let texts = self.findings.iter().map(|finding| &finding.text).chain(&self.corrections);
+        shared::conf::digest(&texts.map(Text::as_str).collect::<Vec<_>>().join("\n")).0
+    }
+
+    pub(super) fn add(&mut self, findings: Vec<Finding>) {
+        self.findings.extend(findings);
+        self.findings.sort_by_key(|finding| finding.severity != Severity::Error);
+    }
+}
+
+fn resolve(wanted: &Wanted, hosts: &[Known<'_>], unique: u32) -> Resolved {
+    let mut found = wanted.assumed();
+    let facts = || hosts.iter().map(|(_, facts)| *facts);
+    let settings = facts().find_map(|facts| facts.settings.as_ref());
+    if let Some(program) = facts().find_map(|facts| facts.program.as_ref()) {
+        found.unit.clone_from(&program.name);
+    }
+    if let (None, Some(data)) = (&wanted.mountpoint, settings.and_then(|settings| settings.data.as_ref())) {
+        found.mountpoint.clone_from(&data.mountpoint);
+    }
+    if let Some(content) = facts().find_map(|facts| facts.disk.as_ref()?.content.as_ref()) {
+        found.fstype.clone_from(content);
+    }
+    if wanted.target.is_none() {
+        found.target = facts().find_map(|facts| facts.network.clone()).unwrap_or_default();
+    }
+    found.port = settings.map(|settings| settings.port).or(wanted.port);
+    let is_samba = wanted.template == ServiceTemplate::Samba;
+    if settings.is_some_and(|settings| settings.login == Login::NewAccount) && (is_samba || wanted.address.is_some()) {
+        // luci deletes a secret that ends in a dot and a number when cluster.conf does not use it, as with Samba.
+        let (name, mark) = (wanted.plain_name(), if is_samba { '-' } else { '.' });
+        let secret = format!("{name}.password{mark}{unique:08x}");
+        found.account = Some(Account { user: format!("{name}_app"), secret });
+    }
+    found
+}
+
+fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
+    let is_samba = wanted.template == ServiceTemplate::Samba;
+    let has_disk = wanted.device.is_some();
+    let unit = match wanted.template {
+        // systemd runs such a script as a unit.
+        ServiceTemplate::Script => found.unit.strip_prefix("/etc/init.d/").map(|name| format!("{name}.service")),
+        _ => Some(found.unit.clone()),
+    };
+    let is_active =
+        |(_, facts): &Known<'_>| facts.program.as_ref().is_some_and(|it| it.is_running || it.starts_at_boot);
+    let is_redis = wanted.template == ServiceTemplate::Redis;
+    Setup {
+        server: wanted.template.server(),
+        unit: unit.filter(|_| wanted.template != ServiceTemplate::Script || hosts.iter().any(is_active)),
+        listen: wanted.ip(),
+        account: found.account.clone(),
+        sync_writes: has_disk && is_redis,
+        share: is_samba.then(|| wanted.plain_name()),
+        directory: (has_disk || is_samba).then(|| found.mountpoint.clone()),
+        device: wanted.device.clone(),
+        format: has_disk && hosts.iter().all(|(_, facts)| facts.disk.as_ref().is_some_and(|it| it.content.is_none())),
+    }
+}
+
+fn corrections(wanted: &Wanted, setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>) -> Vec<Sentence> {
+    let mut all = Vec::new();
+    let unit = setup.unit.clone().unwrap_or_default();
+    let running = those(hosts, |facts| facts.program.as_ref().is_some_and(|it| it.is_running));
+    all.extend(running.map(|nodes| sentence!("Stop {unit} on {nodes}", unit, nodes)));
+    let enabled = those(hosts, |facts| facts.program.as_ref().is_some_and(|it| it.starts_at_boot));
+    all.extend(enabled.map(|nodes| sentence!("Disable {unit} at boot on {nodes}", unit, nodes)));
+    if let (Some(device), Some(directory), Some(node)) = (&setup.device, &setup.directory, source) {
+        if setup.format {
+            all.push(sentence!("Create an ext4 file system on the blank disk {device}", device));
+        }
+        all.push(sentence!(
+            "Copy {directory} from {node} to {device}, unless the disk already contains files",
+            directory,
+            node,
+            device
+        ));
+    }
+    all.extend(setup.account.as_ref().map(|Account { user, .. }| match (&setup.share, wanted.template) {
+        (Some(share), _) => {
+            sentence!("Add the share {share} for the user {user}, with a generated password", share, user)
+        }
+        (None, ServiceTemplate::Redis) => sentence!("Set a generated password"),
+        (None, _) => sentence!("Create the user and database {user}, with a generated password", user),
+    }));
+    let with = |test: &dyn Fn(&Settings) -> bool| those(hosts, |facts| facts.settings.as_ref().is_some_and(test));
+    if let Some(address) = setup.listen.filter(|_| setup.share.is_none()) {
+        let closed = with(&|settings: &Settings| settings.login != Login::None && !listens_on(settings, address));
+        all.extend(closed.map(|nodes| sentence!("Let the server listen on {address} on {nodes}", address, nodes)));
+    }
+    if setup.sync_writes && with(&|settings: &Settings| settings.loses_writes).is_some() {
+        all.push(sentence!("Save every write to disk before it is acknowledged (appendfsync always)"));
+    }
+    all
+}
+
+fn stages(setup: &Setup, hosts: &[Known<'_>], source: Option<&NodeName>, corrects: bool) -> Vec<Stage<Step>> {
+    let nodes = |test: &dyn Fn(&Known<'_>) -> bool| -> Vec<NodeName> {
+        hosts.iter().filter(|host| test(host)).map(|(node, _)| (*node).clone()).collect()
+    };
+    let mut stages = Vec::from_iter(setup.account.as_ref().map(|_| Stage::once(Step::Passwords)));
+    if corrects {
+        if setup.unit.is_some() {
+            stages.push(Stage::on(Step::Stop, &nodes(&|_| true)));
+        }
+        if setup.device.is_some() {
+            stages.push(Stage::on(Step::Data, &nodes(&|(node, _)| Some(*node) == source)));
+        } else if setup.account.is_some() {
+            // One after the other: the directory can be on a network file system.
+            stages.extend(hosts.iter().map(|(node, _)| Stage::at(Step::Data, node)));
+        }
+        let has_login = |(_, facts): &Known<'_>| facts.settings.iter().any(|it| it.login != Login::None);
+        stages.push(Stage::on(Step::Configure, &nodes(&has_login)));
+    }
+    stages.extend([Step::Save, Step::Start].map(Stage::once));
+    stages
+}
+
+/// `unique` becomes a part of the name of a generated password.
+pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review {
+    let hosts = hosts(reports);
+    let found = resolve(wanted, &hosts, unique);
+    let setup = setup(wanted, &found, &hosts);
+    let size = |(node, facts): &Known<'_>| Some(((*node).clone(), facts.settings.as_ref()?.data.as_ref()?.bytes));
+    let sources: Vec<(NodeName, u64)> = hosts.iter().filter(|_| wanted.device.is_some()).filter_map(size).collect();
+    let largest = sources.iter().rev().max_by_key(|(_, bytes)| *bytes).map(|(node, _)| node);
+    let source = wanted.source.as_ref().or(largest).or(hosts.first().map(|(node, _)| *node));
+    let source = source.filter(|_| wanted.device.is_some()).cloned();
+    let corrections = corrections(wanted, &setup, &hosts, source.as_ref());
+    let stages = stages(&setup, &hosts, source.as_ref(), !corrections.is_empty());
+    let corrections: Vec<Text> = corrections.into_iter().map(Text::from).collect();
+    let accepted = Some((wanted.clone(), corrections.clone()));
+    let mut review = Review {
+        findings: Vec::new(),
+        corrections,
+        unit: hosts.iter().find_map(|(_, facts)| Some(facts.program.as_ref()?.name.clone())),
+        settings: hosts.iter().find_map(|(_, facts)| facts.settings.clone()),
+        source,
+        sources,
+        creation: Creation { service: wanted.service(&found), setup, stages, accepted },
+    };
+    review.add(findings::of_nodes(wanted, &found, reports));
+    review
+}

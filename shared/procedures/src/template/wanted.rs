@@ -1,0 +1,268 @@
+//! The templates, what an administrator enters, and the service that results from it.
+
+use std::net::IpAddr;
+
+use management::servers::{Account, Server};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use shared::agents::footprint::parse_address;
+use shared::conf::client_check::{self, CheckKind};
+use shared::conf::edit::{Attributes, ResourceSpec, ServiceSpec};
+use shared::conf::sealed;
+use shared::ids::{NodeName, ServiceName};
+
+use super::cloud::{Cloud, with_address};
+
+/// A common type of service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum ServiceTemplate {
+    Apache,
+    Nginx,
+    Postgresql,
+    Mariadb,
+    Nfs,
+    Samba,
+    Redis,
+    Systemd,
+    Script,
+    Vm,
+}
+
+impl ServiceTemplate {
+    /// In the order of the page.
+    pub const ALL: &[Self] = &[
+        Self::Apache,
+        Self::Nginx,
+        Self::Postgresql,
+        Self::Mariadb,
+        Self::Nfs,
+        Self::Samba,
+        Self::Redis,
+        Self::Systemd,
+        Self::Script,
+        Self::Vm,
+    ];
+
+    /// The name in URLs, the title, and the server that the nodes inspect.
+    fn row(self) -> (&'static str, &'static str, Option<Server>) {
+        match self {
+            Self::Apache => ("apache", "Web server (Apache)", Some(Server::Apache)),
+            Self::Nginx => ("nginx", "Web server (nginx)", Some(Server::Nginx)),
+            Self::Postgresql => ("postgresql", "PostgreSQL", Some(Server::Postgresql)),
+            Self::Mariadb => ("mariadb", "MariaDB", Some(Server::Mariadb)),
+            Self::Nfs => ("nfs", "NFS server", Some(Server::Nfs)),
+            Self::Samba => ("samba", "Samba server", Some(Server::Samba)),
+            Self::Redis => ("redis", "Redis", Some(Server::Redis)),
+            Self::Systemd => ("systemd", "Systemd unit", None),
+            Self::Script => ("script", "Init script", None),
+            Self::Vm => ("vm", "Virtual machine", None),
+        }
+    }
+
+    pub fn id(self) -> &'static str {
+        self.row().0
+    }
+
+    pub fn title(self) -> &'static str {
+        self.row().1
+    }
+
+    pub fn server(self) -> Option<Server> {
+        self.row().2
+    }
+
+    pub fn parse(id: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|template| template.id() == id)
+    }
+
+    fn check(self, port: u16) -> CheckKind {
+        match self {
+            Self::Apache | Self::Nginx if port == 443 => CheckKind::Https,
+            Self::Apache | Self::Nginx => CheckKind::Http,
+            Self::Postgresql => CheckKind::Postgresql,
+            Self::Mariadb => CheckKind::Mysql,
+            Self::Nfs => CheckKind::Nfs,
+            Self::Samba => CheckKind::Smb,
+            Self::Redis => CheckKind::Redis,
+            Self::Systemd | Self::Script | Self::Vm => CheckKind::Tcp,
+        }
+    }
+}
+
+/// A service to create from a template. The nodes supply what is left out.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "ServiceFromTemplate")]
+pub struct Wanted {
+    pub template: ServiceTemplate,
+    pub name: String,
+    /// The failover domain.
+    pub domain: Option<String>,
+    /// The floating IP address, optionally with a prefix length.
+    pub address: Option<String>,
+    /// The interface for the address. Required in AWS and Google Cloud.
+    pub interface: Option<String>,
+    /// The cloud that must learn where the address is.
+    pub cloud: Option<Cloud>,
+    /// For `aws`: the IDs of the route tables, separated by commas.
+    pub route_table: Option<String>,
+    /// For `azure` and `google`: the port of the load balancer's health probe.
+    pub probe_port: Option<u16>,
+    /// A disk that all nodes reach: a block device, `LABEL=…` or `UUID=…`.
+    pub device: Option<String>,
+    /// Default: where the server keeps its data, or /srv/NAME.
+    pub mountpoint: Option<String>,
+    /// The node whose data is copied to an empty disk. Default: the node with the most data.
+    pub source: Option<NodeName>,
+    /// Required for `systemd`. For a server: one of several instances.
+    pub unit: Option<String>,
+    /// The path of the init script.
+    pub file: Option<String>,
+    /// For `systemd` and `script`: the TCP port for the client check.
+    pub port: Option<u16>,
+    /// The NFS clients. Default: the network of the address.
+    pub target: Option<String>,
+    /// NFS export options. Default: `rw,sync`.
+    pub options: Option<String>,
+    /// The definition of the virtual machine.
+    pub xmlfile: Option<String>,
+    /// Make the corrections that the review lists, and continue despite its warnings.
+    #[serde(default)]
+    pub accept: bool,
+}
+
+/// The values that depend on the nodes.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Resolved {
+    pub(super) unit: String,
+    pub(super) mountpoint: String,
+    pub(super) fstype: String,
+    pub(super) target: String,
+    pub(super) port: Option<u16>,
+    pub(super) account: Option<Account>,
+}
+
+fn attributes(pairs: &[(&str, &str)]) -> Attributes {
+    let given = pairs.iter().filter(|(_, value)| !value.is_empty());
+    given.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+pub(super) fn resource(kind: &str, pairs: &[(&str, &str)], children: Vec<ResourceSpec>) -> ResourceSpec {
+    ResourceSpec {
+        kind: kind.to_owned(),
+        reference: None,
+        attributes: attributes(pairs),
+        actions: Vec::new(),
+        children,
+    }
+}
+
+impl Wanted {
+    /// Without blanks around the values, and without empty ones.
+    pub fn trimmed(mut self) -> Self {
+        self.name = self.name.trim().to_owned();
+        let Self {
+            domain,
+            address,
+            device,
+            mountpoint,
+            unit,
+            file,
+            target,
+            options,
+            xmlfile,
+            interface,
+            route_table,
+            ..
+        } = &mut self;
+        for field in [domain, address, device, mountpoint, unit, file, target, options, xmlfile, interface, route_table]
+        {
+            *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
+        }
+        self
+    }
+
+    pub(super) fn ip(&self) -> Option<IpAddr> {
+        parse_address(self.address.as_deref()?)
+    }
+
+    pub(super) fn plain_name(&self) -> String {
+        management::servers::plain_name(&self.name)
+    }
+
+    /// Stand-ins for the answers of the nodes, to validate the entries first.
+    pub(super) fn assumed(&self) -> Resolved {
+        let unit = self.template.server().map(|_| format!("{}.service", self.template.id()));
+        Resolved {
+            unit: self.unit.clone().or(unit).unwrap_or_default(),
+            mountpoint: self.mountpoint.clone().unwrap_or_else(|| format!("/srv/{}", self.plain_name())),
+            fstype: "ext4".into(),
+            target: self.target.clone().unwrap_or_else(|| "localhost".into()),
+            port: self.port,
+            account: None,
+        }
+    }
+
+    pub(super) fn service(&self, found: &Resolved) -> ServiceSpec {
+        let given = |value: &Option<String>| value.clone().unwrap_or_default();
+        let (name, domain) = (self.name.as_str(), given(&self.domain));
+        let mut own = attributes(&[("domain", &domain), ("recovery", "relocate")]);
+        if self.template == ServiceTemplate::Vm {
+            own.extend(attributes(&[("xmlfile", &given(&self.xmlfile))]));
+            return ServiceSpec {
+                name: ServiceName::from(format!("vm:{name}")),
+                attributes: own,
+                resources: Vec::new(),
+            };
+        }
+        let mut resources = Vec::new();
+        if let Some(device) = &self.device {
+            let mount = [
+                ("name", name),
+                ("device", device.as_str()),
+                ("mountpoint", found.mountpoint.as_str()),
+                ("fstype", found.fstype.as_str()),
+                ("force_unmount", "1"),
+            ];
+            resources.push(resource("fs", &mount, self.export(found)));
+        }
+        let program = match self.template {
+            ServiceTemplate::Nfs => None,
+            ServiceTemplate::Script => {
+                Some(resource("script", &[("name", name), ("file", &given(&self.file))], Vec::new()))
+            }
+            _ => Some(resource("systemd", &[("name", name), ("unit", &found.unit)], Vec::new())),
+        };
+        resources.extend(with_address(self, program));
+        resources.extend(self.client_check(found));
+        ServiceSpec { name: ServiceName::from(format!("service:{name}")), attributes: own, resources }
+    }
+
+    fn export(&self, found: &Resolved) -> Vec<ResourceSpec> {
+        if self.template != ServiceTemplate::Nfs {
+            return Vec::new();
+        }
+        let name = ("name", self.name.as_str());
+        let options = ("options", self.options.as_deref().unwrap_or("rw,sync"));
+        let clients = resource("nfsclient", &[name, ("target", &found.target), options], Vec::new());
+        vec![resource("nfsserver", &[name], vec![clients])]
+    }
+
+    fn client_check(&self, found: &Resolved) -> Option<ResourceSpec> {
+        let (address, port) = self.ip().zip(found.port)?;
+        let kind = self.template.check(port);
+        let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };
+        let address = if self.cloud == Some(Cloud::Aws) { address.to_string() } else { String::new() };
+        let own = [("type", kind.name()), ("address", &address), ("port", &port)];
+        let mut check = resource(client_check::ELEMENT, &own, Vec::new());
+        if let Some(Account { user, secret }) = found.account.as_ref().filter(|_| kind.has("password")) {
+            // The password of Redis belongs to its default user.
+            let user = if kind == CheckKind::Redis { "" } else { user.as_str() };
+            let password = sealed::reference(secret);
+            check.attributes.extend(attributes(&[("user", user), ("database", user), ("password", &password)]));
+        }
+        Some(check)
+    }
+}

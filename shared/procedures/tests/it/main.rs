@@ -1,0 +1,6 @@
+//! Every procedure against a fake cluster with a virtual clock.
+
+mod claims;
+mod fake;
+mod faults;
+mod world;

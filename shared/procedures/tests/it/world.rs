@@ -1,0 +1,431 @@
+//! Nodes that answer the calls of ricci, and a manager that moves services at once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use calls::Exchange;
+use calls::claims::Leases;
+use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverStep};
+use management::api::{CheckConf, FenceTest, ProblemCode, Secret};
+use management::databases::{Contents, CopyFacts, Installed};
+use management::servers::{self, ServerFacts};
+use management::storage::{Disk, NodeStorage, Session};
+use procedures::Event;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use shared::conf::model::{Conf, Service};
+use shared::conf::{digest, load};
+use shared::ids::{NodeName, ServiceName, Time};
+use shared::status::{
+    ClusterStatus, Command, CopyRole, CopyStatus, DatabaseStatus, Fact, FactKind, FactSeverity, FenceOutcome,
+    FencedHow, Protection, Reason, Subject,
+};
+use shared::text::ServiceState;
+use shared::why::{Assumption, PredictedChange, Prediction};
+
+const BOOT_MS: u64 = 8_000;
+pub(crate) const PORTAL: &str = "192.0.2.9:3260";
+pub(crate) const TARGET: &str = "iqn.2026-01.com.example:disk";
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Manager {
+    #[default]
+    None,
+    Pacemaker,
+    Rgmanager,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Keepalived {
+    #[default]
+    Absent,
+    Running,
+    Paused,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Node {
+    pub(crate) manager: Manager,
+    /// The node is down until then.
+    pub(crate) back_at: Option<u64>,
+    pub(crate) standby: bool,
+    pub(crate) has_conf: bool,
+    /// Its ricci knows no claims.
+    pub(crate) is_old: bool,
+    pub(crate) keepalived: Keepalived,
+    pub(crate) record: Option<String>,
+    pub(crate) secrets: BTreeMap<String, String>,
+    pub(crate) leases: Leases,
+    boots: u32,
+    fenced: Option<FenceOutcome>,
+    update: Option<Value>,
+    pub(crate) sessions: Vec<Session>,
+}
+
+#[derive(Debug)]
+pub(crate) struct World {
+    pub(crate) now: u64,
+    pub(crate) nodes: BTreeMap<NodeName, Node>,
+    pub(crate) text: String,
+    pub(crate) conf: Conf,
+    pub(crate) owners: BTreeMap<ServiceName, NodeName>,
+    pub(crate) events: Vec<Event>,
+    /// What has happened that must not happen twice, such as `reboot n1`.
+    pub(crate) deeds: Vec<String>,
+    pub(crate) most_down: usize,
+    pub(crate) is_in_maintenance: bool,
+    pub(crate) fencing_works: bool,
+    pub(crate) revision: u64,
+    status: Option<Arc<ClusterStatus>>,
+}
+
+/// The nodes `n1`, `n2` and so on, each with a fence method.
+pub(crate) fn conf(nodes: usize, services: &str) -> String {
+    let node = |id| {
+        let fence = format!("<fence><method name='power'><device name='apc' port='{id}'/></method></fence>");
+        format!("<clusternode name='n{id}' nodeid='{id}'>{fence}</clusternode>")
+    };
+    let nodes: String = (1..=nodes).map(node).collect();
+    let device = "<fencedevice name='apc' agent='fence_apc' ipaddr='192.0.2.200' login='apc'/>";
+    format!(
+        "<cluster name='alpha' config_version='1'><clusternodes>{nodes}</clusternodes>\
+         <fencedevices>{device}</fencedevices><rm>{services}</rm></cluster>"
+    )
+}
+
+pub(crate) const WEB: &str = "<service name='web'><ip address='10.0.0.5'/></service>";
+
+fn body<T: DeserializeOwned>(exchange: &Exchange) -> T {
+    serde_json::from_slice(exchange.body.as_deref().expect("a body")).expect("the type of the call")
+}
+
+fn to_json(value: impl Serialize) -> Value {
+    serde_json::to_value(value).expect("JSON")
+}
+
+impl World {
+    /// A running cluster; its services are on `n1`.
+    pub(crate) fn new(text: String) -> Self {
+        let conf = load(&text).accept().expect("a valid configuration");
+        let node = || Node { manager: Manager::Rgmanager, has_conf: true, ..Node::default() };
+        let mut world = Self {
+            now: 1_800_000_000_000,
+            nodes: conf.nodes.iter().map(|it| (it.name.clone(), node())).collect(),
+            text: String::new(),
+            conf,
+            owners: BTreeMap::new(),
+            events: Vec::new(),
+            deeds: Vec::new(),
+            most_down: 0,
+            is_in_maintenance: false,
+            fencing_works: true,
+            revision: 0,
+            status: None,
+        };
+        world.install(text);
+        world
+    }
+
+    pub(crate) fn node(&mut self, name: &str) -> &mut Node {
+        self.nodes.get_mut(&NodeName::from(name)).expect("a node")
+    }
+
+    pub(crate) fn install(&mut self, text: String) {
+        (self.conf, self.text) = (load(&text).accept().expect("a valid configuration"), text);
+        for service in self.conf.services.iter().filter(|service| service.autostart) {
+            self.owners.entry(service.name.clone()).or_insert_with(|| "n1".into());
+        }
+        self.changed();
+    }
+
+    pub(crate) fn is_online(&self, name: &NodeName) -> bool {
+        self.nodes.get(name).is_some_and(|node| node.manager == Manager::Rgmanager && node.back_at.is_none())
+    }
+
+    pub(crate) fn changed(&mut self) {
+        let has = |manager| self.nodes.values().any(|node| node.manager == manager);
+        assert!(!(has(Manager::Pacemaker) && has(Manager::Rgmanager)), "two managers run at once");
+        let down = self.conf.nodes.iter().filter(|node| !self.is_online(&node.name)).count();
+        (self.most_down, self.revision, self.status) = (self.most_down.max(down), self.revision + 1, None);
+    }
+
+    pub(crate) fn advance(&mut self, now: u64) {
+        self.now = now;
+        while let Some(node) = self.nodes.values_mut().find(|node| node.back_at.is_some_and(|at| at <= now)) {
+            node.back_at = None;
+            self.changed();
+        }
+    }
+
+    pub(crate) fn status(&mut self) -> Option<Arc<ClusterStatus>> {
+        let online = self.conf.nodes.iter().filter(|node| self.is_online(&node.name)).count();
+        if self.status.is_none() && online > 0 {
+            let nodes = self.conf.nodes.iter().map(|node| {
+                let (own, online) = (&self.nodes[&node.name], self.is_online(&node.name));
+                json!({
+                    "id": node.id, "name": node.name, "configured": true, "local": false, "online": online,
+                    "member": if online { "member" } else { "absent" }, "boot_id": format!("boot-{}", own.boots),
+                    "last_fenced": own.fenced, "standby": own.standby,
+                })
+            });
+            let services = self.conf.services.iter().map(|service| {
+                let owner = self.owners.get(&service.name);
+                json!({
+                    "name": service.name, "state": if owner.is_some() { "started" } else { "disabled" }, "owner": owner,
+                    "frozen": false, "partial": false, "restarts": 0, "reason": Reason::New, "resources": [],
+                    "database": self.database(service),
+                })
+            });
+            let status = json!({
+                "cluster": "alpha", "at": self.now, "local": 1, "phase": "member", "locked": false,
+                "quorum": { "quorate": 2 * online > self.conf.nodes.len() }, "waits_for_fencing_of": [],
+                "nodes": Vec::from_iter(nodes), "services": Vec::from_iter(services),
+            });
+            self.status = Some(Arc::new(serde_json::from_value(status).expect("a status")));
+        }
+        self.status.clone()
+    }
+
+    fn database(&self, service: &Service) -> Option<DatabaseStatus> {
+        service.database.as_ref()?;
+        let primary = self.owners.get(&service.name).cloned();
+        let copy = |node: &NodeName| {
+            let role = if primary.as_ref() == Some(node) { CopyRole::Primary } else { CopyRole::Streaming };
+            CopyStatus { node: node.clone(), role, ..CopyStatus::default() }
+        };
+        let copies = self.conf.copy_nodes(service).map(|node| copy(&node.name)).collect();
+        Some(DatabaseStatus { primary, protection: Protection::TwoNodes, copies, ..DatabaseStatus::default() })
+    }
+
+    fn event(&mut self, kind: &str, subject: &str, node: Option<NodeName>) {
+        self.events.push(Event { at: self.now.cast_signed(), kind: kind.into(), subject: subject.into(), node });
+    }
+
+    fn successor(&self, lost: &NodeName) -> Option<NodeName> {
+        let fits = |(name, node): &(&NodeName, &Node)| *name != lost && self.is_online(name) && !node.standby;
+        self.nodes.iter().find(fits).map(|(name, _)| name.clone())
+    }
+
+    fn vacate(&mut self, node: &NodeName) {
+        let Some(to) = self.successor(node) else { return };
+        for (service, _) in self.owners.clone().into_iter().filter(|(_, owner)| owner == node) {
+            self.event("service-started", service.as_str(), Some(to.clone()));
+            self.owners.insert(service, to.clone());
+        }
+    }
+
+    fn restart(&mut self, name: &NodeName, how: &str) {
+        self.deeds.push(format!("{how} {name}"));
+        self.vacate(name);
+        let back_at = Some(self.now + BOOT_MS);
+        let node = self.node(name.as_str());
+        (node.back_at, node.boots, node.leases) = (back_at, node.boots + 1, Leases::default());
+    }
+
+    pub(crate) fn carry_out(&mut self, command: Command) {
+        match command {
+            Command::Standby { node } => {
+                self.node(node.as_str()).standby = true;
+                self.vacate(&node);
+            }
+            Command::Unstandby { node } => self.node(node.as_str()).standby = false,
+            Command::Fence { node } => {
+                let (at, how) = (Time(self.now), FencedHow::Agent { by: "n3".into(), method: "power".into() });
+                let outcome = FenceOutcome { at, how, witnessed_gone: true, witnessed_reboot: None };
+                self.node(node.as_str()).fenced = Some(outcome);
+                self.event("fenced", node.as_str(), None);
+                self.restart(&node, "fence");
+            }
+            Command::Enable { service, on: to, .. } | Command::Relocate { service, to } => {
+                self.owners.insert(service, to.unwrap_or_else(|| "n1".into()));
+            }
+            other => panic!("no procedure sends {other:?}"),
+        }
+        self.changed();
+    }
+
+    fn predict(&self, assumption: Assumption) -> Prediction {
+        let fact = |subject, kind| Fact {
+            at: Time(self.now),
+            subject,
+            severity: FactSeverity::Info,
+            kind,
+            text: "".into(),
+            reason: None,
+        };
+        let (mut steps, mut changes) = (Vec::new(), Vec::new());
+        match assumption {
+            Assumption::NodeLost { node } | Assumption::Request { command: Command::Standby { node } } => {
+                let left = self.conf.nodes.iter().filter(|other| other.name != node && self.is_online(&other.name));
+                if 2 * left.count() <= self.conf.nodes.len() {
+                    steps.push(fact(Subject::Node(node.clone()), FactKind::QuorumLost));
+                }
+                changes.extend(self.owners.iter().filter(|(_, owner)| **owner == node).map(|(service, _)| {
+                    PredictedChange {
+                        service: service.clone(),
+                        from: (ServiceState::Started, Some(node.clone())),
+                        to: (ServiceState::Started, self.successor(&node)),
+                        reason: Reason::New,
+                    }
+                }));
+            }
+            Assumption::ServiceFails { service } => {
+                steps.push(fact(Subject::Service(service), FactKind::ServiceStarted))
+            }
+            _ => {}
+        }
+        Prediction { refused: None, steps, changes }
+    }
+
+    /// The response of a node that is up.
+    pub(crate) fn answer(&mut self, name: &NodeName, exchange: &Exchange) -> Result<Value, ProblemCode> {
+        let (spec, now) = (exchange.spec, self.now);
+        let is = |other: calls::Spec| (spec.verb, spec.path) == (other.verb, other.path);
+        let secret = exchange.address.rsplit('/').next().unwrap_or_default().to_owned();
+        let runs = self.is_online(name);
+        let node = self.nodes.get_mut(name).expect("a node");
+        if !runs && (is(calls::STATUS.spec) || is(calls::PREDICT.spec)) {
+            return Err(ProblemCode::ClusterNotRunning);
+        }
+        Ok(match () {
+            () if is(calls::CLAIM.spec) && !node.is_old => to_json(node.leases.handle(&body(exchange), now)),
+            () if is(calls::NODE.spec) => {
+                let daemon = json!({ "installed": true, "running": runs, "enabled_at_boot": runs });
+                json!({
+                    "hostname": name, "boot_id": format!("boot-{}", node.boots), "ricci_version": "", "uptime_s": 1,
+                    "corosync": daemon, "rgmanager": daemon, "has_corosync_key": true,
+                })
+            }
+            () if is(calls::CONF.spec) && node.has_conf => {
+                json!({ "version": self.conf.version, "digest": digest(&self.text), "text": self.text })
+            }
+            () if is(calls::STATUS.spec) => to_json(self.status().as_deref()),
+            () if is(calls::PREDICT.spec) => to_json(self.predict(body(exchange))),
+            () if is(calls::PACKAGES.spec) => json!({ "allowed": true, "manager": "apt", "update": node.update }),
+            () if is(calls::SECRET.spec) => json!({ "value": node.secrets.get(&secret).ok_or(ProblemCode::NotFound)? }),
+            () if is(calls::PUT_SECRET.spec) => to_json(node.secrets.insert(secret, body::<Secret>(exchange).value)),
+            () if is(calls::COROSYNC_KEY.spec) || is(calls::MAKE_COROSYNC_KEY.spec) => json!({ "key_base64": "a2V5" }),
+            () if is(calls::PUT_COROSYNC_KEY.spec) || is(calls::PUT_WITNESS_CERTIFICATE.spec) => Value::Null,
+            () if is(calls::WITNESS_VOTE.spec) => json!({ "votes": true, "needs_restart": false, "log": "" }),
+            () if is(calls::TEST_FENCE.spec) => {
+                let is_wrong =
+                    body::<FenceTest>(exchange).arguments.iter().any(|(_, value)| value.starts_with("no-such"));
+                let succeeded = self.fencing_works && !is_wrong;
+                json!({ "succeeded": succeeded, "code": i32::from(!succeeded), "output": "1\n2\n3", "duration_ms": 1 })
+            }
+            () if is(calls::STORAGE.spec) => to_json(storage(name, node)),
+            () if is(calls::INSPECT_SERVER.spec) => to_json(server()),
+            () if is(calls::INSPECT_COPY.spec) => {
+                to_json(copy(if name.as_str() == "n3" { Contents::Data } else { Contents::Fresh }))
+            }
+            () if is(calls::TAKE_OVER_RECORD.spec) => json!({ "text": node.record }),
+            () if is(calls::PACEMAKER_FILES.spec) => json!({ "cib_xml": "", "corosync_conf": "" }),
+            () if is(calls::ADOPTION_FORECAST.spec) => to_json(shared::adoption::AdoptionForecast::default()),
+            () if is(calls::PACEMAKER_FORECAST.spec) => {
+                let mut forecast = PacemakerForecast::default();
+                forecast.now.is_in_maintenance = self.is_in_maintenance;
+                to_json(forecast)
+            }
+            () if is(calls::INSPECT_TAKE_OVER.spec) => {
+                let mut facts =
+                    TakeOverFacts { runs_pacemaker: node.manager == Manager::Pacemaker, ..Default::default() };
+                if name.as_str() == "n2" && self.conf.services.iter().all(|service| !service.autostart) {
+                    let conf = load(&body::<CheckConf>(exchange).text).conf.expect("a configuration");
+                    facts.running = conf.services.iter().flat_map(|it| &it.tree).map(|it| it.name.clone()).collect();
+                }
+                to_json(facts)
+            }
+            () => return self.act(name, exchange, &is).inspect(|_| self.changed()),
+        })
+    }
+
+    /// The calls that change something.
+    fn act(
+        &mut self,
+        name: &NodeName,
+        exchange: &Exchange,
+        is: &dyn Fn(calls::Spec) -> bool,
+    ) -> Result<Value, ProblemCode> {
+        let node = self.nodes.get_mut(name).expect("a node");
+        match () {
+            () if is(calls::PUT_CONF.spec) => {
+                node.has_conf = true;
+                return Ok(json!({ "version": self.conf.version, "digest": digest(&self.text) }));
+            }
+            () if is(calls::START_CLUSTER.spec) => node.manager = Manager::Rgmanager,
+            () if is(calls::STOP_CLUSTER.spec) => {
+                node.manager = Manager::None;
+                self.vacate(name);
+            }
+            () if is(calls::FORGET_CLUSTER.spec) => node.has_conf = false,
+            () if is(calls::REBOOT.spec) => self.restart(name, "reboot"),
+            () if is(calls::UPDATE_PACKAGES.spec) => {
+                node.update = Some(json!({ "id": body::<Value>(exchange)["id"], "state": "done", "output": "" }));
+                self.deeds.push(format!("update {name}"));
+            }
+            () if is(calls::FAIL_SERVICE.spec) => {
+                self.deeds.push("fail web".into());
+                self.event("resource-failed", "service:web", None);
+                self.event("service-started", "service:web", Some(name.clone()));
+                return Ok(json!({ "answer": "accepted" }));
+            }
+            () if is(calls::STORAGE_STEP.spec) => {
+                node.sessions = vec![Session { portal: PORTAL.into(), target: TARGET.into() }]
+            }
+            () if is(calls::SERVER_STEP.spec) || is(calls::SET_COPY_ASIDE.spec) => {}
+            () if is(calls::TAKE_OVER_STEP.spec) => match body(exchange) {
+                TakeOverStep::Prepare { text } => (node.record, node.has_conf) = (Some(text), true),
+                TakeOverStep::BeginMaintenance => self.is_in_maintenance = true,
+                TakeOverStep::EndMaintenance => self.is_in_maintenance = false,
+                TakeOverStep::StopPacemaker | TakeOverStep::ReleaseServices => node.manager = Manager::None,
+                TakeOverStep::StartRgmanager => node.manager = Manager::Rgmanager,
+                TakeOverStep::StartPacemaker => (node.manager, node.has_conf) = (Manager::Pacemaker, false),
+                TakeOverStep::DeleteRecord => node.record = None,
+                TakeOverStep::EndKeepalived => node.keepalived = Keepalived::Absent,
+                _ if node.keepalived == Keepalived::Absent => {}
+                TakeOverStep::PauseKeepalived => node.keepalived = Keepalived::Paused,
+                _ => node.keepalived = Keepalived::Running,
+            },
+            () => return Err(ProblemCode::NotFound),
+        }
+        Ok(json!({ "text": "done" }))
+    }
+}
+
+fn storage(name: &NodeName, node: &Node) -> NodeStorage {
+    let disk = json!({ "id": "0x1", "name": "sda", "size_bytes": 1 << 30, "model": "", "content": [], "users": [], "paths": 1 });
+    let disks: Vec<Disk> =
+        node.sessions.iter().map(|_| serde_json::from_value(disk.clone()).expect("a disk")).collect();
+    NodeStorage {
+        initiator: Some(format!("iqn.2026-01.com.example:{name}")),
+        sessions: node.sessions.clone(),
+        disks,
+        ..Default::default()
+    }
+}
+
+/// Redis as its package installs it.
+fn server() -> ServerFacts {
+    let settings = servers::Settings {
+        config: "/etc/redis/redis.conf".into(),
+        port: 6379,
+        addresses: vec![[127, 0, 0, 1].into()],
+        data: None,
+        login: servers::Login::NewAccount,
+        loses_writes: false,
+    };
+    let program = servers::Program { name: "redis.service".into(), starts_at_boot: true, is_running: true };
+    ServerFacts {
+        program: Some(program),
+        settings: Some(settings),
+        network: Some("10.0.0.0/24".into()),
+        ..Default::default()
+    }
+}
+
+fn copy(contents: Contents) -> CopyFacts {
+    let (version, directory) = ("15".into(), "/var/lib/postgresql/15/main".into());
+    let installed = Installed { version, directory, contents, free_bytes: 90 << 30, port: 5432, ..Default::default() };
+    CopyFacts { installed: Some(installed), network: Some("10.0.0.0/24".into()), ..Default::default() }
+}
