@@ -192,7 +192,13 @@ impl DatabaseView<'_> {
         }
         let awaited = self.names(self.awaited());
         if !awaited.is_empty() {
-            return Some(DatabaseReason::Reports { nodes: awaited });
+            // Otherwise all copies stop, and the reports never come.
+            let may_run = self.copy_nodes().into_iter().any(|node| self.wants_copy(node));
+            return Some(if may_run {
+                DatabaseReason::Reports { nodes: awaited }
+            } else {
+                DatabaseReason::NoCurrentCopy
+            });
         }
         let is_there = |node: &NodeId| {
             let is_counted = self.replication.vacancy.as_ref().is_some_and(|it| it.positions.contains_key(node));
