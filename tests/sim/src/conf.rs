@@ -1,18 +1,24 @@
 //! Configurations for simulated clusters: drawn from the seed, changed by simulated administrators, written as
 //! cluster.conf.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use engine::ConfText;
+use shared::conf::{Document, Edit, apply};
+use shared::feature;
 use shared::ids::{ConfVersion, ServiceName};
 
-use crate::databases::DatabaseSpec;
+use crate::databases::{DATABASE, DatabaseSpec, Shortcut};
 use crate::rng::Rng;
 
 /// The service that has copies.
 pub const STORE: &str = "store";
 /// The service with copies that `STORE` needs.
 pub const BASE: &str = "base";
+
+/// The protocols that members of earlier releases report.
+const RELEASED_PROTOCOLS: [u8; 4] = [1, 2, 7, 8];
 
 /// The model from which a cluster.conf is generated.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -40,6 +46,13 @@ pub struct Spec {
     pub database: Option<DatabaseSpec>,
     /// The seed of the placement rules.
     pub rules: Option<u64>,
+    /// Two nodes have a quorum device instead of `two_node`.
+    pub has_device: bool,
+    /// The present names of renamed services, by their first name, which the rest of this model uses.
+    pub renames: BTreeMap<String, String>,
+    /// The protocol of each node at the first boot; empty: all have this release.
+    pub protocols: Vec<u8>,
+    pub shortcut: Option<Shortcut>,
 }
 
 /// A failover domain: priority per node, 0 = not in it.
@@ -52,7 +65,7 @@ pub struct DomainSpec {
 }
 
 /// A service with a small tree.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct ServiceSpec {
     pub name: String,
     pub domain: Option<usize>,
@@ -85,6 +98,8 @@ pub struct ServiceSpec {
     pub needs_store: bool,
     /// It has a `<replicated>`, unless it is a virtual machine.
     pub promotes: bool,
+    /// It has a `<clientcheck>`, unless it is a virtual machine.
+    pub is_checked: bool,
 }
 
 /// Fault isolation attributes of one resource (rhel6.md#fault-isolation).
@@ -148,6 +163,7 @@ impl ServiceSpec {
             copies: false,
             needs_store: false,
             promotes: false,
+            is_checked: false,
         }
     }
 }
@@ -203,7 +219,68 @@ impl Spec {
             services,
             database: None,
             rules: None,
+            has_device: false,
+            renames: BTreeMap::new(),
+            protocols: Vec::new(),
+            shortcut: None,
         }
+    }
+
+    /// Reduces the cluster to two nodes with a quorum device.
+    pub(crate) fn add_quorum_device(&mut self, _: &mut Rng) {
+        self.has_device = true;
+        self.shrink(2);
+    }
+
+    fn shrink(&mut self, nodes: u32) {
+        self.nodes = self.nodes.min(nodes);
+        for domain in &mut self.domains {
+            domain.priorities.truncate(nodes as usize);
+            domain.priorities[0] += u32::from(domain.priorities.iter().all(|priority| *priority == 0));
+        }
+    }
+
+    /// Makes watchdogs the last or the only fence method. Two nodes then need a quorum device.
+    pub(crate) fn add_watchdogs(&mut self, rng: &mut Rng) {
+        self.watchdogs = true;
+        self.has_device |= self.nodes == 2;
+        // The steps for beats grow with the square of the number of nodes.
+        if self.nodes > 5 && rng.chance(850) {
+            self.shrink(4);
+        }
+        if rng.chance(600) {
+            self.methods.fill(0);
+        }
+    }
+
+    /// Except for their addresses, services can run on two nodes.
+    pub(crate) fn add_overlaps(&mut self, _: &mut Rng) {
+        self.services.iter_mut().for_each(|it| (it.overlaps, it.resources) = (true, it.resources.min(2)));
+    }
+
+    pub(crate) fn add_promotions(&mut self, rng: &mut Rng) {
+        self.services.iter_mut().for_each(|service| service.promotes = rng.chance(700));
+    }
+
+    pub(crate) fn add_client_checks(&mut self, rng: &mut Rng) {
+        self.services.iter_mut().for_each(|service| service.is_checked = rng.chance(700));
+    }
+
+    /// Some clusters have a renamed service from the start.
+    pub(crate) fn add_renames(&mut self, rng: &mut Rng) {
+        if rng.chance(300) {
+            self.rename(rng);
+        }
+    }
+
+    /// A rolling upgrade is under way, from one or two releases that support this configuration.
+    pub(crate) fn add_older_members(&mut self, rng: &mut Rng) {
+        let Some(conf) = shared::conf::load_view(&self.render(false).text) else { return };
+        let fits = |protocol: &u8| *protocol < engine::PROTOCOL && feature::missing(&conf, *protocol).is_none();
+        let older: Vec<u8> = RELEASED_PROTOCOLS.into_iter().filter(fits).collect();
+        let Some((&one, &other)) = rng.pick(&older).zip(rng.pick(&older)) else { return };
+        let protocols = [one, one, other, engine::PROTOCOL, engine::PROTOCOL, engine::PROTOCOL];
+        self.protocols = (0..self.nodes).map(|_| protocols[rng.index(protocols.len())]).collect();
     }
 
     /// Adds a service with copies, which most other services need.
@@ -236,8 +313,35 @@ impl Spec {
     }
 
     /// Gives `STORE` an owner instead of copies, or the reverse.
-    pub fn toggle_copies(&mut self) {
+    pub(crate) fn toggle_copies(&mut self, _: &mut Rng) {
         self.services.iter_mut().filter(|service| service.name == STORE).for_each(|store| store.copies ^= true);
+    }
+
+    pub(crate) fn change_rules(&mut self, rng: &mut Rng) {
+        self.rules = Some(rng.draw());
+    }
+
+    /// Gives a service a new name, or its first one again. A guest cannot be renamed.
+    pub(crate) fn rename(&mut self, rng: &mut Rng) {
+        let mut names = Vec::from_iter(self.services.iter().filter(|it| !it.machine).map(|it| it.name.clone()));
+        names.extend(self.database.as_ref().map(|_| DATABASE.to_owned()));
+        let Some(name) = rng.pick(&names) else { return };
+        if self.renames.remove(name).is_none() || rng.chance(700) {
+            self.renames.insert(name.clone(), format!("{}{}-{name}", ["a", "z"][rng.index(2)], self.version));
+        }
+    }
+
+    /// Renames the services with the edit that luci and `ccs` use.
+    fn apply_renames(&self, text: String) -> String {
+        if self.renames.is_empty() {
+            return text;
+        }
+        let mut document = Document::parse(&text).0;
+        for (name, to) in &self.renames {
+            // The service may have been removed since.
+            let _ = apply(&mut document, &Edit::RenameService { name: ServiceName::parse(name), to: to.clone() });
+        }
+        document.print()
     }
 
     /// The next version, changed as an administrator would.
@@ -282,7 +386,7 @@ impl Spec {
     pub fn render(&self, wrong_password: bool) -> ConfText {
         let mut text = format!("<cluster name=\"sim\" config_version=\"{}\">\n", self.version);
         let mut devices = String::new();
-        if self.database.as_ref().is_some_and(|database| database.has_device) || (self.watchdogs && self.nodes == 2) {
+        if self.has_device {
             text.push_str("<qdevice host=\"arbiter.example.com\" algorithm=\"ffsplit\" tls=\"off\"/>\n");
         } else if self.nodes == 2 {
             text.push_str("<cman two_node=\"1\" expected_votes=\"1\"/>\n");
@@ -371,6 +475,7 @@ impl Spec {
         self.database.iter().for_each(|database| database.render(&mut text));
         text.push_str("</rm>\n</cluster>\n");
         self.rules.into_iter().for_each(|seed| crate::rules::add(&mut text, self, seed));
+        let text = self.apply_renames(text);
         ConfText { version: ConfVersion(self.version), digest: shared::conf::digest(&text), text }
     }
 }
@@ -403,6 +508,9 @@ fn render_service(text: &mut String, index: usize, service: &ServiceSpec, more: 
     }
     if service.promotes {
         let _ = write!(text, "<replicated name=\"{name}\" agent=\"ocf:pacemaker:Stateful\"/>");
+    }
+    if service.is_checked {
+        text.push_str("<clientcheck type=\"http\" address=\"10.1.9.9\"/>");
     }
     let mut marks = service.isolation.map(Isolation::render).unwrap_or_default();
     if service.overlaps {
@@ -467,12 +575,18 @@ pub fn of_size(nodes: u32, services: u32) -> ConfText {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::swarm::{How, Restriction};
 
     #[test]
     fn generated_configurations_and_their_changes_are_valid() {
         for seed in 0..200 {
             let mut rng = Rng::new(seed);
             let mut spec = Spec::draw(&mut rng);
+            for row in Restriction::default().draw(seed) {
+                if let How::Feature(add, _) = row.how {
+                    add(&mut spec, &mut rng);
+                }
+            }
             for _ in 0..4 {
                 let text = spec.render(false).text;
                 let loaded = shared::conf::load(&text);

@@ -36,8 +36,9 @@ impl Sim {
         let needs =
             |tree: &Service| tree.needs.contains(&run.service) || self.hidden_need.as_ref() == Some(&run.service);
         let user = node.started.iter().find(|(name, trees)| {
-            let has_failed = self.failed_stops.contains(&(id, (*name).clone()));
-            **name != run.service && trees.iter().all(needs) && self.is_busy(id, name) && !has_failed
+            let instance = trees.first().map_or(*name, Service::instance);
+            let has_failed = self.failed_stops.contains(&(id, instance.clone()));
+            *instance != run.instance && trees.iter().all(needs) && self.is_busy(id, instance) && !has_failed
         });
         if let Some(user) = user.map(|(name, _)| name.clone()) {
             self.violate(|| format!("n{id} stops its copy of {} while {user} needs it", run.service));
@@ -60,7 +61,7 @@ impl Sim {
             return Some(format!("{name} is {}, and its owner is {:?}", record.state.name(), record.owner));
         }
         self.nodes.keys().find_map(|&id| {
-            let (runs, is_known) = (self.is_busy(id, name), record.copies.nodes.get(&id));
+            let (runs, is_known) = (self.is_busy(id, service.instance()), record.copies.nodes.get(&id));
             // It tries again when the other service has started.
             let is_last_failure = |it: &&CopyState| matches!(it, CopyState::Failed(_)) && !service.depend_hard;
             let is_known = is_known.filter(|it| !(is_last_failure(it) && waits_for_dependency(state, service)));
@@ -79,7 +80,8 @@ impl Sim {
     pub(crate) fn has_needed_copies(&self, state: &Replicated, service: &Service, id: NodeId) -> bool {
         let is_started = |name| state.services.get(name).is_some_and(|record| record.state == ServiceState::Started);
         let is_database = |name| self.confs.values().any(|it| it.services_with_database().contains(name));
-        let runs = |name| self.is_busy(id, name) || (is_database(name) && self.runs_database(id));
+        let runs =
+            |name| self.is_busy(id, &self.instance_of(id, name)) || (is_database(name) && self.runs_database(id));
         service.needs.iter().all(|needed| is_started(needed) && runs(needed))
     }
 }

@@ -59,6 +59,7 @@ impl Sim {
 
     fn perform(&mut self, id: NodeId, action: Action) {
         let Some(pid) = self.daemon(id).map(|daemon| daemon.pid) else { return };
+        self.note_signs(id, &action);
         match action {
             Action::JoinGroup => self.join_group(id, pid),
             Action::LeaveGroup => {
@@ -73,7 +74,7 @@ impl Sim {
             Action::AbortRun { id: run } => self.abort_run(id, run),
             Action::RunFence { id: fence, victim, method } => self.run_fence(id, fence, &victim, &method),
             Action::StoreConf { conf } => {
-                let stored = !self.full_disks.contains(&id) && !self.rng.chance(self.params.store_fails_permille);
+                let stored = !self.full_disks.contains(&id) && !self.suffers("failed-saves");
                 let task =
                     Task::ConfStored { node: id, pid, version: conf.version, digest: conf.digest.clone(), stored };
                 if let Some(node) = self.nodes.get_mut(&id).filter(|_| stored) {
@@ -110,7 +111,8 @@ impl Sim {
                 if let Some(asked) = self.asked.get_mut(&request) {
                     asked.accepted = Some(answer == Answer::Accepted);
                     if let (Command::Enable { service, .. }, Answer::Accepted) = (&asked.command, &answer) {
-                        self.disabled.remove(service);
+                        let service = service.clone();
+                        self.disabled.remove(&self.instance_of(id, &service));
                     }
                 }
             }
@@ -254,7 +256,7 @@ impl Sim {
         self.check_run(id, &run);
         let behaviour = self.behaviour(id, &run);
         if run.operation == Operation::Stop && behaviour != crate::sim::Behaviour::Works {
-            self.failed_stops.insert((id, run.service.clone()));
+            self.failed_stops.insert((id, run.instance.clone()));
         }
         let key = self.new_key();
         let agent = self.begin_run(id, run_id, &run, behaviour);
@@ -297,10 +299,9 @@ impl Sim {
         let broken = self.broken_fences.contains(&None) || self.broken_fences.contains(&Some(id.victim));
         let wrong = method.devices.iter().position(|device| self.is_broken(by, device));
         let lies = self.lying_fences.contains(&None) || self.lying_fences.contains(&Some(id.victim));
-        let fails = broken || wrong.is_some() || self.rng.chance(self.params.fence_fails_permille);
-        // An agent that reports failure may still have fenced the node. Drawn only if false reports are enabled, so
-        // that other seeds are unaffected.
-        let lies = lies || (self.params.fence_lies_permille > 0 && self.rng.chance(self.params.fence_lies_permille));
+        let fails = broken || wrong.is_some() || self.suffers("failed-fences");
+        let lies = lies || self.suffers("lying-fences");
+        // An agent that reports failure may still have fenced the node.
         let effect = !lies && !fails || (!broken && wrong.is_none() && self.rng.chance(300));
         // The agent itself waits for the delay that its device has.
         let delays = method.devices.iter().flat_map(|device| &device.arguments).filter(|(key, _)| key == "delay");
@@ -320,7 +321,7 @@ impl Sim {
             )
         });
         if effect {
-            let boots = !self.fences_leave_off && !self.rng.chance(self.params.fence_leaves_off_permille);
+            let boots = !self.fences_leave_off && !self.suffers("stays-off");
             let at = self.rng.between(((duration + delay * 1000) / 2, duration));
             let waited_on = self.nodes.get(&by).filter(|_| delay > 0).map(|node| (by, node.boots));
             self.later(at, Task::FenceEffect { victim: id.victim, boots, waited_on });

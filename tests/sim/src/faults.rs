@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use engine::{DatabaseNews, Decision, Event, Message};
 use shared::conf::watchdog;
+use shared::feature;
 use shared::ids::{NodeId, ServiceName};
 use shared::status::Command;
 
 use crate::cpg::Item;
+use crate::rng::Rng;
 use crate::sim::{Sim, Task};
 
 /// A fault that hits a node.
@@ -95,12 +97,12 @@ const BLOWS: [Blow; 7] =
     [Blow::Power, Blow::Power, Blow::Isolate, Blow::Isolate, Blow::Kill, Blow::Corosync, Blow::Freeze];
 
 impl Ambush {
-    fn draw(sim: &mut Sim) -> Self {
+    pub(crate) fn draw(rng: &mut Rng) -> Self {
         Self {
-            moment: MOMENTS[sim.rng.index(MOMENTS.len())],
-            skip: sim.rng.below(4),
-            blow: BLOWS[sim.rng.index(BLOWS.len())],
-            at: if sim.rng.chance(500) { Struck::Subject } else { Struck::Sender },
+            moment: MOMENTS[rng.index(MOMENTS.len())],
+            skip: rng.below(4),
+            blow: BLOWS[rng.index(BLOWS.len())],
+            at: if rng.chance(500) { Struck::Subject } else { Struck::Sender },
         }
     }
 }
@@ -151,6 +153,7 @@ impl Sim {
                 Struck::Node(node) => node,
             };
             self.tell(|| format!("world: at this moment ({moment:?}):"));
+            self.effects.insert("ambush");
             self.strike(node, ambush.blow);
         }
     }
@@ -232,42 +235,39 @@ impl Sim {
         }
     }
 
-    /// A fault drawn from the seed.
-    pub fn draw_fault(&mut self) {
-        let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
-        let Some(&node) = self.rng.pick(&nodes) else { return };
-        match self.rng.below(17) {
-            0..=5 => {
-                let blow = BLOWS[self.rng.index(BLOWS.len())];
-                self.strike(node, blow);
-            }
-            6..=10 => self.ambush = Some(Ambush::draw(self)),
-            11 => {
-                if self.rng.chance(500) {
-                    self.broken_fences.insert(None);
-                    self.tell(|| "world: fence devices stop working".to_owned());
-                } else {
-                    self.strike(node, Blow::Power);
-                }
-            }
-            12 => {
-                // The same fault twice in quick succession.
-                self.strike(node, Blow::Kill);
-                if let Some(&other) = self.rng.pick(&nodes) {
-                    let blow = BLOWS[self.rng.index(BLOWS.len())];
-                    self.strike(other, blow);
-                }
-            }
-            13 => {
-                for id in nodes {
-                    self.power_off(id);
-                    let delay = self.rng.between((100, 10_000));
-                    self.later(delay, Task::Boot(id));
-                }
-            }
-            14 => self.leave(node),
-            15 => self.upgrade(node),
-            _ => self.lose_a_resource(),
+    /// A daemon is killed, and a second fault follows at once.
+    pub(crate) fn strike_twice(&mut self, node: NodeId) {
+        self.strike(node, Blow::Kill);
+        let (other, blow) = (self.some_node(), BLOWS[self.rng.index(BLOWS.len())]);
+        self.strike(other, blow);
+    }
+
+    /// A node loses power, and the others learn that corosync is about to drop it without its timeouts.
+    pub(crate) fn power_off_and_hurry(&mut self, node: NodeId) {
+        self.strike(node, Blow::Power);
+        let others = self.nodes.iter().filter(|(_, other)| !other.frozen).map(|(&id, _)| id);
+        others.collect::<Vec<_>>().into_iter().for_each(|id| self.happen(id, Event::Hurried { node }));
+    }
+
+    pub(crate) fn break_fences(&mut self) {
+        self.broken_fences.insert(None);
+        self.tell(|| "world: fence devices stop working".to_owned());
+    }
+
+    /// The disk for cluster.conf and rosters.
+    pub(crate) fn fill_or_free_disk(&mut self, node: NodeId) {
+        let fills = !self.full_disks.remove(&node) && self.full_disks.insert(node);
+        self.tell(|| format!("world: the disk of n{node} {}", if fills { "is full" } else { "has room again" }));
+    }
+
+    /// A service on the node stops answering its client check.
+    pub(crate) fn fail_client_check(&mut self, id: NodeId) {
+        let Some(node) = self.nodes.get(&id).filter(|node| !node.frozen) else { return };
+        let trees = node.started.values().flatten();
+        let checks = Vec::from_iter(trees.filter_map(|it| Some((it.name.clone(), it.checks.first()?.resource_name()))));
+        if let Some((service, check)) = self.rng.pick(&checks).cloned() {
+            self.tell(|| format!("world: {service} does not answer on n{id}"));
+            self.happen(id, Event::ClientCheckFailed { service, check, cause: "no answer".to_owned() });
         }
     }
 
@@ -312,8 +312,7 @@ impl Sim {
         let Some(on) = self.some_daemon() else { return };
         let services = self.known_services();
         let Some(service) = self.rng.pick(&services).cloned() else { return };
-        let names: Vec<_> = self.nodes.keys().map(|id| shared::ids::NodeName(format!("n{id}"))).collect();
-        let Some(node) = self.rng.pick(&names).cloned() else { return };
+        let node = shared::ids::NodeName(format!("n{}", self.some_node()));
         let command = match self.rng.below(30) {
             0..=3 => Command::Enable { service, on: None, by_domain: true },
             4..=5 => Command::Enable { service, on: None, by_domain: false },
@@ -342,8 +341,7 @@ impl Sim {
         let Some(on) = self.some_daemon() else { return };
         let services = self.known_services();
         let Some(service) = self.rng.pick(&services).cloned() else { return };
-        let names: Vec<_> = self.nodes.keys().map(|id| shared::ids::NodeName(format!("n{id}"))).collect();
-        let Some(node) = self.rng.pick(&names).cloned() else { return };
+        let node = shared::ids::NodeName(format!("n{}", self.some_node()));
         let command = match self.rng.below(10) {
             0..=1 => Command::Standby { node },
             2..=4 => Command::Unstandby { node },
@@ -364,7 +362,8 @@ impl Sim {
     /// Ends all faults and powers on all nodes.
     pub fn heal(&mut self) {
         self.tell(|| "world: everything is made to work again".to_owned());
-        self.params.heal();
+        self.rates.clear();
+        self.full_disks.clear();
         self.broken_fences.clear();
         self.behaviours.clear();
         self.ambush = None;
@@ -379,10 +378,19 @@ impl Sim {
     /// Periodic repair by an administrator until the cluster is healthy: powers on nodes and unblocks services.
     pub fn maintain(&mut self) {
         self.maintain_nodes();
+        self.upgrade_refused_nodes();
         let Some((on, commands)) = self.wanted_commands() else { return };
         for command in commands {
             self.request(on, command);
         }
+    }
+
+    /// A node cannot join if cluster.conf has got a feature that its release lacks.
+    fn upgrade_refused_nodes(&mut self) {
+        let newest = self.nodes.values().map(|node| &node.disk.conf).max_by_key(|conf| conf.version).cloned();
+        let Some(conf) = newest.and_then(|text| self.conf(&text)) else { return };
+        let refused = self.nodes.iter().filter(|(_, node)| feature::missing(&conf, node.speaks).is_some());
+        refused.map(|(&id, _)| id).collect::<Vec<_>>().into_iter().for_each(|id| self.upgrade(id));
     }
 
     pub(crate) fn maintain_nodes(&mut self) {

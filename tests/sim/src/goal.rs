@@ -65,7 +65,7 @@ impl Sim {
         conf: &Conf,
         service: &shared::conf::model::Service,
     ) -> Option<String> {
-        let name = &service.name;
+        let (name, instance) = (&service.name, service.instance());
         let Some(record) = state.services.get(name) else { return Some(format!("{name} is not in the state")) };
         if service.copies {
             return self.unmet_by_copies((state, conf), service, record);
@@ -73,7 +73,7 @@ impl Sim {
         let online: Vec<NodeId> = state.members.iter().filter(|(_, member)| member.clean).map(|(&id, _)| id).collect();
         match record.state {
             ServiceState::Disabled => {
-                let runs = self.nodes.keys().find(|id| self.is_busy(**id, name))?;
+                let runs = self.nodes.keys().find(|id| self.is_busy(**id, instance))?;
                 // Disabling a failed service completes even if its stop fails again. Older releases do not record the
                 // node.
                 let is_known = record.owner == Some(*runs)
@@ -86,7 +86,7 @@ impl Sim {
                 let missing = shared::tree::start_order(service)
                     .into_iter()
                     .filter(|resource| !is_stopped_part(&service.tree, &resource.name, &record.stopped_parts))
-                    .find(|resource| !node.running.contains(&(name.clone(), resource.name.clone())));
+                    .find(|resource| !node.running.contains(&(instance.clone(), resource.name.clone())));
                 if let Some(resource) = missing {
                     return Some(format!("{name} is started on n{owner}, but {} does not run", resource.name));
                 }
@@ -99,13 +99,15 @@ impl Sim {
                 };
                 // Always-ready resources are left alone while the service is frozen.
                 let may_overlap = |id: NodeId| record.frozen || is_spare(id);
-                let runs_too_much =
-                    |id: NodeId| if may_overlap(id) { self.is_busy_alone(id, name) } else { self.is_busy(id, name) };
+                let runs_too_much = |id: NodeId| {
+                    if may_overlap(id) { self.is_busy_alone(id, instance) } else { self.is_busy(id, instance) }
+                };
                 if let Some(left) = others().find(|id| runs_too_much(**id)) {
                     return Some(format!("{name} is started on n{owner}, but a part of it still runs on n{left}"));
                 }
-                let is_ready =
-                    |id: NodeId| record.copies.nodes.get(&id) == Some(&CopyState::Running) && self.is_busy(id, name);
+                let is_ready = |id: NodeId| {
+                    record.copies.nodes.get(&id) == Some(&CopyState::Running) && self.is_busy(id, instance)
+                };
                 if let Some(unready) = others().find(|id| is_spare(**id) && !is_ready(**id)) {
                     return Some(format!("{name} is started on n{owner}, but n{unready} is not ready to take over"));
                 }

@@ -1,12 +1,12 @@
 //! Invariants for every step, checked against the simulated world and not against the engines' state.
 
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
 use engine::{Action, ConfText, Decision, Engine, Event, Message, Operation, Run};
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, RequestId, ServiceName, Time};
-use shared::status::{Command, Reason};
+use shared::status::Reason;
 use shared::text::{ResultCode, ServiceState};
 
 use crate::goal::keeps_ready;
@@ -16,6 +16,29 @@ use crate::sim::{Disabled, Disk, History, Sim};
 pub(crate) struct Doubts {
     decided: u64,
     wrong: Option<String>,
+}
+
+/// States are hashed after most steps. With the standard hasher, that takes an eighth of the run time.
+struct QuickHasher(u64);
+
+impl Hasher for QuickHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        for chunk in bytes.chunks(8) {
+            self.write_u64(chunk.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)));
+        }
+    }
+
+    fn write_u64(&mut self, word: u64) {
+        self.0 = (self.0.rotate_left(23) ^ word).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+
+    fn write_usize(&mut self, word: usize) {
+        self.write_u64(word as u64);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
 }
 
 impl Sim {
@@ -156,7 +179,7 @@ impl Sim {
             if record.frozen {
                 self.violate(|| format!("n{id} starts {service}, which is frozen"));
             }
-            self.check_intents(id, service);
+            self.check_intents(id, &run.instance);
             if let Some(conf) = self.conf_in_force(id) {
                 self.check_domain(id, service, &conf);
                 self.check_exclusive(id, service, &conf);
@@ -204,11 +227,9 @@ impl Sim {
         let history = self.history_of(node);
         let Some(asked) = self.asked.get_mut(request) else { return };
         asked.finished = true;
-        if let Command::Disable { service } = &asked.command
-            && matches!(code, ResultCode::Success | ResultCode::Warning)
+        if matches!(code, ResultCode::Success | ResultCode::Warning)
             && let Some(history) = history
-            && let Some(disabled) = self.disabled.get_mut(service)
-            && disabled.request == *request
+            && let Some(disabled) = self.disabled.values_mut().find(|disabled| disabled.request == *request)
         {
             disabled.known.entry(history).or_default().insert(node);
         }
@@ -233,11 +254,11 @@ impl Sim {
     pub(crate) fn enter_history(&mut self, id: NodeId, inherited: Option<(NodeId, History)>) {
         let Some(history) = self.history_of(id) else { return };
         let founding = self.founded.insert(history);
-        let Some(state) = self.nodes.get(&id).and_then(|node| node.daemon.as_ref()?.engine.replicated()) else {
-            return;
-        };
+        let engine = self.nodes.get(&id).and_then(|node| node.daemon.as_ref()).map(|daemon| &daemon.engine);
+        let Some((state, conf)) = engine.and_then(|engine| engine.replicated().zip(engine.conf())) else { return };
         let founders: BTreeSet<NodeId> = state.members.keys().copied().collect();
-        for (service, disabled) in &mut self.disabled {
+        for (instance, disabled) in &mut self.disabled {
+            let service = conf.service_by_instance(instance).map_or(instance, |service| &service.name);
             let heir = |(node, from)| disabled.known.get(&from).is_some_and(|known| known.contains(&node));
             if founding && inherited.is_some_and(heir) {
                 disabled.known.entry(history).or_default().extend(&founders);
@@ -301,7 +322,7 @@ impl Sim {
         if !position.index.is_multiple_of(1 + state.services.len() as u64 / 32 * 8) {
             return;
         }
-        let mut hasher = DefaultHasher::new();
+        let mut hasher = QuickHasher(0);
         state.hash(&mut hasher);
         let (hash, branch) = (hasher.finish(), state.branch.0);
         let orphan = state.services.iter().find_map(|(name, record)| {

@@ -6,7 +6,7 @@
 //! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
 //! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
 //! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer), `replicas`
-//! (promotable agents), `rules` (placement rules).
+//! (promotable agents), `rules` (placement rules), `swarm` (the table of all features and faults).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod any_conf;
@@ -32,6 +32,7 @@ pub mod rogue;
 pub mod rules;
 pub mod scenario;
 pub mod sim;
+pub mod swarm;
 pub mod targets;
 mod told;
 pub mod watchdogs;

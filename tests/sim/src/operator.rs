@@ -6,6 +6,8 @@ use engine::{ConfText, Event, MethodTried, OfferId};
 use shared::ids::{NodeId, RequestId, ServiceName};
 use shared::status::{Command, Request};
 
+use crate::conf::{Spec, domain_name};
+use crate::rng::Rng;
 use crate::sim::{Asked, Disabled, Sim, Task};
 
 impl Sim {
@@ -20,11 +22,11 @@ impl Sim {
         match &command {
             Command::AcceptLoss { .. } => self.excuse_losses(),
             Command::Enable { service, .. } => {
-                self.disabled.remove(service);
+                self.disabled.remove(&self.instance_of(node, service));
             }
             Command::Disable { service } => {
                 let disabled = Disabled { request: id.clone(), known: BTreeMap::new() };
-                self.disabled.insert(service.clone(), disabled);
+                self.disabled.insert(self.instance_of(node, service), disabled);
             }
             _ => {}
         }
@@ -54,10 +56,8 @@ impl Sim {
         true
     }
 
-    pub(crate) fn draw_fencing_by_hand(&mut self) {
-        let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
-        let (by, victim) = (self.some_daemon(), self.rng.pick(&nodes).copied());
-        if let (Some(by), Some(victim)) = (by, victim.filter(|victim| Some(*victim) != by)) {
+    pub(crate) fn draw_fencing_by_hand(&mut self, victim: NodeId) {
+        if let Some(by) = self.some_daemon().filter(|by| *by != victim) {
             self.fence_by_hand(by, victim);
         }
     }
@@ -80,6 +80,22 @@ impl Sim {
             node,
             Event::ConfOffered { offer: OfferId(key), text: conf.text.clone(), origin: "root".to_owned() },
         );
+    }
+
+    /// Changes cluster.conf and submits it on some node.
+    pub(crate) fn change_conf(&mut self, spec: &mut Spec, change: fn(&mut Spec, &mut Rng)) {
+        let Some(node) = self.some_daemon() else { return };
+        let before = spec.clone();
+        change(spec, &mut self.rng);
+        spec.version = before.version + 1;
+        let has_changed = |at: &usize| spec.rules != before.rules || spec.domains.get(*at) != before.domains.get(*at);
+        self.changed_domains.extend((0..spec.domains.len()).filter(has_changed).map(domain_name));
+        self.offer(node, &spec.render(false));
+    }
+
+    pub(crate) fn some_node(&mut self) -> NodeId {
+        let index = self.rng.index(self.nodes.len());
+        self.nodes.keys().copied().nth(index).unwrap_or(NodeId(1))
     }
 
     /// A node with a daemon that an operator could work on.

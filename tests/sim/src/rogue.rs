@@ -14,14 +14,13 @@ use crate::sim::Sim;
 pub struct Rogue(pub Option<u8>);
 
 impl Rogue {
-    /// Sends one invalid message. Returns `false` if there was no opportunity.
-    pub fn inject(self, sim: &mut Sim) -> bool {
+    /// Sends one invalid message, if there is an opportunity.
+    pub fn inject(self, sim: &mut Sim) {
         let rule = self.0.unwrap_or_else(|| 1 + u8::try_from(sim.rng.below(7)).unwrap_or(0));
-        let Some((node, state)) = some_state(sim) else { return false };
-        let Some(message) = wrong_message(rule, node, &state, sim) else { return false };
+        let Some((node, state)) = some_state(sim) else { return };
+        let Some(message) = wrong_message(rule, node, &state, sim) else { return };
         sim.tell(|| format!("rogue on n{node}, against rule {rule}: {}", crate::sim::summary(&message)));
         sim.multicast(node, message);
-        true
     }
 }
 

@@ -14,6 +14,7 @@ use shared::text::ServiceState;
 use shared::why::Assumption;
 
 use crate::conf::{BASE, STORE, ServiceSpec, Spec};
+use crate::databases::DATABASE;
 use crate::rng::Rng;
 use crate::sim::Sim;
 
@@ -37,7 +38,11 @@ pub(crate) fn add(text: &mut String, spec: &Spec, seed: u64) {
         *text = text.replace(&format!("nodeid=\"{node}\">"), &format!("nodeid=\"{node}\"{limits}>{attributes}"));
     }
     // The service `STORE` can gain and lose its copies.
-    let owned: Vec<&ServiceSpec> = spec.services.iter().filter(|it| ![STORE, BASE].contains(&&*it.name)).collect();
+    let mut owned: Vec<&ServiceSpec> = spec.services.iter().filter(|it| ![STORE, BASE].contains(&&*it.name)).collect();
+    let database = spec.database.as_ref().map(|_| ServiceSpec { name: DATABASE.to_owned(), ..ServiceSpec::default() });
+    if let Some(database) = &database {
+        owned.insert(rng.index(owned.len()), database);
+    }
     let base = format!("<script name=\"{BASE}\"");
     if text.contains(&base) && rng.clone().chance(500) {
         *text = text.replace(&base, &format!("<require attribute=\"site\" equals=\"east\"/>{base}"));
@@ -86,7 +91,7 @@ fn draw_lists(services: &[&ServiceSpec], rng: &mut Rng) -> String {
             let (name, group) = (service.full_name(), groups.get(&service.full_name()));
             let contradicts = match group {
                 Some(_) => is_together || names.iter().any(|other| groups.get(other) == group),
-                None => is_together && service.exclusive > 0,
+                None => is_together && (service.exclusive > 0 || service.name == DATABASE),
             };
             if !contradicts && !names.contains(&name) {
                 names.push(name);

@@ -17,6 +17,8 @@ use crate::meter::Meter;
 use crate::params::Params;
 use crate::quorum::is_quorate;
 use crate::rng::Rng;
+use crate::rogue::Rogue;
+use crate::swarm::Sign;
 use crate::targets::{TargetMoves, View};
 use crate::watchdogs::Watchdog;
 
@@ -255,7 +257,7 @@ pub struct Sim {
     /// Hash of the replicated state by branch and position.
     pub states: BTreeMap<(u64, Position), u64>,
     pub versions: BTreeMap<ConfVersion, ConfDigest>,
-    /// Services that operators have disabled.
+    /// Services that operators have disabled, by instance.
     pub disabled: BTreeMap<ServiceName, Disabled>,
     /// Histories that have begun.
     pub(crate) founded: BTreeSet<History>,
@@ -270,7 +272,7 @@ pub struct Sim {
     pub histories_lost: bool,
     /// A daemon of an older release has run.
     pub(crate) had_older_member: bool,
-    /// Services whose stop has gone wrong on a node.
+    /// Services whose stop has gone wrong on a node, by instance.
     pub(crate) failed_stops: BTreeSet<(NodeId, ServiceName)>,
     /// Every service needs the copies of this one, whatever cluster.conf says.
     pub(crate) hidden_need: Option<ServiceName>,
@@ -292,6 +294,15 @@ pub struct Sim {
     /// A fault that waits for a certain moment.
     pub ambush: Option<crate::faults::Ambush>,
     pub databases: Databases,
+    pub(crate) rogue: Rogue,
+    /// The faults that occur at random, in so many of 1,000 cases.
+    pub(crate) rates: BTreeMap<&'static str, u64>,
+    /// The features and faults that have taken effect.
+    pub(crate) effects: BTreeSet<&'static str>,
+    /// The features that have not.
+    pub(crate) awaited: Vec<(&'static str, Sign)>,
+    /// The number of calls of `tell`.
+    pub(crate) lines: u64,
 }
 
 /// The human-readable trace.
@@ -360,6 +371,11 @@ impl Sim {
             trace: None,
             ambush: None,
             databases: Databases::default(),
+            rogue: Rogue(None),
+            rates: BTreeMap::new(),
+            effects: BTreeSet::new(),
+            awaited: Vec::new(),
+            lines: 0,
         };
         for id in 1..=nodes {
             sim.add_node(NodeId(id), conf);
@@ -536,20 +552,26 @@ impl Sim {
         }
     }
 
+    /// The name that a service keeps through renames, as a node knows it.
+    pub(crate) fn instance_of(&self, id: NodeId, name: &ServiceName) -> ServiceName {
+        let service = self.daemon(id).and_then(|daemon| daemon.engine.conf()?.service(name));
+        service.map_or(name, Service::instance).clone()
+    }
+
     // Trace output.
 
     /// Adds a transcript line: a fact or an external event.
     pub fn tell(&mut self, line: impl FnOnce() -> String) {
-        let now = self.now;
+        self.lines += 1;
         if let Some(trace) = &mut self.trace {
-            trace.lines.push((now, line()));
+            trace.lines.push((self.now, line()));
         }
     }
 
     /// A line that only a detailed trace has.
     pub fn note(&mut self, line: impl FnOnce() -> String) {
-        if self.trace.as_ref().is_some_and(|trace| trace.detailed) {
-            self.tell(line);
+        if let Some(trace) = self.trace.as_mut().filter(|trace| trace.detailed) {
+            trace.lines.push((self.now, line()));
         }
     }
 
@@ -615,7 +637,7 @@ impl Sim {
     fn plan_take(&mut self, node: NodeId) {
         let Some(pid) = self.daemon(node).map(|daemon| daemon.pid) else { return };
         if self.cpg.has_told(node) {
-            let delay = if self.rng.chance(self.params.stall_permille) {
+            let delay = if self.suffers("stalled-daemon") {
                 self.rng.between(self.params.stall_ms)
             } else {
                 self.rng.between(self.params.take_ms)
@@ -637,6 +659,8 @@ impl Sim {
             Told::Message { from, message } => self.doubts(node, *from, message),
             _ => None,
         };
+        // Differences between states persist, so most beats need no check.
+        let is_beat = matches!(&told, Told::Message { message, .. } if matches!(**message, Message::Beat { .. }));
         let event = match told {
             Told::Membership { members, left, joined } => Event::MembershipChanged { members, left, joined },
             Told::Ring { seq, members } => Event::RingChanged { ring_seq: seq, members },
@@ -644,8 +668,10 @@ impl Sim {
         };
         self.happen(node, event);
         self.check_decision(node, doubts);
-        self.check_state(node);
-        self.check_told(node);
+        if !is_beat || position.index.is_multiple_of(16) {
+            self.check_state(node);
+            self.check_told(node);
+        }
         self.plan_take(node);
     }
 
@@ -680,9 +706,7 @@ impl Sim {
                 self.later(delay, Task::FormRing(node));
             }
         }
-        if self.uses_watchdogs() {
-            self.poll_device();
-        }
+        self.poll_device();
     }
 
     fn form_ring(&mut self, node: NodeId) {
@@ -693,7 +717,7 @@ impl Sim {
             return;
         }
         let mut members = self.cpg.reach(node);
-        if self.rng.chance(self.params.flap_permille) {
+        if self.suffers("incomplete-ring") {
             let rng = &mut self.rng;
             members.retain(|other| *other == node || rng.chance(500));
         }

@@ -97,6 +97,14 @@ impl Sim {
         Some(())
     }
 
+    /// Prints the status and the explanations of the first member.
+    pub(crate) fn tell_everything(&mut self) -> Option<()> {
+        let (id, state) = self.nodes.keys().find_map(|&id| Some((id, self.daemon(id)?.engine.replicated()?)))?;
+        let services: Vec<ServiceName> = state.services.keys().cloned().collect();
+        self.tell_status(id)?;
+        services.iter().try_for_each(|service| self.tell_why(id, service))
+    }
+
     /// Prints the resource states of a service, as a member shows them.
     pub(crate) fn tell_resources(&mut self, id: NodeId, service: &ServiceName) -> Option<()> {
         let status = self.daemon(id)?.engine.status(Time(self.now));

@@ -38,10 +38,6 @@ impl Watchdog {
 }
 
 impl Sim {
-    pub(crate) fn uses_watchdogs(&self) -> bool {
-        self.nodes.values().any(|node| node.watchdog.timeout_ms > 0)
-    }
-
     /// Arms or disarms the watchdog as cluster.conf requires, and informs the daemon.
     pub(crate) fn follow_watchdog(&mut self, id: NodeId, is_new_daemon: bool) {
         let Some(text) = self.nodes.get(&id).map(|node| node.disk.conf.clone()) else { return };

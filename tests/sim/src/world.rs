@@ -18,13 +18,12 @@ impl Sim {
         if run.still_used_by.is_some() {
             return Behaviour::Works;
         }
-        let permille = match run.operation {
-            Operation::Start => self.params.start_fails_permille,
-            Operation::Stop => self.params.stop_fails_permille,
-            Operation::Monitor => self.params.monitor_fails_permille,
-            Operation::MigrateTo | Operation::MigrateFrom => self.params.start_fails_permille,
+        let fault = match run.operation {
+            Operation::Start | Operation::MigrateTo | Operation::MigrateFrom => "failed-starts",
+            Operation::Stop => "failed-stops",
+            Operation::Monitor => "failed-checks",
         };
-        if !self.rng.chance(permille) {
+        if !self.suffers(fault) {
             return Behaviour::Works;
         }
         [Behaviour::Fails, Behaviour::Fails, Behaviour::FailsAfterEffect, Behaviour::Hangs][self.rng.index(4)]

@@ -1,5 +1,6 @@
 //! `sim`: runs seeds and reports the first violation, or replays one seed with its full trace.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,12 +9,13 @@ use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use clap::Parser;
+use clap::builder::PossibleValuesParser;
 use sim::databases::Shortcut;
-use sim::random::{Options, Verdict, run_seed};
-use sim::rogue::Rogue;
+use sim::random::{Defect, Options, Verdict, run_seed};
 use sim::scenario::Story;
+use sim::swarm;
 
-/// Simulates clusters.
+/// Simulates clusters. Each seed draws its own features and faults; the options restrict what it draws.
 #[derive(Debug, Parser)]
 #[command(name = "sim")]
 struct Arguments {
@@ -29,46 +31,55 @@ struct Arguments {
     /// Print everything that happens.
     #[arg(long)]
     trace: bool,
-    /// Disable one rule of the law (1 to 7), and have a member try to break it.
+    /// Every seed has these features and faults, and those that they need.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = names())]
+    with: Vec<String>,
+    /// No seed has these features and faults.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = names(), hide_possible_values = true)]
+    without: Vec<String>,
+    /// No seed has other features than those that the options name.
     #[arg(long)]
+    only: bool,
+    /// Must find a violation: disable one rule of the law (1 to 7), and have a member try to break it.
+    #[arg(long, group = "defect", value_parser = clap::value_parser!(u8).range(1..=7))]
     break_law: Option<u8>,
-    /// A member sends invalid messages, with all rules of the law enabled.
-    #[arg(long)]
-    rogue: bool,
-    /// Fence agents falsely report success half of the time.
+    /// Must find a violation: simplify the protocol of databases.
+    #[arg(long, group = "defect")]
+    shortcut: Option<Shortcut>,
+    /// Must find a violation: watchdogs expire this many milliseconds later than they report.
+    #[arg(long, group = "defect")]
+    watchdogs_late: Option<u64>,
+    /// Fence agents falsely report success half of the time. Must find a violation without `--require-witness`.
     #[arg(long)]
     lying_fences: bool,
-    /// cluster.conf requires a witness of each fencing.
+    /// `--with rogue-member`
+    #[arg(long)]
+    rogue: bool,
+    /// `--with require-witness`
     #[arg(long)]
     require_witness: bool,
-    /// Services follow connectivity targets that fail and recover.
+    /// `--with targets`
     #[arg(long)]
     targets: bool,
-    /// Operators often move services and use `fence_node`. Except for their addresses, services can run on two nodes.
+    /// `--with moves`
     #[arg(long)]
     moves: bool,
-    /// One service runs on every node of its domain, and others need it.
+    /// `--with copies`
     #[arg(long)]
     copies: bool,
-    /// With --copies: they need other copies, and depend on a service.
-    #[arg(long, requires = "copies")]
+    /// `--with stacked`
+    #[arg(long)]
     stacked: bool,
-    /// One service has a replicated database, to which clients write.
+    /// `--with databases`
     #[arg(long)]
     databases: bool,
-    /// Like `--databases`, with a simplified protocol that must lose commits.
-    #[arg(long)]
-    shortcut: Option<Shortcut>,
-    /// Watchdogs are the last or only fence method, and clocks run at different speeds.
+    /// `--with watchdogs`
     #[arg(long)]
     watchdogs: bool,
-    /// With `--watchdogs`: they expire this many milliseconds later than they report.
-    #[arg(long, default_value_t = 0)]
-    watchdogs_late: u64,
-    /// Services have random placement rules.
+    /// `--with rules`
     #[arg(long)]
     rules: bool,
-    /// Most services have a promotable resource.
+    /// `--with promotions`
     #[arg(long)]
     promotions: bool,
     /// Continue after a violation and list all violations.
@@ -84,41 +95,60 @@ struct Arguments {
     check: bool,
 }
 
+fn names() -> PossibleValuesParser {
+    PossibleValuesParser::new(swarm::rows().map(|row| row.name))
+}
+
+impl Arguments {
+    fn options(&self) -> Options {
+        let flags = [
+            ("rogue-member", self.rogue),
+            ("lying-fences", self.lying_fences),
+            ("require-witness", self.require_witness),
+            ("targets", self.targets),
+            ("moves", self.moves),
+            ("copies", self.copies),
+            ("stacked", self.stacked),
+            ("databases", self.databases),
+            ("watchdogs", self.watchdogs),
+            ("rules", self.rules),
+            ("promotions", self.promotions),
+        ];
+        let mut options = Options::default();
+        let restriction = &mut options.restriction;
+        let named = |names: &[String]| {
+            Vec::from_iter(swarm::rows().map(|row| row.name).filter(|name| names.iter().any(|it| it == name)))
+        };
+        restriction.with.extend(named(&self.with));
+        restriction.with.extend(flags.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name));
+        restriction.without.extend(named(&self.without));
+        if self.lying_fences && !restriction.with.contains("require-witness") {
+            restriction.without.insert("require-witness");
+        }
+        restriction.only = self.only;
+        let late = self.watchdogs_late.filter(|ms| *ms > 0).map(Defect::LateWatchdogs);
+        let defect = self.break_law.map(Defect::Law).or(self.shortcut.map(Defect::Shortcut)).or(late);
+        defect.into_iter().fold(options, Options::plant)
+    }
+}
+
 fn main() -> anyhow::Result<ExitCode> {
     let arguments = Arguments::parse();
-    let mut options = Options {
-        lying_fences: arguments.lying_fences,
-        require_witness: arguments.require_witness,
-        targets: arguments.targets,
-        moves: arguments.moves,
-        copies: arguments.copies,
-        stacked: arguments.stacked,
-        databases: arguments.databases || arguments.shortcut.is_some(),
-        shortcut: arguments.shortcut,
-        watchdogs: arguments.watchdogs,
-        watchdogs_late_ms: arguments.watchdogs_late,
-        rules: arguments.rules,
-        promotions: arguments.promotions,
-        ..Options::default()
-    };
-    if let Some(rule) = arguments.break_law {
-        options.law = sim::laws::broken(usize::from(rule)).context("rules go from 1 to 7")?;
-        options.rogue = Some(Rogue(Some(rule)));
-    } else if arguments.rogue {
-        options.rogue = Some(Rogue(None));
-    }
+    let options = arguments.options();
     if !arguments.story.is_empty() {
         return tell_stories(&arguments);
     }
     if let Some(seed) = arguments.seed {
-        return show(seed, options, arguments.trace);
+        return show(seed, &options, arguments.trace);
     }
     let begun = Instant::now();
-    let found = run_all(&arguments, options);
+    let found = run_all(&arguments, &options);
     let mut out = std::io::stdout().lock();
     let seconds = begun.elapsed().as_secs_f64();
-    for verdict in &found.violations {
-        writeln!(out, "seed {}, step {}: {}", verdict.seed, verdict.steps, verdict.violation.as_deref().unwrap_or(""))?;
+    writeln!(out, "{:<22}{:>8}{:>13}", "feature or fault", "drawn", "took effect")?;
+    for row in swarm::rows() {
+        let (drawn, effects) = found.rows.get(row.name).copied().unwrap_or_default();
+        writeln!(out, "{:<22}{drawn:>8}{effects:>13}", row.name)?;
     }
     writeln!(
         out,
@@ -128,8 +158,8 @@ fn main() -> anyhow::Result<ExitCode> {
         found.simulated_ms / 3_600_000,
         found.violations.len()
     )?;
-    if let Some(first) = found.violations.first() {
-        writeln!(out, "to reproduce, add: --seed {} --trace", first.seed)?;
+    if let Some(first) = found.violations.iter().min() {
+        writeln!(out, "to reproduce, add: --seed {first} --trace")?;
     }
     Ok(if found.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -159,10 +189,13 @@ struct Found {
     seeds: u64,
     steps: u64,
     simulated_ms: u64,
-    violations: Vec<Verdict>,
+    /// In how many seeds each feature and fault was drawn, and took effect.
+    rows: BTreeMap<&'static str, (u64, u64)>,
+    /// The seeds with a violation.
+    violations: Vec<u64>,
 }
 
-fn run_all(arguments: &Arguments, options: Options) -> Found {
+fn run_all(arguments: &Arguments, options: &Options) -> Found {
     let next = AtomicU64::new(arguments.from);
     let end = arguments.from + arguments.seeds;
     let found = Mutex::new(Found::default());
@@ -174,13 +207,21 @@ fn run_all(arguments: &Arguments, options: Options) -> Found {
                     if seed >= end {
                         return;
                     }
-                    let verdict = run_seed(seed, options);
+                    let panicked = |_| Verdict { seed, violation: Some("panic".to_owned()), ..Verdict::default() };
+                    let verdict = std::panic::catch_unwind(|| run_seed(seed, options)).unwrap_or_else(panicked);
                     let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
                     found.seeds += 1;
                     found.steps += verdict.steps;
                     found.simulated_ms += verdict.simulated_ms;
-                    if verdict.violation.is_some() {
-                        found.violations.push(verdict);
+                    for name in &verdict.drawn {
+                        let (drawn, effects) = found.rows.entry(name).or_default();
+                        *drawn += 1;
+                        *effects += u64::from(verdict.effects.contains(name));
+                    }
+                    if let Some(violation) = &verdict.violation {
+                        // The exit code reports the violation, too.
+                        let _ = writeln!(std::io::stdout(), "seed {seed}, step {}: {violation}", verdict.steps);
+                        found.violations.push(seed);
                         if !arguments.all {
                             next.store(end, Ordering::Relaxed);
                         }
@@ -189,13 +230,11 @@ fn run_all(arguments: &Arguments, options: Options) -> Found {
             });
         }
     });
-    let mut found = found.into_inner().unwrap_or_else(PoisonError::into_inner);
-    found.violations.sort_by_key(|verdict| verdict.seed);
-    found
+    found.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn show(seed: u64, options: Options, trace: bool) -> anyhow::Result<ExitCode> {
-    let verdict = run_seed(seed, Options { trace, ..options });
+fn show(seed: u64, options: &Options, trace: bool) -> anyhow::Result<ExitCode> {
+    let verdict = run_seed(seed, &Options { trace, ..options.clone() });
     let again = run_seed(seed, options);
     if verdict.fingerprint != again.fingerprint {
         bail!("seed {seed} ran twice and not alike: something outside the seed decides");
@@ -204,6 +243,9 @@ fn show(seed: u64, options: Options, trace: bool) -> anyhow::Result<ExitCode> {
     for line in &verdict.trace {
         writeln!(out, "{line}")?;
     }
+    let (effective, idle): (Vec<&str>, Vec<&str>) = verdict.drawn.iter().partition(|it| verdict.effects.contains(*it));
+    writeln!(out, "drawn, and took effect: {}", effective.join(", "))?;
+    writeln!(out, "drawn, without effect: {}", idle.join(", "))?;
     match verdict.violation {
         Some(violation) => {
             writeln!(out, "seed {seed}, step {}: {violation}", verdict.steps)?;

@@ -18,7 +18,7 @@ use server::{Around, Model};
 pub use trouble::{DATABASE, DatabaseSpec};
 
 /// A simplification of the protocol that loses commits. The simulator must detect each.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, clap::ValueEnum)]
 pub enum Shortcut {
     /// The primary accepts the confirmation of a standby before the standby is a witness.
     AcceptFirst,
@@ -96,6 +96,8 @@ pub struct Databases {
     is_writing: bool,
     /// A data folder was lost, so an operator may have to accept a loss.
     is_damaged: bool,
+    /// A node could not save its first roster, so it looks like one that has lost it.
+    lacks_roster: bool,
     /// Two nodes have a quorum device instead of `two_node`.
     pub has_device: bool,
     /// The node that has the vote of the device while it is alone.
@@ -131,7 +133,8 @@ impl Sim {
         let is_alive = self.lives(id, pid);
         let saves = self.databases.saves.get_mut(&id).filter(|_| is_alive);
         let Some((database, saved)) = saves.and_then(VecDeque::pop_front) else { return };
-        let result = if self.full_disks.contains(&id) || self.rng.chance(self.params.store_fails_permille) {
+        let result = if self.full_disks.contains(&id) || self.suffers("failed-saves") {
+            self.databases.lacks_roster |= !self.databases.rosters.contains_key(&(id, database.clone()));
             Err("no space left on device".to_owned())
         } else {
             self.databases.rosters.insert((id, database.clone()), saved);

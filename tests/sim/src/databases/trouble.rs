@@ -28,8 +28,6 @@ pub struct DatabaseSpec {
     /// The value of a setting that needs a restart.
     setting: u32,
     has_reader: bool,
-    /// Two nodes have a quorum device.
-    pub has_device: bool,
 }
 
 impl DatabaseSpec {
@@ -55,8 +53,9 @@ impl Spec {
     pub fn add_database(&mut self, rng: &mut Rng, shortcut: Option<Shortcut>) {
         let (is_outage, is_cascade) = (shortcut == Some(Shortcut::TrustDisks), needs_cascade(shortcut));
         let sizes = [2, 2, 3, 3, 3, 3, 4, 5];
-        let sizes = if is_outage { &sizes[..2] } else { &sizes[2 * usize::from(is_cascade)..] };
-        self.nodes = sizes[rng.index(sizes.len())];
+        let sizes = &sizes[2 * usize::from(is_cascade)..];
+        self.has_device |= is_outage;
+        self.nodes = if self.has_device { 2 } else { sizes[rng.index(sizes.len())] };
         self.methods.resize(self.nodes as usize, 1);
         self.services.truncate(1);
         self.services.iter_mut().for_each(|service| (service.domain, service.exclusive) = (None, 0));
@@ -78,8 +77,8 @@ impl Spec {
             recovery: ["restart", "relocate"][rng.index(2)],
             setting: 1,
             has_reader: rng.chance(300),
-            has_device: self.nodes == 2 && (is_outage || rng.chance(600)),
         });
+        self.has_device |= self.nodes == 2 && rng.chance(400);
     }
 
     /// The next version: another setting, another mode, or one copy more or less.
@@ -152,6 +151,13 @@ impl Sim {
         model.servers.iter().find(|(_, server)| server.is_primary()).map(|(&id, _)| id)
     }
 
+    /// Its service may have been renamed.
+    fn database_service(&self) -> ServiceName {
+        let confs = self.nodes.values().filter_map(|node| node.daemon.as_ref()?.engine.conf());
+        let newest = confs.max_by_key(|conf| conf.version).and_then(|conf| conf.services_with_database().first());
+        newest.cloned().unwrap_or_else(|| ServiceName::parse(DATABASE))
+    }
+
     /// All nodes lose power, and return one by one.
     pub(crate) fn total_outage(&mut self) {
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
@@ -216,7 +222,7 @@ impl Sim {
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         let any = nodes[self.rng.index(nodes.len())];
         let node = self.primary().filter(|_| self.rng.chance(500)).unwrap_or(any);
-        let (service, name) = (ServiceName::parse(DATABASE), NodeName(format!("n{any}")));
+        let (service, name) = (self.database_service(), NodeName(format!("n{any}")));
         let shortcut = self.databases.habits.shortcut;
         let command = match self.rng.below(30) {
             0..=2 if self.databases.habits.has_strays => return self.stray(any),
@@ -286,7 +292,7 @@ impl Sim {
 
     /// The database as a quorate member shows it.
     fn database_status(&self) -> Option<(NodeId, DatabaseStatus)> {
-        let service = ServiceName::parse(DATABASE);
+        let service = self.database_service();
         let daemons = self.nodes.iter().filter_map(|(&id, node)| Some((id, &node.daemon.as_ref()?.engine)));
         daemons.filter(|(_, engine)| engine.is_quorate()).find_map(|(id, engine)| {
             let shown = engine.status(Time(self.now)).services.into_iter().find(|it| it.name == service)?;
@@ -295,7 +301,7 @@ impl Sim {
     }
 
     /// Two of the shortcuts are what an operator may do: the engine is made to do it without the world's consent.
-    pub(crate) fn take_shortcut(&mut self) {
+    fn take_shortcut(&mut self) {
         let Some(shortcut @ (Shortcut::SomeWitnesses | Shortcut::TrustDisks)) = self.databases.habits.shortcut else {
             return;
         };
@@ -308,25 +314,28 @@ impl Sim {
         };
         if applies {
             self.databases.is_damaged = true;
-            self.request(on, Command::AcceptLoss { service: ServiceName::parse(DATABASE) });
+            self.request(on, Command::AcceptLoss { service: self.database_service() });
         }
     }
 
     /// An impatient operator accepts a loss although the missing nodes would return.
-    pub(crate) fn accept_loss_early(&mut self) {
+    pub(crate) fn hurry_database(&mut self) {
+        if self.databases.habits.shortcut.is_some() {
+            return self.take_shortcut();
+        }
         if let Some((on, _)) = self.database_status().filter(|(_, status)| status.can_accept_loss) {
             self.databases.is_damaged = true;
-            self.request(on, Command::AcceptLoss { service: ServiceName::parse(DATABASE) });
+            self.request(on, Command::AcceptLoss { service: self.database_service() });
         }
     }
 
     /// When the faults have ended. An operator answers only if data was really lost; otherwise the cluster must not
     /// need one.
     pub(crate) fn maintain_database(&mut self) {
-        let may_ask = self.databases.is_damaged || self.databases.habits.forgets;
+        let may_ask = self.databases.is_damaged || self.databases.lacks_roster || self.databases.habits.forgets;
         let is_whole = self.nodes.values().all(|node| node.daemon.is_some());
         let Some((on, status)) = self.database_status().filter(|_| may_ask && is_whole) else { return };
-        let service = ServiceName::parse(DATABASE);
+        let service = self.database_service();
         if status.can_accept_loss {
             self.request(on, Command::AcceptLoss { service: service.clone() });
         }

@@ -202,6 +202,7 @@ impl Life {
         let spec = Spec::draw(&mut rng);
         let params = Params::draw(spec.nodes == 2, &mut rng);
         let mut sim = Sim::new(params, rng, law::check, spec.nodes, &spec.render(false));
+        sim.draw_rates();
         sim.heard = Some(Vec::new());
         let ids: Vec<NodeId> = sim.nodes.keys().copied().collect();
         let older = sim.rng.chance(250);

@@ -155,6 +155,7 @@ fn live(seed: u64, first: &str, others: &[String]) -> (Option<String>, u32) {
     let mut rng = Rng::new(seed);
     let params = Params::draw(false, &mut rng);
     let mut sim = Sim::new(params, rng, engine::law::check, NODES, &from_text(first));
+    sim.draw_rates();
     for id in 1..=NODES {
         let delay = sim.rng.below(500);
         sim.later(delay, Task::Boot(NodeId(id)));
