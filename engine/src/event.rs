@@ -14,7 +14,7 @@ use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatu
 
 use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
-use crate::types::{ChangeId, ConfText, Incarnation, Intents, MethodTried, WatchdogDevice};
+use crate::types::{ChangeId, ConfText, Incarnation, Intents, MethodFinding, MethodTried, WatchdogDevice};
 
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,6 +62,8 @@ pub enum Event {
     FencingByHand { victim: NodeId },
     /// The fence methods that were tried, in order. The last one determines the result.
     FencedByHand { victim: NodeId, tried: Vec<MethodTried> },
+    /// The driver has found that a fence method does not act on its node, or may not.
+    MethodFinding { finding: MethodFinding },
     /// An operator sent a request to this node. Answered by `Action::Answer`, later `Action::Finish`.
     RequestReceived { request: Request },
     /// A client sent a new cluster.conf for the whole cluster to this node. Answered by `Action::AnswerConf`.

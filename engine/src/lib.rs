@@ -44,6 +44,7 @@ pub use report::why;
 pub use runner::checks::CHECK_INTERVAL_MS;
 pub use shared::feature::PROTOCOL;
 pub use state::copies::{Copies, CopyState, Preparation, PreparationStep};
+pub use state::doubts::Distrust;
 pub use state::losses::{Fenced, Lost};
 pub use state::placement;
 pub use state::record::{Order, Record};
@@ -52,6 +53,6 @@ pub use state::replication::{CopyReport, Promotion, Purpose, Replication, Vacanc
 pub use state::services::Services;
 pub use state::watchdogs::Promise;
 pub use types::{
-    AfterStop, Branch, ChangeId, Claim, ConfText, Incarnation, Intent, Intents, MethodTried, Proof, Proofs, ViewTag,
-    WatchdogDevice,
+    AfterStop, Branch, ChangeId, Claim, ConfText, Doubt, DoubtCause, Doubts, Incarnation, Intent, Intents,
+    MethodFinding, MethodTried, Proof, Proofs, ViewTag, WatchdogDevice,
 };

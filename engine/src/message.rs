@@ -18,7 +18,9 @@ use crate::state::leftovers::Leftover;
 use crate::state::replicated::Replicated;
 use crate::state::replication::CopyReport;
 use crate::state::watchdogs::Promise;
-use crate::types::{AfterStop, Branch, ChangeId, Claim, ConfText, Incarnation, Intents, MethodTried, ViewTag};
+use crate::types::{
+    AfterStop, Branch, ChangeId, Claim, ConfText, Incarnation, Intents, MethodFinding, MethodTried, ViewTag,
+};
 
 /// The version of the format, which does not change with the protocol: JSON after this byte. A member ignores unknown
 /// message kinds and unknown fields.
@@ -57,6 +59,8 @@ pub enum Message {
     FencingByHand { incarnation: Incarnation, victim: NodeId },
     /// The result. `boot`: the previous boot ID of the victim.
     FencedByHand { at: Time, incarnation: Incarnation, victim: NodeId, boot: Option<BootId>, tried: Vec<MethodTried> },
+    /// What the sender has found out about a fence method.
+    MethodFinding { at: Time, finding: MethodFinding },
     /// The progress of the owner's resources; for display only.
     Progress { service: ServiceName, epoch: Epoch, resources: Vec<ResourceStatus> },
     /// The owner has stopped these resources, which a newer configuration removed from the service.
@@ -357,6 +361,7 @@ impl Message {
     pub fn feature(&self) -> Option<Feature> {
         Some(match self {
             Self::UpgradeRequired { .. } => Feature::UpgradeRequired,
+            Self::MethodFinding { .. } => Feature::FenceDoubts,
             Self::LinkRestored { .. } => Feature::StartRetry,
             Self::FencingByHand { .. } | Self::FencedByHand { .. } => Feature::FenceByHand,
             Self::Copy { copy: CopyState::Stopping | CopyState::Stopped, .. } => Feature::Copies,

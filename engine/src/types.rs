@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use shared::attributes::Kept;
-use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
+use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
 use shared::status::FenceVerdict;
 
 /// Identifies one run of a daemon; chosen at random by the driver at start.
@@ -53,6 +53,8 @@ pub struct Intents {
     /// same.
     #[serde(default)]
     pub proofs: Proofs,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub doubts: Doubts,
     /// What agents have set for good.
     #[serde(default, skip_serializing_if = "Kept::is_empty")]
     pub attributes: Kept,
@@ -79,6 +81,59 @@ pub struct Proof {
     /// The devices that it used; the result does not apply to other devices.
     pub devices: Vec<String>,
     pub verdict: FenceVerdict,
+}
+
+/// Keyed by node and `FenceMethod::target`, so that a doubt outlasts a new name and ends with a new address.
+pub type Doubts = BTreeMap<NodeId, BTreeMap<String, Doubt>>;
+
+/// A sign that a fence method does not act on its node. It lasts until the method is proven.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Doubt {
+    pub at: Time,
+    /// The member that found it.
+    pub by: NodeName,
+    pub cause: DoubtCause,
+}
+
+/// Why a fence method is in doubt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DoubtCause {
+    /// The node reads another address from its own management board. Address translation can explain that.
+    OtherBoard,
+    /// The member went down while it ran the method. That can be a coincidence.
+    FencerWentDown,
+    /// The watchdog is of a type that often has no effect, and has not been tested.
+    UntestedWatchdog,
+    /// The method reported success, and the node kept running.
+    NoReboot,
+    /// The devices reported "off", and the node kept running.
+    ReportsOff,
+    /// The method has the address of the member's own management board.
+    OwnBoard,
+}
+
+impl DoubtCause {
+    /// Whether the members stop relying on the method. The other causes only raise an alarm.
+    pub fn is_disproof(self) -> bool {
+        self >= Self::UntestedWatchdog
+    }
+
+    pub(crate) fn is_of_board(self) -> bool {
+        matches!(self, Self::OtherBoard | Self::OwnBoard)
+    }
+}
+
+/// What a member has found out about a fence method.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MethodFinding {
+    pub node: NodeId,
+    /// `FenceMethod::target`.
+    pub target: String,
+    /// The finding is void if the node has rebooted since it had this boot ID.
+    pub boot: Option<BootId>,
+    /// `None`: the member withdraws its finding about a management board.
+    pub cause: Option<DoubtCause>,
 }
 
 /// How much of a service a joiner found running.
@@ -122,6 +177,9 @@ pub struct WatchdogDevice {
     pub driver: String,
     /// As the device reports it, which may be longer than configured.
     pub timeout_ms: u64,
+    /// The others rely on it only after it has reset the node in a test.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_test: bool,
 }
 
 /// A fence method that `fence_node` used.

@@ -1,7 +1,6 @@
 //! Fast failure detection: where it applies, and the event that records it
 //! (docs/operating/fencing.md#fast-failure-detection). rgmanager carries it out; luci reads the event.
 
-use crate::agents::fence_targets::switches_power;
 use crate::conf::links::port;
 use crate::conf::model::{Conf, FenceInstance, Node};
 use crate::ids::NodeName;
@@ -25,7 +24,7 @@ pub fn is_on(conf: &Conf) -> bool {
 /// The devices that can report that a node is off: those of its first method, if all of them switch its power.
 pub fn power_devices(node: &Node) -> Option<&[FenceInstance]> {
     let devices = &node.methods.first()?.devices;
-    (!devices.is_empty() && devices.iter().all(|device| switches_power(&device.agent))).then_some(devices)
+    (!devices.is_empty() && devices.iter().all(FenceInstance::switches_power)).then_some(devices)
 }
 
 /// The UDP port of the heartbeats: the one below the ports of corosync.

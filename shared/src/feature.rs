@@ -52,6 +52,8 @@ pub enum Feature {
     StrayCopies,
     /// The watchdog as a fence method.
     Watchdog,
+    /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
+    FenceDoubts,
     /// `<apart>`, `<together>`, `<require>`, `<prefer>`, `after`, capacity, several `depend`, `recovery="fence"`.
     PlacementRules,
     /// `<replicated>`, and the attributes that agents set.
@@ -81,7 +83,7 @@ impl Feature {
             | Self::PlacementRules
             | Self::Promotion
             | Self::UpgradeRequired => 8,
-            Self::StrayCopies => 9,
+            Self::StrayCopies | Self::FenceDoubts => 9,
         }
     }
 

@@ -19,6 +19,9 @@ pub const SOCKET_PATH: &str = "/run/cluster/rgmanager.sk";
 /// Timeout for all members to check and save a new configuration. Slow agents and disks delay it.
 pub const STORE_LIMIT: Duration = Duration::from_secs(300);
 
+/// Timeout for `Ask::VerifyOff`: a query of slow devices, and a failure that corosync has not noticed yet.
+pub const VERIFY_LIMIT: Duration = Duration::from_secs(90);
+
 /// Longest line either side accepts. A cluster.conf of 1 MiB with every byte escaped fits.
 pub const LINE_MAX_BYTES: usize = 8 * 1024 * 1024;
 
@@ -57,6 +60,9 @@ pub enum Ask {
     FailService { service: ServiceName, origin: String },
     /// Runs the fence methods of a node from this member, as `fence_node` does → `Reply::Fence`, possibly much later.
     FenceNode { node: NodeName, operation: FenceOperation },
+    /// A fence device with this agent and these arguments has reported "off". The member queries it again, and checks
+    /// whether its node still runs → `Reply::Disproved` or `Reply::Done`.
+    VerifyOff { agent: String, arguments: Vec<(String, String)> },
     /// → `Reply::Attributes`.
     Attributes,
     /// → `Reply::Done` when the change has been delivered to all members.
@@ -115,6 +121,10 @@ pub enum Reply {
     /// `attempts` is empty when the node has no method (or no unfence section).
     Fence {
         attempts: Vec<FenceAttempt>,
+    },
+    /// The node runs although its fence devices report it as off.
+    Disproved {
+        text: String,
     },
     Attributes {
         attributes: Box<Attributes>,

@@ -14,7 +14,7 @@ const STILL_THERE_MS: u64 = 60_000;
 
 impl Engine {
     pub(crate) fn handle_fencing_by_hand(&mut self, victim: NodeId, out: &mut Out) {
-        let boot = self.boot_of(victim);
+        let boot = self.replicated().and_then(|state| state.boot_of(victim)).cloned();
         self.by_hand.insert(victim, ByHand { boot, ended: None });
         if self.is_by_hand_understood() {
             out.multicast(Message::FencingByHand { incarnation: self.incarnation, victim });
@@ -57,12 +57,6 @@ impl Engine {
     /// Older members cannot decode it.
     fn is_by_hand_understood(&self) -> bool {
         self.replicated().is_some_and(|state| state.supports(Feature::FenceByHand))
-    }
-
-    fn boot_of(&self, node: NodeId) -> Option<BootId> {
-        let state = self.replicated()?;
-        let of_member = state.members.get(&node).map(|member| member.boot.clone());
-        of_member.or_else(|| state.lost.get(&node)?.boot.clone())
     }
 
     fn is_member_since(&self, node: NodeId, boot: Option<&BootId>) -> bool {

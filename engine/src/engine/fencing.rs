@@ -46,18 +46,23 @@ impl Engine {
                 // The attempt lasts until the countdown is over.
                 continue;
             }
-            if let Some((victim, method)) = configured.filter(|_| watchdog.is_none()) {
+            let doubted = configured.and_then(|(name, method)| {
+                let doubt = self.doubt(victim, method).filter(|doubt| !doubt.allows_use(&joined.conf, lost.ordered))?;
+                Some(not_run(method, &doubt.sentence(name, method).text()))
+            });
+            if let Some((victim, method)) = configured.filter(|_| watchdog.is_none() && doubted.is_none()) {
                 self.fences.insert(id, true);
                 out.actions.push(Action::RunFence { id, victim: victim.clone(), method: method.clone() });
             } else {
-                // The watchdog is not armed, or a configuration without the method became active meanwhile.
+                // The method is disproved, the watchdog is not armed, or cluster.conf no longer has the method.
+                let unarmed = |(name, method)| not_run(method, &format!("{name} has not reported an armed watchdog"));
                 self.fences.insert(id, false);
                 out.multicast(Message::FenceReport(Box::new(FenceReport {
                     at: now,
                     victim,
                     attempt: id.attempt,
                     succeeded: false,
-                    devices: watchdog.map(|(name, method)| unarmed(name, method)).unwrap_or_default(),
+                    devices: doubted.or_else(|| watchdog.map(unarmed)).unwrap_or_default(),
                     witnessed_gone: false,
                 })));
             }
@@ -88,16 +93,9 @@ impl Engine {
     }
 }
 
-/// The result of an attempt with a watchdog that the members cannot rely on.
-fn unarmed(victim: &NodeName, method: &FenceMethod) -> Vec<FenceDeviceRun> {
-    let runs = method.devices.iter().map(|one| FenceDeviceRun {
-        device: one.device.clone(),
-        agent: one.agent.clone(),
-        code: Some(1),
-        output: format!("{victim} has not reported an armed watchdog"),
-        duration_ms: 0,
-    });
-    runs.collect()
+/// The result of an attempt with a method that the members cannot rely on.
+fn not_run(method: &FenceMethod, why: &str) -> Vec<FenceDeviceRun> {
+    Vec::from_iter(method.devices.first().map(|one| FenceDeviceRun::refused(one, why)))
 }
 
 /// The fence method of a node by its position in cluster.conf, with the node's name.

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use shared::conf::watchdog::lease_ms;
+use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 
 use crate::engine::progress::Departure;
@@ -151,7 +152,10 @@ impl Engine {
     ) {
         self.restart_count(now, from);
         let Some(joined) = self.joined.as_ref().filter(|_| self.is_current_member(from, incarnation)) else { return };
-        let promise = promise.filter(|_| watchdog_method(&joined.conf, from).is_some());
+        let mut promise = promise.filter(|_| watchdog_method(&joined.conf, from).is_some());
+        if let Some(promise) = &mut promise {
+            promise.device.needs_test &= joined.state.supports(Feature::FenceDoubts);
+        }
         if from != self.me && promise.as_ref().is_some_and(|promise| promise.restarting) {
             out.multicast(Message::RestartSeen { node: from, incarnation });
         }

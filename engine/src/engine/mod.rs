@@ -11,6 +11,7 @@ mod connectivity;
 mod countdown;
 mod databases;
 mod decisions;
+mod doubts;
 mod fencing;
 mod hurry;
 mod joining;
@@ -54,7 +55,7 @@ use crate::runner::local::not_running;
 use crate::state::by_hand::ByHand;
 use crate::state::connectivity::Connectivity;
 use crate::state::replicated::{Replicated, node_name};
-use crate::types::{ConfText, Incarnation, Intents, ViewTag};
+use crate::types::{ConfText, Incarnation, Intents, MethodFinding, ViewTag};
 
 /// A member without state repeats its hello after this time: the member that should send the snapshot may have
 /// failed.
@@ -115,6 +116,9 @@ pub struct Engine {
     /// Fencing attempts of this node, and whether they are still running. Kept until the state contains their result.
     fences: BTreeMap<FenceId, bool>,
     by_hand: BTreeMap<NodeId, ByHand>,
+    /// By node and target, until the shared state has them.
+    findings: BTreeMap<(NodeId, String), (Time, MethodFinding)>,
+    findings_sent: Vec<MethodFinding>,
     lease: Lease,
     countdown: Countdown,
     offers: BTreeMap<OfferId, ConfText>,
@@ -178,6 +182,8 @@ impl Engine {
             plan_at: None,
             fences: BTreeMap::new(),
             by_hand: BTreeMap::new(),
+            findings: BTreeMap::new(),
+            findings_sent: Vec::new(),
             lease: Lease::default(),
             countdown: Countdown::default(),
             offers: BTreeMap::new(),
@@ -302,8 +308,11 @@ impl Engine {
                 self.handle_fence_finished(now, id, succeeded, devices, out)
             }
             Event::FoundOff { node } => {
-                self.found_off.insert(node, now);
+                if self.believes_power_status(node) {
+                    self.found_off.insert(node, now);
+                }
             }
+            Event::MethodFinding { finding } => self.handle_finding(now, finding),
             Event::Hurried { node } => self.handle_hurried(now, node),
             Event::WatchdogChanged { device, inherited } => self.handle_watchdog_changed(device, inherited),
             Event::FencingByHand { victim } => self.handle_fencing_by_hand(victim, out),
@@ -380,6 +389,7 @@ impl Engine {
         self.view_at = now;
         self.dirty = true;
         self.note_departures(now, left);
+        self.findings_sent.clear();
         self.joining.hellos.clear();
         self.forget_pending_decisions();
         self.joining.found_sent = false;
@@ -501,6 +511,7 @@ impl Engine {
                     state.fold_fenced_by_hand(at, conf, from, (victim, boot.as_ref()), &tried, folded);
                 }
             }),
+            Message::MethodFinding { at, finding } => self.handle_delivered_finding(at, from, &finding, out),
             Message::Progress { service, epoch, resources } => self.fold(out, |state, _, _| {
                 if let Some(mut record) = state.services.get_mut(&service)
                     && record.owner == Some(from)
@@ -600,6 +611,7 @@ impl Engine {
             self.dirty = true;
             out.actions.push(Action::JoinGroup);
         }
+        self.send_findings(out);
         self.follow_databases(now, out);
         self.follow_state(now, out);
         self.remember_losses(now);

@@ -8,6 +8,7 @@ use shared::sentence;
 use shared::status::{FactKind, FactSeverity, FenceAttempt, FenceVerdict, FencedHow, Subject};
 
 use crate::fold::step::Folded;
+use crate::state::doubts::method_named;
 use crate::state::replicated::{Replicated, node_name};
 use crate::types::MethodTried;
 
@@ -54,19 +55,26 @@ impl Replicated {
         method: &str,
         folded: &mut Folded,
     ) {
+        // `fence_node` runs a disproved method only as a test.
+        let is_test = method_named(conf, victim, method).is_some_and(|method| self.is_disproved(victim, method));
         let Some(lost) = self.lost.get_mut(&victim).filter(|lost| lost.boot.as_ref() == boot) else { return };
+        lost.ordered |= is_test;
         let by = node_name(conf, from);
-        if !conf.fence_daemon.require_witness {
+        if !self.needs_witness(conf, victim, method) {
             let how = FencedHow::Agent { by, method: method.to_owned() };
             return self.account(at, conf, victim, how, true, folded);
         }
         // As after the cluster's own fencing, services wait until the node has rebooted.
+        let Some(lost) = self.lost.get_mut(&victim) else { return };
         (lost.victim, lost.unwitnessed) = (true, true);
         let (method, attempt) = (method.to_owned(), lost.attempt);
         lost.last = Some(FenceAttempt { at, by, method, attempt, succeeded: true, devices: Vec::new() });
     }
 
     fn tell_still_running(&mut self, at: Time, conf: &Conf, node: NodeId, method: &str, folded: &mut Folded) {
+        if !self.doubt_without_reboot(at, conf, node, method) {
+            return;
+        }
         if let Some(proof) = self.proofs.get_mut(&node).and_then(|proofs| proofs.get_mut(method)) {
             proof.verdict = FenceVerdict::Disproved;
             self.intents_changed += 1;

@@ -88,6 +88,7 @@ impl Replicated {
             member.conf_version = self.conf.version;
         }
         self.watchdogs.retain(|id, _| watchdog_method(conf, *id).is_some());
+        self.forget_changed_methods(before, conf);
         self.standby.retain(|id| conf.node_by_id(*id).is_some());
         self.attributes.retain_nodes(|name| conf.node(name).is_some());
         self.unpark();

@@ -3,7 +3,7 @@
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, NodeName, Time};
 use shared::sentence;
-use shared::status::{Command, FactKind, FactSeverity, FenceAttempt, FencedHow, Reason, Subject};
+use shared::status::{Command, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, FencedHow, Reason, Subject};
 
 use crate::fold::proof::tell_unwitnessed;
 use crate::fold::step::{Folded, Step, done, is_told};
@@ -44,7 +44,9 @@ impl Replicated {
 
     /// A fencing attempt has ended.
     pub(crate) fn fold_fence_report(&mut self, conf: &Conf, from: NodeId, report: &FenceReport, folded: &mut Folded) {
-        let Some(lost) = self.lost.get_mut(&report.victim) else { return };
+        let Some(lost) = self.lost.get_mut(&report.victim) else {
+            return self.credit_reboot(conf, from, report, folded);
+        };
         let Some((by, method)) = lost.running else { return };
         if by != from || lost.attempt != report.attempt {
             return;
@@ -66,8 +68,8 @@ impl Replicated {
             succeeded: report.succeeded,
             devices: report.devices.clone(),
         });
-        lost.unwitnessed = report.succeeded && conf.fence_daemon.require_witness;
-        let unwitnessed = lost.unwitnessed;
+        let unwitnessed = report.succeeded && self.needs_witness(conf, report.victim, &method);
+        self.lost.entry(report.victim).and_modify(|lost| lost.unwitnessed = unwitnessed);
         if !is_watchdog {
             self.record_proof(report.at, conf, from, (report.victim, &method), report.succeeded);
         }
@@ -76,6 +78,9 @@ impl Replicated {
         } else if report.succeeded {
             let how = FencedHow::Agent { by: node_name(conf, from), method };
             self.account(report.at, conf, report.victim, how, report.witnessed_gone, folded);
+            if report.devices.iter().any(FenceDeviceRun::may_be_suspended) {
+                tell_left_off(&victim, folded);
+            }
         } else if is_told(report.attempt) {
             let said = report.devices.last().map(|run| last_line(&run.output)).unwrap_or_default();
             let text = sentence!(
@@ -137,6 +142,16 @@ impl Replicated {
         folded.ended.extend(fulfilled.map(|record| (record.id.clone(), done(None))));
     }
 
+    /// An operator has a node fenced.
+    pub(crate) fn order_fencing(&mut self, conf: &Conf, node: NodeId, at: Time) {
+        let methods = conf.node_by_id(node).map_or(&[][..], |node| &node.methods);
+        let is_test = self.members.contains_key(&node) && methods.iter().any(|method| self.is_disproved(node, method));
+        self.mark_victim(node, at);
+        if let Some(lost) = self.lost.get_mut(&node) {
+            lost.ordered |= is_test;
+        }
+    }
+
     pub(crate) fn mark_victim(&mut self, node: NodeId, at: Time) {
         self.forget_preparations(node);
         let boot = self.members.remove(&node).map(|member| member.boot);
@@ -149,6 +164,19 @@ impl Replicated {
 
     pub(crate) fn acknowledge(&mut self, at: Time, conf: &Conf, node: NodeId, origin: &str, folded: &mut Folded) {
         self.account(at, conf, node, FencedHow::Acknowledged { origin: origin.to_owned() }, false, folded);
+    }
+}
+
+/// Extends the event of the fencing.
+fn tell_left_off(name: &NodeName, folded: &mut Folded) {
+    if let Some(fact) = folded.facts.iter_mut().rfind(|fact| fact.kind == FactKind::Fenced) {
+        let text = sentence!(
+            "{fenced}. It was already off and may be suspended, so it stays off; discard its saved state before you \
+             start {name}",
+            fenced = fact.text,
+            name
+        );
+        (fact.text, fact.severity) = (text.into(), FactSeverity::Warning);
     }
 }
 

@@ -61,6 +61,7 @@ impl Replicated {
             by_hand: BTreeMap::new(),
             watchdogs: BTreeMap::new(),
             proofs: intents.proofs.clone(),
+            doubts: BTreeMap::new(),
             attributes: Attributes::default(),
             requests: Vec::new(),
         };
@@ -70,6 +71,9 @@ impl Replicated {
         }
         for (&id, hello) in hellos.iter().filter(|(id, _)| conf.node_by_id(**id).is_some()) {
             state.members.insert(id, Member::from_hello(hello, true));
+        }
+        if state.supports(Feature::FenceDoubts) {
+            state.doubts = intents.doubts.clone();
         }
         if state.supports(Feature::Promotion) {
             state.attributes.kept = intents.attributes.clone();
@@ -290,6 +294,9 @@ impl Replicated {
         if !self.supports(Feature::Promotion) {
             self.forget_reasons(Feature::Promotion);
             self.attributes = Attributes::default();
+        }
+        if !self.supports(Feature::FenceDoubts) {
+            self.forget_doubts();
         }
         if !self.supports(Feature::Renaming) {
             self.renamed.clear();

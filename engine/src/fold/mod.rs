@@ -9,6 +9,7 @@ mod conf;
 mod copies;
 mod databases;
 mod decision;
+mod doubts;
 mod fencing;
 mod membership;
 mod migration;

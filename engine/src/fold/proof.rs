@@ -1,17 +1,19 @@
 //! Verifies fence methods: an agent's exit code is only a claim. A node that returns with a new boot ID proves the
 //! method (architecture.md#fencing).
 
-use shared::conf::model::Conf;
+use shared::conf::model::{Conf, FenceMethod};
+use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 use shared::sentence;
-use shared::status::{FactKind, FactSeverity, FenceVerdict, FencedHow, Subject};
+use shared::status::{FactKind, FactSeverity, FenceDeviceRun, FenceVerdict, FencedHow, Subject};
 
 use crate::fold::step::{Folded, is_told};
 use crate::message::FenceReport;
+use crate::state::doubts::method_named;
 use crate::state::losses::device_names;
 use crate::state::replicated::{Replicated, node_name};
 use crate::state::watchdogs::watchdog_method;
-use crate::types::Proof;
+use crate::types::{Doubt, DoubtCause, Proof};
 
 impl Replicated {
     /// The agents of a fence method have finished.
@@ -49,6 +51,9 @@ impl Replicated {
         rebooted: bool,
         folded: &mut Folded,
     ) {
+        if !rebooted && !self.doubt_without_reboot(at, conf, node, method) {
+            return;
+        }
         let verdict = if rebooted { FenceVerdict::Proven } else { FenceVerdict::Disproved };
         // A node that lost its power also returns with a new boot ID, so only a test proves a watchdog.
         let needs_test = rebooted && watchdog_method(conf, node) == Some(method);
@@ -57,6 +62,9 @@ impl Replicated {
             proof.verdict = verdict;
             proof.at = at;
             self.intents_changed += 1;
+            if let Some(method) = method_named(conf, node, method).filter(|_| rebooted) {
+                self.end_doubt(node, method);
+            }
         }
         let attempt = self.lost.get(&node).map_or(1, |lost| lost.attempt);
         if !rebooted && is_told(attempt) {
@@ -70,6 +78,37 @@ impl Replicated {
         }
     }
 
+    /// A node that boots quickly can join before the member that fenced it has reported the success.
+    pub(crate) fn credit_reboot(&mut self, conf: &Conf, by: NodeId, report: &FenceReport, folded: &mut Folded) {
+        let (node, runs) = (report.victim, &report.devices);
+        let has_switched = report.succeeded && !runs.iter().all(FenceDeviceRun::was_already_off);
+        if !has_switched || !self.supports(Feature::FenceDoubts) || !self.members.contains_key(&by) {
+            return;
+        }
+        let was_run =
+            |method: &&FenceMethod| method.devices.iter().zip(runs).all(|(one, run)| one.device == run.device);
+        let method = conf.node_by_id(node).and_then(|node| node.methods.iter().find(was_run));
+        let fenced = self.last_fenced.get_mut(&node).filter(|fenced| fenced.how == FencedHow::Rebooted);
+        let Some((method, fenced)) = method.filter(|method| method.stops_node()).zip(fenced) else { return };
+        fenced.how = FencedHow::Agent { by: node_name(conf, by), method: method.name.clone() };
+        self.record_proof(report.at, conf, by, (node, &method.name), true);
+        self.witness(report.at, conf, node, &method.name, true, folded);
+    }
+
+    /// A node has kept running after a method reported success. Returns `false` if that is expected of the method.
+    pub(crate) fn doubt_without_reboot(&mut self, at: Time, conf: &Conf, node: NodeId, name: &str) -> bool {
+        let Some(method) = method_named(conf, node, name).filter(|_| self.supports(Feature::FenceDoubts)) else {
+            return true;
+        };
+        // The record is gone if the method has got another target since.
+        let proof = self.proofs.get(&node).and_then(|proofs| proofs.get(name));
+        if method.stops_node() && (proof.is_some() || method.is_watchdog()) {
+            let by = proof.map(|proof| proof.by.clone()).unwrap_or_default();
+            self.raise_doubt(node, method, Doubt::new(at, by, DoubtCause::NoReboot));
+        }
+        !method.only_cuts_access()
+    }
+
     /// A node that is to be fenced has returned with its old boot ID. If an agent had reported success, that report was
     /// wrong, and the next attempt is due.
     pub(crate) fn disprove(&mut self, at: Time, conf: &Conf, node: NodeId, folded: &mut Folded) {
@@ -80,7 +119,7 @@ impl Replicated {
     }
 }
 
-/// An agent reported success, but cluster.conf requires a reboot as proof.
+/// An agent reported success, but a reboot is required as proof.
 pub(crate) fn tell_unwitnessed(conf: &Conf, by: NodeId, method: &str, report: &FenceReport, folded: &mut Folded) {
     if !is_told(report.attempt) {
         return;

@@ -305,7 +305,7 @@ impl Replicated {
     fn carry_out_node_mark(&mut self, at: Time, conf: &Conf, id: NodeId, request: &Request, folded: &mut Folded) {
         match &request.command {
             // Complete when the node is fenced.
-            Command::Fence { .. } => return self.mark_victim(id, at),
+            Command::Fence { .. } => return self.order_fencing(conf, id, at),
             Command::AcknowledgeFence { .. } => self.acknowledge(at, conf, id, &request.origin, folded),
             Command::Standby { .. } => self.fold_standby(at, conf, id, true, requested(request), folded),
             Command::Unstandby { .. } => self.fold_standby(at, conf, id, false, requested(request), folded),

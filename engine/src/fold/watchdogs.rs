@@ -49,7 +49,7 @@ impl Replicated {
     pub(crate) fn fold_reset(&mut self, at: Time, conf: &Conf, victim: NodeId, folded: &mut Folded) {
         let (Some(by), Some(method)) = (self.coordinator(), watchdog_method(conf, victim)) else { return };
         let (name, method) = (node_name(conf, by), method.to_owned());
-        if !conf.fence_daemon.require_witness {
+        if !self.needs_witness(conf, victim, &method) {
             return self.account(at, conf, victim, FencedHow::Agent { by: name, method }, true, folded);
         }
         let Some(lost) = self.lost.get_mut(&victim) else { return };

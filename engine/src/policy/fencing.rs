@@ -94,7 +94,8 @@ fn due_by_itself(
     if lost.unfenceable {
         return (methods > 0).then_some(local.now);
     }
-    if let (true, true, Some(last)) = (lost.unwitnessed, conf.fence_daemon.require_witness, &lost.last) {
+    if let (true, true, Some(last)) = (lost.unwitnessed, conf.fence_daemon.require_witness || lost.ordered, &lost.last)
+    {
         return Some(last.at.plus_ms(in_ms(conf.fence_daemon.witness_timeout_s)));
     }
     if let Some(last) = &lost.last {

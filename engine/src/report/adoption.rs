@@ -74,7 +74,8 @@ impl<'a> Cluster<'a> {
             };
             events.push_back((node.id, booted));
             if node.watchdog_method().is_some() {
-                let device = WatchdogDevice { path: String::new(), driver: String::new(), timeout_ms: 5_000 };
+                let device =
+                    WatchdogDevice { path: String::new(), driver: String::new(), timeout_ms: 5_000, needs_test: false };
                 events.push_back((node.id, Event::WatchdogChanged { device: Some(device), inherited: None }));
             }
         }

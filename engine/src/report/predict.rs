@@ -366,7 +366,10 @@ impl<'a> Simulation<'a> {
             let methods = conf.node_by_id(victim).map_or(&[][..], |node| &node.methods);
             let works = |index: u32| {
                 let is_watchdog = methods.get(index as usize).is_some_and(|method| method.is_watchdog());
-                !failing.contains(&(victim, index)) && (!is_watchdog || self.watchdog_wait_ms(victim).is_some())
+                let is_used = methods.get(index as usize).is_some_and(|it| self.state.may_use(conf, victim, it));
+                is_used
+                    && !failing.contains(&(victim, index))
+                    && (!is_watchdog || self.watchdog_wait_ms(victim).is_some())
             };
             let succeeded = works(method);
             let is_hopeless = !succeeded && !(0..).take(methods.len()).any(works);

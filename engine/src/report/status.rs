@@ -26,6 +26,7 @@ use crate::state::losses::{Lost, device_names};
 use crate::state::placement::{Load, eligible_nodes};
 use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
+use crate::types::{Doubt, DoubtCause};
 
 impl Engine {
     /// The whole cluster, as seen by this node.
@@ -108,7 +109,7 @@ impl Engine {
             watchdog: self.watchdog(id),
             fence_proofs: state.map(|state| self.fence_proofs(state, id)).unwrap_or_default(),
             standby: state.is_some_and(|state| state.standby.contains(&id)),
-            alarms: self.release_alarm(id).into_iter().collect(),
+            alarms: self.release_alarm(id).into_iter().chain(self.fence_alarms(id)).collect(),
             attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
             watches: Vec::new(),
@@ -118,6 +119,12 @@ impl Engine {
     }
 
     fn watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {
+        self.replicated()?.watchdog_wait_ms(self.conf()?, id)?;
+        self.armed_watchdog(id)
+    }
+
+    /// The armed watchdog of a node, even if the members do not rely on it.
+    pub fn armed_watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {
         let (state, conf) = (self.replicated()?, self.conf()?);
         let device = &state.watchdogs.get(&id)?.device;
         // With `require_witness`, the end of the wait recovers nothing.
@@ -126,7 +133,7 @@ impl Engine {
             device: device.path.clone(),
             driver: device.driver.clone(),
             timeout_ms: device.timeout_ms,
-            wait_ms: state.watchdog_wait_ms(conf, id)?,
+            wait_ms: state.armed_wait_ms(conf, id)?,
             reset_at: count.map(|(since, wait_ms)| since.plus_ms(wait_ms)),
         })
     }
@@ -141,6 +148,14 @@ impl Engine {
         let methods = node.methods.iter().map(|method| {
             let proof = state.proofs.get(&id).and_then(|proofs| proofs.get(&method.name));
             let proof = proof.filter(|proof| proof.devices == device_names(method));
+            let is_disproof = |doubt: &Doubt| doubt.cause >= DoubtCause::NoReboot;
+            let is_under_test = state.lost.get(&id).is_some_and(|lost| lost.unwitnessed)
+                || state.last_fenced.get(&id).is_some_and(|fenced| fenced.witnessed_reboot.is_none());
+            let is_claimed = is_under_test && proof.is_some_and(|proof| proof.verdict == FenceVerdict::Claimed);
+            if let Some(Doubt { at, by, .. }) = self.doubt(id, method).filter(|it| is_disproof(it) && !is_claimed) {
+                let (method, by) = (method.name.clone(), Some(by).filter(|by| !by.0.is_empty()));
+                return FenceProof { method, verdict: FenceVerdict::Disproved, at: Some(at), by };
+            }
             FenceProof {
                 method: method.name.clone(),
                 verdict: proof.map_or(FenceVerdict::Untried, |proof| proof.verdict),

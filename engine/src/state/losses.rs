@@ -31,6 +31,9 @@ pub struct Lost {
     /// test of the watchdog.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tested: bool,
+    /// An operator had it fenced while it was a member. Disproved methods then get one attempt, which can prove them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ordered: bool,
     /// The active configuration version at the last attempt.
     pub conf_version: ConfVersion,
 }
@@ -59,6 +62,7 @@ impl Lost {
             last: None,
             unwitnessed: false,
             tested: false,
+            ordered: false,
             conf_version,
         }
     }

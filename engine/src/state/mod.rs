@@ -7,6 +7,7 @@ pub(crate) mod copy_tasks;
 mod database_roles;
 pub(crate) mod database_view;
 pub(crate) mod dependency;
+pub(crate) mod doubts;
 pub(crate) mod features;
 pub(crate) mod leftovers;
 pub(crate) mod losses;

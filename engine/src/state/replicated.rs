@@ -20,7 +20,7 @@ use crate::state::leftovers::Leftovers;
 use crate::state::losses::{Fenced, Lost};
 use crate::state::services::Services;
 use crate::state::watchdogs::{Promise, watchdog_method};
-use crate::types::{Branch, Claim, ConfText, Incarnation, Intent, Intents, Proofs};
+use crate::types::{Branch, Claim, ConfText, Doubts, Incarnation, Intent, Intents, Proofs};
 
 /// The shared state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -63,6 +63,8 @@ pub struct Replicated {
     pub watchdogs: BTreeMap<NodeId, Promise>,
     #[serde(default)]
     pub proofs: Proofs,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub doubts: Doubts,
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
     /// Requests, oldest first.
@@ -156,6 +158,11 @@ impl Replicated {
         self.by_hand.get(&victim).is_some_and(|by| self.members.contains_key(by))
     }
 
+    /// The last known boot ID of a member or a lost node.
+    pub fn boot_of(&self, node: NodeId) -> Option<&BootId> {
+        self.members.get(&node).map(|member| &member.boot).or_else(|| self.lost.get(&node)?.boot.as_ref())
+    }
+
     /// Whether the node owns a service, or one is about to start there.
     pub fn owes(&self, node: NodeId) -> Option<&ServiceName> {
         self.services.on(node).first()
@@ -179,6 +186,7 @@ impl Replicated {
                 .map(|(name, intent)| (conf.service(name).map_or(name, |service| service.instance()).clone(), intent))
                 .collect(),
             proofs: self.proofs.clone(),
+            doubts: self.doubts.clone(),
             attributes: self.attributes.kept.clone(),
         }
     }
@@ -226,6 +234,12 @@ impl Replicated {
 
     /// How long the members must count before a lost node has reset. `None`: they cannot rely on its watchdog.
     pub(crate) fn watchdog_wait_ms(&self, conf: &Conf, node: NodeId) -> Option<u64> {
+        let wait_ms = self.armed_wait_ms(conf, node)?;
+        self.may_use(conf, node, conf.node_by_id(node)?.watchdog_method()?).then_some(wait_ms)
+    }
+
+    /// Like `watchdog_wait_ms`, also for a watchdog that is in doubt.
+    pub(crate) fn armed_wait_ms(&self, conf: &Conf, node: NodeId) -> Option<u64> {
         let promise = self.watchdogs.get(&node)?;
         watchdog_method(conf, node).map(|_| promise.wait_ms(conf, node))
     }

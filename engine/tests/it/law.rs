@@ -69,6 +69,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> Replicated {
         by_hand: BTreeMap::new(),
         watchdogs: BTreeMap::new(),
         proofs: BTreeMap::new(),
+        doubts: BTreeMap::new(),
         attributes: Default::default(),
         requests: Vec::new(),
     }
@@ -98,6 +99,7 @@ fn lost() -> Lost {
         last: None,
         unwitnessed: false,
         tested: false,
+        ordered: false,
         conf_version: ConfVersion(1),
     }
 }
@@ -313,7 +315,12 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
         check(state, &conf, Proposal::Decide(N1, &decide)).map_or_else(|unlawful| unlawful.rule, |()| 0)
     };
     let promise = |timeout_ms, lease_ms, restarting| engine::Promise {
-        device: engine::WatchdogDevice { path: "/dev/watchdog0".into(), driver: "test".into(), timeout_ms },
+        device: engine::WatchdogDevice {
+            path: "/dev/watchdog0".into(),
+            driver: "test".into(),
+            timeout_ms,
+            needs_test: false,
+        },
         lease_ms,
         restarting,
     };

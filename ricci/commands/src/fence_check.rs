@@ -9,7 +9,7 @@ use std::time::Duration;
 use shared::conf::model::{Conf, Node};
 use shared::ids::Time;
 use shared::socket::FenceOperation;
-use shared::status::{ClusterStatus, FenceProof, FenceVerdict, FencingStep};
+use shared::status::{Alarm, ClusterStatus, FenceProof, FenceVerdict, FencingStep};
 
 use super::client::{AskError, Client, socket_path};
 use super::clock::{self, Zone};
@@ -171,9 +171,10 @@ fn check_nodes(options: &Options, conf: &Conf, status: Option<&ClusterStatus>) -
             code = EXIT_FAILED;
         }
         for number in 1..=node.methods.len() {
-            let works = check_method(options, node, number)?;
+            let own = status.and_then(|status| status.node(&node.name));
+            let alarm = own.and_then(|own| own.fence_alarm(&node.methods[number - 1].name));
+            let works = check_method(options, node, number, alarm)?;
             if options.verbosity > 0 {
-                let own = status.and_then(|status| status.node(&node.name));
                 let proof =
                     own.map(|own| own.fence_proofs.iter().find(|it| it.method == node.methods[number - 1].name));
                 complain(&format!("  {}", proof_line(proof, now, zone)));
@@ -219,8 +220,8 @@ fn proof_line(proof: Option<Option<&FenceProof>>, now: Time, zone: Zone) -> Stri
     }
 }
 
-/// Tests a method, prints the result, and returns whether it works.
-fn check_method(options: &Options, node: &Node, number: usize) -> Result<bool, String> {
+/// Tests a method, prints the result, and returns whether it works. `alarm`: the cluster doubts the method.
+fn check_method(options: &Options, node: &Node, number: usize, alarm: Option<&Alarm>) -> Result<bool, String> {
     let job = Job {
         operation: FenceOperation::Status,
         node: Some(node.name.0.clone()),
@@ -229,9 +230,10 @@ fn check_method(options: &Options, node: &Node, number: usize) -> Result<bool, S
         method: Some(number),
     };
     let attempts = fence_node::run_here(&job, node)?;
-    let works = !attempts.is_empty() && attempts.iter().all(|attempt| attempt.succeeded);
+    let responds = !attempts.is_empty() && attempts.iter().all(|attempt| attempt.succeeded);
+    let works = responds && alarm.is_none();
     print(&format!("Testing {} method {number}: {}\n", node.name, if works { "success" } else { "FAILED" }));
-    if options.verbosity > 0 || !works {
+    if options.verbosity > 0 || !responds {
         let report = Report {
             operation: FenceOperation::Status,
             node: &node.name,
@@ -240,6 +242,9 @@ fn check_method(options: &Options, node: &Node, number: usize) -> Result<bool, S
             conf: Some(node),
         };
         complain(report.render().0.trim_end());
+    }
+    if let Some(Alarm { cause, remedy, .. }) = alarm {
+        complain(&format!("{cause}. {remedy}"));
     }
     Ok(works)
 }

@@ -93,6 +93,12 @@ pub enum Question {
         operation: FenceOperation,
         reply: oneshot::Sender<Result<Vec<FenceAttempt>, String>>,
     },
+    /// Answered with the reason if the node runs.
+    VerifyOff {
+        agent: String,
+        arguments: Vec<(String, String)>,
+        reply: oneshot::Sender<Option<Sentence>>,
+    },
     Attributes {
         reply: oneshot::Sender<Attributes>,
     },
@@ -332,6 +338,10 @@ impl House {
                     None => or_ended(None),
                 })
             }
+            Ask::VerifyOff { agent, arguments } => {
+                let why = self.ask(client, late, |reply| Question::VerifyOff { agent, arguments, reply }).await?;
+                Ok(why.flatten().map_or(Reply::Done, |why| Reply::Disproved { text: why.text() }))
+            }
             Ask::Attributes => {
                 let all = self.ask(client, soon, |reply| Question::Attributes { reply }).await?;
                 Ok(or_ended(all.map(|all| Reply::Attributes { attributes: Box::new(all) })))
@@ -466,6 +476,7 @@ fn needs_root(ask: &Ask) -> bool {
         | Ask::SetAttribute { .. }
         | Ask::PutConf { .. }
         | Ask::FenceNode { .. }
+        | Ask::VerifyOff { .. }
         | Ask::Leave => true,
     }
 }

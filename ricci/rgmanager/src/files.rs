@@ -83,6 +83,11 @@ impl Paths {
     pub fn corosync_key(&self) -> PathBuf {
         self.corosync_dir().join("authkey")
     }
+
+    /// Exists while this node runs a fence method.
+    pub(crate) fn fence_note(&self) -> PathBuf {
+        self.intents.with_file_name("fencing.json")
+    }
 }
 
 impl Default for Paths {

@@ -2,7 +2,8 @@
 //!
 //! `start` prepares the daemon, with `admission` and `identity` (is this the cluster's corosync?). `driver` sends the
 //! reports of the adapters to the engine and carries out its actions: `agents` (resource agents, with `plan`, `times`
-//! and `address`), `fence` (fence agents), `control` (the socket) with `publish` (the status stream) and `waiting`,
+//! and `address`), `fence` (fence agents) with `fence_attempt`, `fence_note`, `presence` and `own_board` (did they act
+//! on the right machine?), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon.
 //! `take_over` is for ricci, when services come from Pacemaker or return to it.
@@ -26,6 +27,8 @@ mod databases;
 mod disk;
 mod driver;
 pub mod fence;
+mod fence_attempt;
+mod fence_note;
 mod file_system_check;
 pub mod files;
 mod group;
@@ -40,10 +43,12 @@ mod netlink;
 pub mod notice;
 mod options;
 mod output;
+mod own_board;
 pub mod pauses;
 mod plan;
 mod ports;
 mod power_on;
+mod presence;
 pub mod publish;
 mod qdevice;
 mod reboot;
@@ -66,6 +71,7 @@ mod watchdog;
 pub fn read_output(text: &str) {
     systemd::read_output(text);
     ports::read_output(text);
+    own_board::read_address(text);
     databases::read_output(text);
     for operation in [engine::Operation::Start, engine::Operation::Monitor] {
         let cause = cause::cause(&masking::mask_log(text, &[]), operation);

@@ -17,6 +17,13 @@ pub(crate) struct Steps {
     pub(crate) power_on: Vec<FenceInstance>,
 }
 
+impl Steps {
+    /// Whether the agent of the last device has seen its status change to "off".
+    pub(crate) fn ends_with_off(&self) -> bool {
+        self.fence.last().is_some_and(|last| last.switches_power() && action(last).as_deref() == Some("off"))
+    }
+}
+
 /// `uses_library`: whether an agent is built on the library of fence-agents.
 pub(crate) fn split(devices: &[FenceInstance], uses_library: impl Fn(&str) -> bool) -> Steps {
     let mut fence = devices.to_vec();

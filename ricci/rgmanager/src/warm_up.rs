@@ -52,7 +52,7 @@ impl WarmUp {
             let abort = self.abort.clone();
             self.task = Some(tokio::spawn(async move {
                 let Some(node) = silent_member(&silence, &abort).await else { return };
-                let power = power(node, &agents, &abort).await;
+                let power = power(first_devices(node), &agents, &abort).await;
                 if !abort.is_cancelled() {
                     log_power(node, power);
                 }
@@ -89,10 +89,10 @@ async fn silent_member<'a>(silence: &'a Silence, abort: &CancellationToken) -> O
     conf.node_by_id(silent.first()?.node)
 }
 
-/// "Off" only if every device of the first method reports it: the node may have several power supplies.
-pub(super) async fn power(node: &Node, agents: &FenceAgents, abort: &CancellationToken) -> Power {
+/// "Off" only if every device reports it: the node may have several power supplies.
+pub(super) async fn power(devices: &[FenceInstance], agents: &FenceAgents, abort: &CancellationToken) -> Power {
     let mut power = Power::Unknown;
-    for device in first_devices(node).chunks(1) {
+    for device in devices.chunks(1) {
         let run = agents.run(device, FenceAction::Status, abort.clone()).await.pop();
         match run.and_then(|run| run.code).filter(|_| !abort.is_cancelled()) {
             Some(STATUS_OFF) => power = Power::Off,

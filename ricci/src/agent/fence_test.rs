@@ -1,10 +1,11 @@
 //! Tests a fence device from this node. The agent gets its arguments on standard input, as in real fencing, but only
-//! with an action that changes nothing. Returns its output with secrets masked.
+//! with an action that changes nothing. Returns its output with secrets masked. "Off" for a running node is a failure.
 
 use std::time::Duration;
 
 use management::api::{FenceTest, FenceTestAction, FenceTested, ProblemCode};
 use shared::agents::metadata::AgentClass;
+use shared::socket::{Ask, Reply};
 
 use super::app::App;
 use super::problem::ApiError;
@@ -15,6 +16,8 @@ use node::secrets::Resolved;
 
 /// The slowest agents log in to the web interface of a switch.
 const WAIT: Duration = Duration::from_secs(60);
+/// The exit code of `status` for a node that is off.
+const STATUS_OFF: i32 = 2;
 const ARGUMENTS_MAX: usize = 64;
 const VALUE_MAX: usize = 4096;
 /// More output is not readable on a page.
@@ -34,8 +37,15 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
         return Err(ApiError::refused("other fence tests are running on this node; try again later"));
     };
     let run = Run { program: &program, arguments: &[], environment: &[], stdin: input.as_bytes(), wait: WAIT };
-    let ended = run.end().await?;
-    let output = mask(&format!("{}{}", ended.stdout, ended.stderr), &arguments, &secrets);
+    let mut ended = run.end().await?;
+    let mut output = mask(&format!("{}{}", ended.stdout, ended.stderr), &arguments, &secrets);
+    if test.action == FenceTestAction::Status && ended.code == Some(STATUS_OFF) {
+        let ask = Ask::VerifyOff { agent: test.agent.clone(), arguments: test.arguments.clone() };
+        // Without rgmanager, or with an older one, nothing contradicts the device.
+        if let Ok(Reply::Disproved { text }) = app.rgmanager.ask(&ask, WAIT.saturating_sub(ended.duration)).await {
+            (ended.code, output) = (Some(1), format!("ERROR: {text}\n{output}"));
+        }
+    }
     let action = word(test.action);
     tracing::info!(who, agent = test.agent, action, code = ?ended.code, "fence device tested");
     Ok(FenceTested {

@@ -152,6 +152,7 @@ pub(super) fn unexpected(reply: &Reply) -> SocketError {
         Reply::Prediction { .. } => "prediction",
         Reply::Survival { .. } => "survival",
         Reply::Fence { .. } => "fence",
+        Reply::Disproved { .. } => "disproved",
         Reply::Attributes { .. } => "attributes",
         Reply::Done => "done",
         Reply::Error { .. } => "error",

@@ -50,6 +50,19 @@ pub fn switches_power(agent: &str) -> bool {
         && !WITHOUT_POWER.split_whitespace().any(|known| known == name)
 }
 
+/// Whether an agent cuts off the storage or the network of a node, which keeps running.
+pub fn cuts_access(agent: &str) -> bool {
+    fence_target(agent).is_some() && !switches_power(agent) && agent != "fence_ovh"
+}
+
+/// Agents whose "off" can be a suspended virtual machine, which their "on" resumes.
+const HYPERVISORS: &str = "pve rhevm vbox virsh vmware_rest vmware_soap vmware_vcloud";
+
+/// Whether an agent may report a suspended virtual machine as off.
+pub fn may_resume_guest(agent: &str) -> bool {
+    agent.strip_prefix("fence_").is_some_and(|name| HYPERVISORS.split_whitespace().any(|known| known == name))
+}
+
 /// `None` for third-party agents and agents that switch nothing.
 pub fn fence_target(agent: &str) -> Option<FenceTarget> {
     let name = agent.strip_prefix("fence_")?;

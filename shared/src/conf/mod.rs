@@ -19,6 +19,7 @@ pub mod duration;
 pub mod edit;
 pub mod elements;
 pub mod encoding;
+mod fence_effect;
 pub mod finding;
 pub mod handover;
 mod index;

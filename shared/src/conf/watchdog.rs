@@ -31,6 +31,10 @@ pub const TIMEOUT_S_MAX: u64 = 600;
 /// The wait is this much longer, in percent, because the clocks of nodes and watchdogs differ in speed.
 pub const DRIFT_PERCENT: u64 = 5;
 
+/// The driver of Intel's chipsets, which QEMU emulates in every q35 machine. It can take twice its timeout, and before
+/// QEMU 8.0 it never resets the machine.
+pub const ITCO: &str = "iTCO_wdt";
+
 /// The default `timeout` of corosync-qdevice(8).
 pub const QDEVICE_TIMEOUT_MS: u64 = 10_000;
 /// corosync-qdevice fails on a busy node with shorter timeouts.

@@ -4,7 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{ServiceName, Time};
-use crate::sentence::Sentence;
+use crate::sentence;
+use crate::sentence::{Sentence, Value};
 
 /// A fault of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -39,6 +40,8 @@ pub enum AlarmKind {
     FilesUnwritable,
     /// The release on the node lacks a feature that cluster.conf uses.
     ReleaseTooOld,
+    /// A fence method of the node was disproved, or may act on another machine.
+    FenceMethod,
     /// Any other fault, including the kinds of later releases.
     #[serde(other)]
     Other,
@@ -48,5 +51,19 @@ impl Alarm {
     /// An alarm that concerns the whole node.
     pub fn new(kind: AlarmKind, cause: Sentence, remedy: Sentence, since: Time) -> Self {
         Self { kind, cause, remedy, since, service: None }
+    }
+
+    /// A remedy that ends with the command that repairs the fault. `advice` introduces it, and names the node to run it
+    /// on as `{host}`.
+    pub fn remedy_with(advice: Sentence, command: String) -> Sentence {
+        sentence!("{advice} {command}", advice, command)
+    }
+
+    /// The parts of [`Alarm::remedy_with`].
+    pub fn repair(&self) -> Option<(&Sentence, &str)> {
+        match (self.remedy.args.get("advice")?, self.remedy.args.get("command")?) {
+            (Value::Sentence(advice), Value::Text(command)) => Some((advice, command)),
+            _ => None,
+        }
     }
 }

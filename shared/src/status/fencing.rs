@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Membership;
+use crate::conf::model::FenceInstance;
 use crate::ids::{NodeName, Time};
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -135,7 +136,7 @@ pub enum FenceVerdict {
     Failed,
     /// The agent reported success, but no reboot was detected yet.
     Claimed,
-    /// The agent reported success, but the node returned with the same boot ID: it did not reboot.
+    /// The agent reported success or "off", but the node kept running.
     Disproved,
     /// The agent reported success, and the node returned with a new boot ID.
     Proven,
@@ -163,6 +164,25 @@ pub struct FenceDeviceRun {
     /// Last lines of the agent output, with passwords masked.
     pub output: String,
     pub duration_ms: u64,
+}
+
+impl FenceDeviceRun {
+    /// For a device whose agent is not run.
+    pub fn refused(device: &FenceInstance, why: &str) -> Self {
+        let (agent, device) = (device.agent.clone(), device.device.clone());
+        Self { device, agent, code: Some(1), output: why.to_owned(), duration_ms: 0 }
+    }
+
+    /// Whether the library of fence-agents found nothing to do for `off`.
+    pub fn was_already_off(&self) -> bool {
+        self.output.contains("Success: Already OFF")
+    }
+
+    /// Whether the device may have found a suspended virtual machine. Switching it on would resume it beside the new
+    /// owner of its services.
+    pub fn may_be_suspended(&self) -> bool {
+        self.was_already_off() && crate::agents::fence_targets::may_resume_guest(&self.agent)
+    }
 }
 
 /// How the fencing of a node ended.

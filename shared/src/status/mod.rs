@@ -131,6 +131,15 @@ pub struct NodeStatus {
     pub attributes: BTreeMap<String, String>,
 }
 
+impl NodeStatus {
+    /// The alarm about one of its fence methods.
+    pub fn fence_alarm(&self, method: &str) -> Option<&Alarm> {
+        let is_of_method =
+            |alarm: &&Alarm| alarm.cause.args.get("method").is_some_and(|name| name.to_string() == method);
+        self.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::FenceMethod).find(is_of_method)
+    }
+}
+
 /// Whether a node reaches a connectivity target.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct TargetStatus {

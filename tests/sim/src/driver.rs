@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use engine::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, Message, Operation, Run, RunId};
+use engine::{
+    Action, DoubtCause, Event, ExitReason, FenceId, GroupMember, LeftReason, Message, MethodFinding, Operation, Run,
+    RunId,
+};
 use shared::conf::model::{FenceInstance, FenceMethod};
 use shared::ids::{NodeId, NodeName, Time};
 use shared::status::{Answer, Command, Fact, FactKind, FenceDeviceRun};
@@ -342,6 +345,15 @@ impl Sim {
             self.tell(|| format!("world: the fence device of n{node} reports to n{by} that it is off"));
             self.happen(by, Event::FoundOff { node });
         }
+    }
+
+    /// The driver of `by` reports a finding about the first fence method of a node.
+    pub(crate) fn find_fault(&mut self, by: NodeId, node: NodeId, cause: Option<DoubtCause>) -> Option<()> {
+        let engine = &self.daemon(by)?.engine;
+        let target = engine.conf()?.node_by_id(node)?.methods.first()?.target();
+        let boot = engine.replicated()?.boot_of(node).cloned();
+        self.happen(by, Event::MethodFinding { finding: MethodFinding { node, target, boot, cause } });
+        Some(())
     }
 
     /// Whether this device fails for the node, because of a wrong password or because the scenario broke it.

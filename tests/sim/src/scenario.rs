@@ -17,7 +17,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use engine::{ConfText, Event, Operation, law};
+use engine::{ConfText, DoubtCause, Event, Operation, law};
 use shared::conf::{Document, Edit, apply};
 use shared::ids::{NodeId, NodeName, ResourceName, ServiceName};
 use shared::status::Command;
@@ -255,6 +255,16 @@ impl Stage<'_> {
                 sim.tell(|| format!("world: the fence device of {node} wrongly reports to {by} that it is off"));
                 sim.happen(parse_node(by)?, Event::FoundOff { node: parse_node(node)? });
             }
+            ["finding", cause, "about", node, "on", by] => {
+                let cause = match cause {
+                    "reports-off" => Some(DoubtCause::ReportsOff),
+                    "own-board" => Some(DoubtCause::OwnBoard),
+                    "fencer-went-down" => Some(DoubtCause::FencerWentDown),
+                    "withdrawn" => None,
+                    _ => bail!("a finding is reports-off, own-board, fencer-went-down or withdrawn"),
+                };
+                sim.find_fault(parse_node(by)?, parse_node(node)?, cause).context("there is no such fence method")?;
+            }
             ["hurry", "for", node, "on", ref members @ ..] => {
                 sim.tell(|| format!("world: corosync is about to drop {node} without its timeouts"));
                 for member in members {
@@ -380,6 +390,9 @@ impl Stage<'_> {
             ["witness", "votes"] => sim.databases.has_device = true,
             ["watchdog", node, "missing"] => {
                 sim.nodes.get_mut(&parse_node(node)?).context("there is no such node")?.watchdog.is_missing = true;
+            }
+            ["watchdog", node, "untested"] => {
+                sim.nodes.get_mut(&parse_node(node)?).context("there is no such node")?.watchdog.needs_test = true;
             }
             ["kernel", "silent"] => sim.params.notices = false,
             ["kernel", "certain"] => sim.params.notices_certain = true,

@@ -123,6 +123,9 @@ impl Sim {
             let by = proof.by.map(|by| format!(" by {by}")).unwrap_or_default();
             self.tell(|| format!("n{id} shows: method {} of {node} {:?}{by}", proof.method, proof.verdict));
         }
+        for alarm in shown.alarms {
+            self.tell(|| format!("n{id} shows: {}. {}", alarm.cause, alarm.remedy));
+        }
         Some(())
     }
 

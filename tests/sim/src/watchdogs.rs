@@ -18,6 +18,8 @@ const FEED_MS: u64 = 1000;
 pub struct Watchdog {
     /// The node has no such device.
     pub is_missing: bool,
+    /// The device is of a type that often has no effect.
+    pub needs_test: bool,
     /// The device expires this much later than it reports.
     pub late_ms: u64,
     timeout_ms: u64,
@@ -49,8 +51,12 @@ impl Sim {
             return watchdog.power_off();
         }
         watchdog.timeout_ms = settings.map_or(watchdog.timeout_ms, |settings| settings.timeout_s * 1000);
-        let device =
-            WatchdogDevice { path: "/dev/watchdog0".into(), driver: "sim".into(), timeout_ms: watchdog.timeout_ms };
+        let device = WatchdogDevice {
+            path: "/dev/watchdog0".into(),
+            driver: "sim".into(),
+            timeout_ms: watchdog.timeout_ms,
+            needs_test: watchdog.needs_test,
+        };
         self.feed_watchdog(id);
         self.happen(id, Event::WatchdogChanged { device: Some(device), inherited });
     }

@@ -4,14 +4,16 @@
 use shared::conf::model::{FenceInstance, Node};
 use shared::conf::watchdog::AGENT;
 use shared::ids::NodeName;
-use shared::socket::FenceOperation;
+use shared::socket::{Ask, FenceOperation, Reply, VERIFY_LIMIT};
 use shared::status::{FenceAttempt, FenceDeviceRun};
 use tokio_util::sync::CancellationToken;
 
 use super::Job;
-use super::report::is_answer;
+use super::report::{STATUS_OFF, is_answer};
+use crate::client::{Client, socket_path};
 use crate::clock;
 use crate::conf_file::default_path;
+use crate::members::{self, Members};
 use node::secrets::Secrets;
 use rgmanager::fence::{FenceAction, FenceAgents, succeeded};
 use rgmanager::files::Paths;
@@ -23,7 +25,32 @@ pub(crate) fn run_here(job: &Job, node: &Node) -> Result<Vec<FenceAttempt>, Stri
         .build()
         .map_err(|error| format!("cannot run programs: {error}"))?;
     let agents = FenceAgents::default().with_secrets(Secrets::beside(&default_path()));
-    Ok(runtime.block_on(run_agents(job, node, &agents.with_addresses(Paths::default().corosync_dir()))))
+    let mut attempts = runtime.block_on(run_agents(job, node, &agents.with_addresses(Paths::default().corosync_dir())));
+    if job.operation == FenceOperation::Status {
+        attempts.iter_mut().for_each(|attempt| contradict(node, attempt));
+    }
+    Ok(attempts)
+}
+
+/// "Off" for a running node is a failure.
+fn contradict(node: &Node, attempt: &mut FenceAttempt) {
+    let Some(method) = node.methods.iter().find(|method| method.name == attempt.method) else { return };
+    let mut runs: Vec<_> =
+        method.devices.iter().zip(&mut attempt.devices).filter(|(it, _)| it.switches_power()).collect();
+    let is_off = runs.iter().all(|(_, run)| run.code == Some(STATUS_OFF));
+    let Some((device, run)) = runs.pop().filter(|_| is_off) else { return };
+    let ask = Ask::VerifyOff { agent: device.agent.clone(), arguments: device.query_arguments() };
+    let is_online = |known: Members| known.nodes.iter().any(|one| one.id == node.id && one.online);
+    let why = match Client::connect(&socket_path(), super::QUICK).and_then(|mut it| it.ask(&ask, VERIFY_LIMIT)) {
+        Ok(Reply::Disproved { text }) => text,
+        Ok(Reply::Done) => return,
+        // rgmanager is not running, or is older.
+        _ if members::of_corosync(super::QUICK).is_ok_and(is_online) => {
+            format!("{} reported {} as off while it was running", method.device_list(), node.name)
+        }
+        _ => return,
+    };
+    (run.code, run.output, attempt.succeeded) = (Some(1), why, false);
 }
 
 /// Runs the job and returns one result per method. Empty if cluster.conf defines no method.

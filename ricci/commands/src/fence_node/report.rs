@@ -10,7 +10,7 @@ use shared::status::{FenceAttempt, FenceDeviceRun};
 
 /// Exit codes of fence agents for the status "on" and "off".
 const STATUS_ON: i32 = 0;
-const STATUS_OFF: i32 = 2;
+pub(super) const STATUS_OFF: i32 = 2;
 
 /// Exit codes.
 const EXIT_FAILED: u8 = 1;

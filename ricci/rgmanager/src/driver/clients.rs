@@ -101,6 +101,7 @@ impl Driver {
             Question::Survival { query, reply } => self.forecast(Forecast::Survival(query, reply)),
             Question::FailService { service, origin, reply } => drop(reply.send(self.fail_service(&service, &origin))),
             Question::FenceNode { node, operation, reply } => self.fence_node(node, operation, reply),
+            Question::VerifyOff { agent, arguments, reply } => self.verify_off(&agent, &arguments, reply),
             Question::Attributes { reply } => drop(reply.send(self.attributes_for_agents())),
             Question::SetAttribute { change, reply } => self.set_attribute(change, reply),
             Question::Leave { reply } => {

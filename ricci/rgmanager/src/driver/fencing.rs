@@ -3,21 +3,29 @@
 use std::collections::BTreeMap;
 
 use engine::{Event, FenceId, MethodTried};
-use shared::conf::model::{FenceInstance, FenceMethod};
-use shared::ids::NodeName;
+use shared::conf::model::{FenceInstance, FenceMethod, Node};
+use shared::conf::watchdog::allows_two_quorums;
+use shared::ids::{BootId, NodeId, NodeName};
 use shared::socket::FenceOperation;
 use shared::status::{FenceAttempt, FenceDeviceRun};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+use super::watchdog::WatchdogTest;
 use super::{Beside, Driver};
 use crate::fence::{self, FenceAction, FenceAgents};
-use crate::power_on::{self, Steps};
+use crate::fence_attempt::{Attempt, Outcome};
+use crate::fence_note::Note;
+use crate::power_on;
+use crate::presence::Ring;
 use crate::warm_up::{self, Silence, WarmUp};
 
 /// The runs of fence agents.
 pub(super) struct Fencing {
     pub(super) warm_up: WarmUp,
+    pub(super) ring: Ring,
+    /// Of this node.
+    pub(super) boot: BootId,
     ended: mpsc::Sender<FenceEnded>,
     /// The running attempts on nodes that their watchdog may fence first.
     overtakable: BTreeMap<FenceId, CancellationToken>,
@@ -25,15 +33,29 @@ pub(super) struct Fencing {
 
 impl Fencing {
     pub(super) fn new(ended: mpsc::Sender<FenceEnded>) -> Self {
-        Self { warm_up: WarmUp::default(), ended, overtakable: BTreeMap::new() }
+        Self {
+            warm_up: WarmUp::default(),
+            ring: Ring::default(),
+            boot: BootId::default(),
+            ended,
+            overtakable: BTreeMap::new(),
+        }
     }
 }
 
 /// A fence method has been run for the engine.
 pub(super) struct FenceEnded {
-    pub(super) id: FenceId,
-    pub(super) succeeded: bool,
-    pub(super) devices: Vec<FenceDeviceRun>,
+    id: FenceId,
+    outcome: Outcome,
+}
+
+/// What `fence_node` does with one method.
+enum Step {
+    Fence(Box<Attempt>),
+    Agents(FenceAction),
+    Watchdog(WatchdogTest),
+    /// The method is disproved.
+    Refuse(String),
 }
 
 impl Driver {
@@ -53,35 +75,60 @@ impl Driver {
     }
 
     pub(super) fn run_fence(&mut self, id: FenceId, victim: &NodeName, method: FenceMethod) {
-        self.fencing.warm_up.cancel();
-        self.hurry.cancel_query();
+        self.cancel_queries();
         tracing::info!("fencing node {victim}, method {}, attempt {}", method.name, id.attempt);
-        let (agents, ended, victim) = (self.options.fence_agents.clone(), self.fencing.ended.clone(), victim.clone());
-        let Steps { mut fence, power_on } = power_on::split(&method.devices, |agent| agents.uses_library(agent));
-        let node = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(id.victim));
-        if self.is_found_off(id.victim) && node.is_some_and(|node| warm_up::first_devices(node) == method.devices) {
-            power_on::without_delay(&mut fence);
+        let conf = self.conf.model.clone();
+        let node = conf.as_ref().and_then(|conf| conf.node_by_id(id.victim));
+        let mut attempt = self.attempt((id.victim, victim.clone()), method);
+        let is_off = self.is_found_off(id.victim)
+            && node.is_some_and(|node| warm_up::first_devices(node) == attempt.method.devices);
+        if is_off {
+            power_on::without_delay(&mut attempt.steps.fence);
         }
+        // Fencing that fails is retried for hours, and this node may lose its power meanwhile.
+        attempt.note.take_if(|_| is_off || id.attempt as usize > node.map_or(0, |node| node.methods.len()));
+        // A node without services disproves the method when it joins again, and would stay excluded after a failure.
+        attempt.presence.take_if(|_| self.engine.replicated().is_none_or(|state| state.owes(id.victim).is_none()));
         let abort = CancellationToken::new();
         if node.is_some_and(|node| node.watchdog_method().is_some()) {
             self.fencing.overtakable.insert(id, abort.clone());
         }
+        let ended = self.fencing.ended.clone();
         self.tasks.spawn(async move {
-            let devices = agents.run(&fence, FenceAction::Fence, abort).await;
-            let succeeded = fence::succeeded(&fence, &devices);
-            log_devices(&victim, &devices);
-            let word = if succeeded { "success" } else { "failed" };
-            let took_ms: u64 = devices.iter().map(|device| device.duration_ms).sum();
-            tracing::info!("fence {victim} {word}, method {}, {took_ms} ms", method.name);
-            let _ = ended.send(FenceEnded { id, succeeded, devices }).await;
-            if succeeded {
-                switch_on(&agents, &victim, &power_on).await;
-            }
+            let (outcome, victim) = (attempt.fence(abort).await, &attempt.victim.1);
+            log_devices(victim, &outcome.devices);
+            let word = if outcome.succeeded { "success" } else { "failed" };
+            let took_ms: u64 = outcome.devices.iter().map(|device| device.duration_ms).sum();
+            tracing::info!("fence {victim} {word}, method {}, {took_ms} ms", attempt.method.name);
+            let _ = ended.send(FenceEnded { id, outcome: outcome.clone() }).await;
+            attempt.switch_on(&outcome).await;
         });
     }
 
-    pub(super) fn take_fence(&mut self, FenceEnded { id, succeeded, devices }: FenceEnded) {
+    /// Called before fencing begins, because some devices accept only one session.
+    fn cancel_queries(&self) {
+        self.fencing.warm_up.cancel();
+        self.hurry.cancel_query();
+        self.fence_checks.cancel_query();
+    }
+
+    fn attempt(&self, victim: (NodeId, NodeName), method: FenceMethod) -> Attempt {
+        let (agents, id) = (self.options.fence_agents.clone(), victim.0);
+        let presence = self.fencing.ring.presence(id, &self.hurry.steady).filter(|_| method.stops_node());
+        let is_race = presence.is_none() && self.conf.model.as_deref().is_some_and(allows_two_quorums);
+        let note = (!method.power_devices().is_empty() && id != self.replication.me).then(|| {
+            let (at, boot) = (self.clock.now(), self.fencing.boot.clone());
+            (Note { at, boot, victim: id, target: method.target(), is_race }, self.options.paths.fence_note())
+        });
+        let boot = self.engine.replicated().and_then(|state| state.boot_of(id)).cloned();
+        let steps = power_on::split(&method.devices, |agent| agents.uses_library(agent));
+        Attempt { agents, victim, boot, method, steps, presence, note }
+    }
+
+    pub(super) fn take_fence(&mut self, FenceEnded { id, outcome }: FenceEnded) {
         self.fencing.overtakable.remove(&id);
+        let Outcome { succeeded, devices, disproof } = outcome;
+        self.events.extend(disproof.map(|finding| Event::MethodFinding { finding }));
         self.happen(Event::FenceFinished { id, succeeded, devices });
     }
 
@@ -116,27 +163,30 @@ impl Driver {
         };
         let (agents, clock, by) = (self.options.fence_agents.clone(), self.clock, self.local_name());
         let (victim, done) = (target.id, self.beside.clone());
-        let (fences, watchdog) =
-            (matches!(operation, FenceOperation::Fence | FenceOperation::Watchdog), self.watchdog_of(&node));
+        let fences = matches!(operation, FenceOperation::Fence | FenceOperation::Watchdog);
         if fences {
+            self.cancel_queries();
             self.happen(Event::FencingByHand { victim });
         }
+        let methods = match operation {
+            FenceOperation::Fence | FenceOperation::Status => target.methods.clone(),
+            FenceOperation::Watchdog => target.watchdog_method().cloned().into_iter().collect(),
+            FenceOperation::Unfence => unfence_method(target.unfence.clone()),
+        };
+        let steps = Vec::from_iter(methods.into_iter().map(|method| (self.step(&target, &method, operation), method)));
         self.tasks.spawn(async move {
-            let (action, methods) = match operation {
-                FenceOperation::Fence => (FenceAction::Fence, target.methods),
-                FenceOperation::Watchdog => {
-                    (FenceAction::Fence, target.watchdog_method().cloned().into_iter().collect())
+            let (mut attempts, mut fenced) = (Vec::new(), None);
+            for (attempt, (step, method)) in (1..).zip(steps) {
+                let outcome = step.run(&method, &agents, fences).await;
+                let Outcome { succeeded, mut devices, disproof } = outcome.clone();
+                if let Some(finding) = disproof {
+                    let _ = done.send(Beside::Found(finding)).await;
                 }
-                FenceOperation::Status => (FenceAction::Status, target.methods),
-                FenceOperation::Unfence => (FenceAction::Unfence, unfence_method(target.unfence)),
-            };
-            let mut attempts: Vec<FenceAttempt> = Vec::new();
-            for (attempt, method) in (1..).zip(methods) {
-                let devices = match method.is_watchdog() {
-                    true => watchdog.run(&method, fences).await,
-                    false => agents.run(&method.devices, action, CancellationToken::new()).await,
-                };
-                let succeeded = fence::succeeded(&method.devices, &devices);
+                match step {
+                    Step::Fence(attempt) if succeeded => fenced = Some((attempt, outcome)),
+                    Step::Fence(attempt) => devices.extend(attempt.switch_on(&outcome).await),
+                    _ => {}
+                }
                 let (at, by) = (clock.now(), by.clone());
                 attempts.push(FenceAttempt { at, by, method: method.name, attempt, succeeded, devices });
                 // A status check tries all methods; fencing ends with the first method that succeeds.
@@ -149,8 +199,24 @@ impl Driver {
                     attempts.iter().map(|it| MethodTried { method: it.method.clone(), succeeded: it.succeeded });
                 let _ = done.send(Beside::FencedByHand { victim, tried: tried.collect() }).await;
             }
+            if let (Some((attempt, outcome)), Some(last)) = (fenced, attempts.last_mut()) {
+                last.devices.extend(attempt.switch_on(&outcome).await);
+            }
             drop(reply.send(Ok(attempts)));
         });
+    }
+
+    fn step(&self, node: &Node, method: &FenceMethod, operation: FenceOperation) -> Step {
+        // Only a node that runs can show that a disproved method works.
+        let is_member = self.engine.replicated().is_some_and(|state| state.members.contains_key(&node.id));
+        let distrust = self.engine.distrust(node.id, method).filter(|distrust| !(distrust.may_test && is_member));
+        match (operation, distrust) {
+            (FenceOperation::Fence | FenceOperation::Watchdog, Some(distrust)) => Step::Refuse(distrust.why.text()),
+            _ if method.is_watchdog() => Step::Watchdog(self.watchdog_of(node)),
+            (FenceOperation::Status, _) => Step::Agents(FenceAction::Status),
+            (FenceOperation::Unfence, _) => Step::Agents(FenceAction::Unfence),
+            _ => Step::Fence(Box::new(self.attempt((node.id, node.name.clone()), method.clone()))),
+        }
     }
 
     fn local_name(&self) -> NodeName {
@@ -160,19 +226,15 @@ impl Driver {
     }
 }
 
-/// Tries every device: one power supply is enough to start the node.
-async fn switch_on(agents: &FenceAgents, victim: &NodeName, devices: &[FenceInstance]) {
-    for device in devices.chunks(1) {
-        let Some(run) = agents.run(device, FenceAction::Fence, CancellationToken::new()).await.pop() else { continue };
-        if run.code == Some(0) {
-            tracing::info!("{victim} is switched on again by {}", run.device);
-        } else {
-            let said = run.output.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no output");
-            tracing::error!(
-                "{victim} is fenced, but {} cannot switch it on ({said}). Switch it on manually",
-                run.device
-            );
-        }
+impl Step {
+    async fn run(&self, method: &FenceMethod, agents: &FenceAgents, fences: bool) -> Outcome {
+        let devices = match self {
+            Self::Fence(attempt) => return attempt.fence(CancellationToken::new()).await,
+            Self::Agents(action) => agents.run(&method.devices, *action, CancellationToken::new()).await,
+            Self::Watchdog(watchdog) => watchdog.run(method, fences).await,
+            Self::Refuse(why) => Vec::from_iter(method.devices.first().map(|one| FenceDeviceRun::refused(one, why))),
+        };
+        Outcome { succeeded: fence::succeeded(&method.devices, &devices), devices, disproof: None }
     }
 }
 

@@ -74,6 +74,7 @@ impl Driver {
             (Some(new), Some(old)) => {
                 Arc::ptr_eq(&new.conf, &old.conf)
                     && (new.ring_seq, &new.members, new.is_fencing) == (old.ring_seq, &old.members, old.is_fencing)
+                    && new.disproved == old.disproved
             }
             (new, old) => new.is_none() && old.is_none(),
         };
@@ -88,7 +89,8 @@ impl Driver {
         let (state, me) = (self.engine.replicated()?, self.connection.handle.as_ref()?.local().node);
         let (ring_seq, ring) = self.hurry.ring.clone()?;
         let is_fencing = !state.lost.is_empty() || !state.by_hand.is_empty();
-        Some(View { me, conf, ring_seq, ring, members: state.members_with_state().collect(), is_fencing })
+        let disproved = ring.iter().copied().filter(|node| !self.engine.believes_power_status(*node)).collect();
+        Some(View { me, conf, ring_seq, ring, members: state.members_with_state().collect(), is_fencing, disproved })
     }
 
     /// Called with every count of the votes: after a membership change or a reload, and regularly with a quorum device.
@@ -146,17 +148,17 @@ impl Driver {
     }
 
     fn query_power(&mut self, node: NodeId) {
-        let (conf, agents) = (self.conf.model.clone(), self.options.fence_agents.clone());
         let (heartbeats, abort) = (self.hurry.heartbeats.clone(), CancellationToken::new());
-        self.hurry.query = Some(abort.clone());
-        self.tasks.spawn(async move {
-            let power = match conf.as_ref().and_then(|conf| conf.node_by_id(node)) {
-                Some(node) => warm_up::power(node, &agents, &abort).await,
-                None => Power::Unknown,
-            };
+        let method = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(node)?.methods.first());
+        let Some(method) = method else { return heartbeats.tell(Input::Power(Power::Unknown)) };
+        self.fence_checks.cancel_query();
+        let check = self.check_power(node, method, abort.clone(), move |power| {
             tracing::debug!("power of node ID {node}: {power:?}");
             heartbeats.tell(Input::Power(power));
-            abort.cancel();
+        });
+        self.hurry.query = Some(abort);
+        self.tasks.spawn(async move {
+            check.await;
         });
     }
 

@@ -9,6 +9,7 @@ mod clients;
 mod conf;
 mod connection;
 mod drill;
+mod fence_checks;
 mod fencing;
 mod hurry;
 mod replication;
@@ -18,9 +19,9 @@ mod watchdog;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use engine::{Action, ConfText, Engine, Event, ExitReason, Incarnation, Intents, MethodTried};
+use engine::{Action, ConfText, Engine, Event, ExitReason, Incarnation, Intents, MethodFinding, MethodTried};
 use node::corosync::{self, Handle, SpawnError};
-use shared::conf::model::Service;
+use shared::conf::model::{FenceMethod, Service};
 use shared::ids::{BootId, NodeId, ServiceName};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -31,6 +32,7 @@ use self::agents::Agents;
 use self::clients::{Clients, Forecast};
 use self::conf::{ActiveConf, Validated};
 use self::connection::Connection;
+use self::fence_checks::FenceChecks;
 pub(super) use self::fencing::log_devices;
 use self::fencing::{FenceEnded, Fencing};
 use self::hurry::Hurrying;
@@ -44,8 +46,9 @@ use crate::clock::Clock;
 use crate::control::Question;
 use crate::databases::Databases;
 use crate::disk::{Disk, Done};
+use crate::fence_note::Note;
 use crate::files::Files;
-use crate::hurry::Heartbeats;
+use crate::hurry::{Heartbeats, Power};
 use crate::leaving::Leaving;
 use crate::notice::{self, Appeared, Notice, Noticed, Watched};
 use crate::options::{Options, StartError};
@@ -124,6 +127,13 @@ enum Beside {
     },
     /// The fence devices of a silent member report that it is off.
     FoundOff(NodeId),
+    /// The devices of a method have reported the power of a node.
+    Power {
+        node: NodeId,
+        method: FenceMethod,
+        power: Power,
+    },
+    Found(MethodFinding),
     Hurry(crate::hurry::Output),
     /// A watchdog that could not be armed is tried again.
     WatchdogDue,
@@ -164,6 +174,7 @@ enum Woken {
     BusChanged,
     OutboxDue,
     VotesDue,
+    FenceChecksDue,
     LeaveWanted(&'static str),
     RestartWanted,
     Ignored,
@@ -178,6 +189,7 @@ pub(super) struct Driver {
     connection: Connection,
     conf: ActiveConf,
     fencing: Fencing,
+    fence_checks: FenceChecks,
     hurry: Hurrying,
     clients: Clients,
     shutdown: Shutdown,
@@ -247,6 +259,7 @@ impl Driver {
             connection: Connection::new(NodeId(0)),
             conf: ActiveConf::default(),
             fencing: Fencing::new(fence_ended),
+            fence_checks: FenceChecks::default(),
             hurry: Hurrying::new(heartbeats),
             clients: Clients::serve(listener, feed, ask),
             shutdown: Shutdown::default(),
@@ -275,6 +288,8 @@ impl Driver {
         let Booted { node, incarnation, boot, conf, intents, started } = booted;
         (self.connection, self.replication.me) = (Connection::new(node), node);
         (self.watchdog, self.reported.node) = (watchdog, Some(node));
+        self.fence_checks = FenceChecks::new(Note::take(&self.options.paths.fence_note(), &boot));
+        self.fencing.boot = boot.clone();
         self.use_conf(&conf);
         let late = self.beside.clone();
         self.restore_consensus();
@@ -359,6 +374,7 @@ impl Driver {
             () = at(self.shutdown.leaving.as_ref().map(Leaving::due)) => Woken::LeaveReportDue,
             () = at(retry) => Woken::OutboxDue,
             () = at(self.votes_due()) => Woken::VotesDue,
+            () = at(self.fence_checks.due) => Woken::FenceChecksDue,
             () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => Woken::Ignored,
             _ = reports.terminate.recv() => Woken::LeaveWanted("SIGTERM"),
             _ = reports.interrupt.recv() => Woken::LeaveWanted("SIGINT"),
@@ -416,6 +432,9 @@ impl Driver {
             }
             Woken::Beside(Beside::WatchdogDue) => self.retry_watchdog(),
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
+            Woken::Beside(Beside::Power { node, method, power }) => self.fence_checks.take_power(node, &method, power),
+            Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
+            Woken::FenceChecksDue => self.check_fence_methods(),
             Woken::Beside(Beside::Hurry(output)) => self.take_hurry(output),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),
             Woken::Beside(Beside::Validated(validated)) => self.take_validated(validated),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use engine::{Event, WatchdogDevice};
 use node::process::Run;
-use shared::conf::model::FenceMethod;
+use shared::conf::model::{FenceMethod, Node};
 use shared::ids::{NodeId, NodeName, RequestId, Time};
 use shared::status::{Answer, Command, FenceDeviceRun, Request, WatchdogStatus};
 use shared::text::ResultCode;
@@ -108,10 +108,12 @@ impl Driver {
     }
 
     /// The watchdog of a node, for `fence_node`.
-    pub(super) fn watchdog_of(&self, node: &NodeName) -> WatchdogTest {
-        let status = self.engine.status(self.clock.now());
-        let armed = status.nodes.into_iter().find(|known| known.name == *node).and_then(|known| known.watchdog);
-        WatchdogTest { node: node.clone(), armed, driver: self.beside.clone() }
+    pub(super) fn watchdog_of(&self, node: &Node) -> WatchdogTest {
+        let needs_reboot = node.watchdog_method().is_some_and(|method| self.engine.distrust(node.id, method).is_some());
+        let reboot_s =
+            self.conf.model.as_ref().filter(|_| needs_reboot).map(|conf| conf.fence_daemon.witness_timeout_s);
+        let (armed, reboot) = (self.engine.armed_watchdog(node.id), Duration::from_secs(reboot_s.unwrap_or(0)));
+        WatchdogTest { node: node.name.clone(), armed, reboot, driver: self.beside.clone() }
     }
 }
 
@@ -130,6 +132,8 @@ async fn retry(loads_softdog: bool, done: mpsc::Sender<Beside>) {
 pub(super) struct WatchdogTest {
     node: NodeName,
     armed: Option<WatchdogStatus>,
+    /// How much longer the test takes because only a reboot of the node ends it.
+    reboot: Duration,
     driver: mpsc::Sender<Beside>,
 }
 
@@ -141,7 +145,7 @@ impl WatchdogTest {
         let result = match &self.armed {
             None => Err(format!("{node} has not reported an armed watchdog; see the reason with: clustat --problems")),
             Some(armed) if resets => {
-                let limit = Duration::from_millis(armed.wait_ms).saturating_mul(TEST_WAITS);
+                let limit = Duration::from_millis(armed.wait_ms).saturating_mul(TEST_WAITS).saturating_add(self.reboot);
                 let late = Err(format!("{node} was not fenced within {} s", limit.as_secs()));
                 tokio::time::timeout(limit, self.reset()).await.unwrap_or(late)
             }

@@ -42,6 +42,8 @@ pub(crate) struct View {
     pub(crate) members: Vec<NodeId>,
     /// A node is to be fenced. Some devices accept only one session.
     pub(crate) is_fencing: bool,
+    /// Nodes whose first fence method is not believed.
+    pub(crate) disproved: Vec<NodeId>,
 }
 
 impl View {
@@ -50,7 +52,7 @@ impl View {
     }
 
     fn devices(&self, node: NodeId) -> Option<&[FenceInstance]> {
-        power_devices(self.conf.node_by_id(node)?)
+        power_devices(self.conf.node_by_id(node)?).filter(|_| !self.disproved.contains(&node))
     }
 }
 

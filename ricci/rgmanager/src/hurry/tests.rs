@@ -36,7 +36,7 @@ fn view(nodes: u32, address: &str) -> View {
     );
     let ids: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
     let conf = Arc::new(shared::conf::load_view(&text).unwrap());
-    View { me: NodeId(0), conf, ring_seq: 5, ring: ids.clone(), members: ids, is_fencing: false }
+    View { me: NodeId(0), conf, ring_seq: 5, ring: ids.clone(), members: ids, is_fencing: false, disproved: Vec::new() }
 }
 
 impl Cluster {

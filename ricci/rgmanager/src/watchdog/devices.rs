@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use shared::conf::watchdog::Settings;
+use shared::conf::watchdog::{ITCO, Settings};
 use shared::ids::Time;
 use shared::sentence;
 use shared::status::{Alarm, AlarmKind};
@@ -71,21 +71,28 @@ impl Unfit {
 pub(super) struct Found {
     pub(super) path: PathBuf,
     pub(super) driver: String,
+    /// It is the built-in watchdog of a virtual machine, which may have no effect.
+    pub(super) needs_test: bool,
     folder: PathBuf,
 }
 
 impl Found {
-    /// The device at `path`, or without a path the first one in hardware, else softdog. `root` is `/` except in tests.
+    /// The device at `path`, or without a path the first one in hardware, else softdog, and last one that needs a test.
+    /// `root` is `/` except in tests.
     pub(super) fn find(root: &Path, path: Option<&Path>, settings: &Settings) -> Result<Self, Unfit> {
+        let accepts_softdog = settings.softdog_in_vm || !may_be_virtual(root);
         let found = match path {
             Some(path) => Self::at(root, path).ok_or_else(|| Unfit::NotWatchdog(path.to_owned()))?,
             None => {
                 let names = fs::read_dir(root.join(CLASS)).into_iter().flatten().flatten();
                 let all = names.filter_map(|entry| Self::at(root, &root.join("dev").join(entry.file_name())));
-                all.min_by_key(|one| (one.driver == SOFTDOG, one.path.clone())).ok_or(Unfit::NoDevice)?
+                all.min_by_key(|one| {
+                    (one.driver == SOFTDOG && !accepts_softdog, one.needs_test, one.driver == SOFTDOG, one.path.clone())
+                })
+                .ok_or(Unfit::NoDevice)?
             }
         };
-        if found.driver == SOFTDOG && !settings.softdog_in_vm && may_be_virtual(root) {
+        if found.driver == SOFTDOG && !accepts_softdog {
             return Err(Unfit::SoftdogInVm);
         }
         if read_without_end(&found.folder).is_some() {
@@ -96,10 +103,12 @@ impl Found {
 
     fn at(root: &Path, path: &Path) -> Option<Self> {
         let folder = folder_of(root, path)?;
-        Some(Self { path: path.to_owned(), driver: attribute(&folder, "identity")?, folder })
+        let driver = attribute(&folder, "identity")?;
+        Some(Self { path: path.to_owned(), needs_test: driver == ITCO && may_be_virtual(root), driver, folder })
     }
 
-    /// Sets the timeout of the open device, and returns the one that it has: some devices cannot change it.
+    /// Sets the timeout of the open device, and returns the longest time to a reset: some devices cannot change their
+    /// timeout, and the one of Intel resets only when it expires the second time.
     pub(super) fn prepare(&self, device: &File, timeout_s: u64) -> Result<u64, Unfit> {
         let listed = || u32::from_str_radix(attribute(&self.folder, "options")?.trim_start_matches("0x"), 16).ok();
         let options = node::watchdog::options(device).ok().or_else(listed).unwrap_or(0);
@@ -109,10 +118,11 @@ impl Found {
         if options & MAGIC_CLOSE == 0 {
             return Err(Unfit::StopsOnClose(self.path.clone()));
         }
-        node::watchdog::set_timeout_s(device, timeout_s).or_else(|error| {
+        let timeout_s = node::watchdog::set_timeout_s(device, timeout_s).or_else(|error| {
             let fixed = attribute(&self.folder, "timeout").and_then(|text| text.parse().ok());
             fixed.filter(|seconds: &u64| *seconds > 0).ok_or_else(|| Unfit::failed(&self.path, &error))
-        })
+        })?;
+        Ok(if self.driver == ITCO { timeout_s.saturating_mul(2) } else { timeout_s })
     }
 }
 

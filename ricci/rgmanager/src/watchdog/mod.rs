@@ -145,7 +145,12 @@ impl Watchdog {
         };
         let prepared = found.prepare(&armed.device, settings.timeout_s).and_then(|timeout_s| {
             let (path, driver) = (found.path.display().to_string(), found.driver.clone());
-            let device = WatchdogDevice { path, driver, timeout_ms: timeout_s.saturating_mul(1000) };
+            let device = WatchdogDevice {
+                path,
+                driver,
+                timeout_ms: timeout_s.saturating_mul(1000),
+                needs_test: found.needs_test,
+            };
             let written = record::write(&self.record, Some(&device), self.until);
             written.map(|()| device).map_err(|error| Unfit::failed(&self.record, &error))
         });

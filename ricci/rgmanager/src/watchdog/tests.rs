@@ -81,7 +81,8 @@ fn machine(is_virtual: bool, devices: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 const SOFT: (&str, &str) = ("Software Watchdog", "0x8180");
-const HARD: (&str, &str) = ("iTCO_wdt", "0x8180");
+const HARD: (&str, &str) = ("i6300ESB timer", "0x8180");
+const INTEL: (&str, &str) = ("iTCO_wdt", "0x8180");
 
 fn daemon(root: &tempfile::TempDir) -> Watchdog {
     Watchdog::resume(&root.path().canonicalize().unwrap(), root.path().join("lease"))
@@ -94,7 +95,7 @@ fn settings(softdog_in_vm: bool) -> Settings {
 #[test]
 fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
     for (is_virtual, devices, accepts, expected) in [
-        (true, &[SOFT, HARD][..], false, Ok("iTCO_wdt")),
+        (true, &[SOFT, HARD][..], false, Ok("i6300ESB timer")),
         (false, &[SOFT][..], false, Ok("Software Watchdog")),
         (true, &[SOFT][..], true, Ok("Software Watchdog")),
         (true, &[SOFT][..], false, Err("softdog pauses")),
@@ -111,6 +112,22 @@ fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
         assert_eq!(cause.is_some(), expected.is_err());
         assert!(cause.unwrap_or_default().contains(expected.err().unwrap_or_default()), "{devices:?}");
         assert_eq!(watchdog.due().is_some(), expected.is_ok());
+    }
+}
+
+#[test]
+fn intel_watchdog_counts_twice_its_timeout_and_needs_a_test_in_a_virtual_machine() {
+    for (is_virtual, devices, accepts_softdog, expected) in [
+        (false, &[INTEL, HARD][..], false, (INTEL.0, 14_000, false)),
+        (true, &[INTEL, HARD][..], false, (HARD.0, 7000, false)),
+        (true, &[SOFT, INTEL][..], false, (INTEL.0, 14_000, true)),
+        (true, &[INTEL, SOFT][..], true, (SOFT.0, 7000, false)),
+    ] {
+        let root = machine(is_virtual, devices);
+        let mut watchdog = daemon(&root);
+        watchdog.follow(None, Some(&settings(accepts_softdog)), Instant::now()).unwrap();
+        let device = watchdog.fencing().unwrap();
+        assert_eq!((device.driver.as_str(), device.timeout_ms, device.needs_test), expected, "{devices:?}");
     }
 }
 

@@ -71,9 +71,14 @@ impl Cause {
             AlarmKind::DuplicateUnit => "duplicate-unit",
             AlarmKind::CorosyncStateUnwritable | AlarmKind::FilesUnwritable => "disk-unwritable",
             AlarmKind::ReleaseTooOld => "release-differs",
+            AlarmKind::FenceMethod => "fence-method-doubted",
             _ => "alarm",
         };
-        let cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());
+        let mut cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());
+        if let Some((advice, command)) = alarm.repair() {
+            cause = cause.run(command.to_owned()).advise(advice.clone());
+            cause.run_on = advice.args.get("host").map(|host| NodeName(host.to_string()));
+        }
         Self { service: alarm.service.clone(), ..cause }
     }
 

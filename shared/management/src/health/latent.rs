@@ -39,10 +39,12 @@ pub struct FailingChannel {
     pub since: Time,
 }
 
-/// `present`: the problems in the status. Fencing that is failing right now is not reported twice.
+/// `present`: the problems in the status. Fencing that is failing right now, or has an alarm, is not reported twice.
 pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
-    let has_failed =
-        |node: &NodeName| present.iter().any(|one| one.kind == Kind::NodeFailed && one.nodes.contains(node));
+    let is_of_fencing = |problem: &&Problem| {
+        problem.kind == Kind::NodeFailed || matches!(problem.remedies[..], [Remedy::TestFencing { .. }])
+    };
+    let has_failed = |node: &NodeName| present.iter().filter(is_of_fencing).any(|one| one.nodes.contains(node));
     let mut problems = findings(&records.findings, &has_failed);
     let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
     if let Some(first) = unprotected.first() {

@@ -2,7 +2,9 @@
 
 use shared::ids::NodeName;
 use shared::sentence;
-use shared::status::{Alarm, ClusterStatus, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice};
+use shared::status::{
+    Alarm, AlarmKind, ClusterStatus, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice,
+};
 
 use super::Ricci;
 use super::problem::{Kind, Problem, Remedy, list};
@@ -126,6 +128,8 @@ fn connectivity(node: &NodeStatus) -> Option<Problem> {
 
 fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     let problem = Problem::new(Kind::Alarm, &format!("{node}/{}", alarm.cause), alarm.cause.clone());
+    let problem =
+        problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
     let (nodes, services) = (vec![node.clone()], alarm.service.iter().cloned().collect());
     Problem { nodes, services, ..problem.since(alarm.since).advice(alarm.remedy.clone()) }
 }

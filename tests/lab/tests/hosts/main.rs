@@ -1,6 +1,7 @@
 //! Tests on hosts in namespaces, with the installed packages and real faults.
 
 mod admission;
+mod advice;
 mod alarms;
 mod ansible;
 mod chaos;
@@ -13,6 +14,7 @@ mod database_habits;
 mod diagnose;
 mod fast_detection;
 mod faults;
+mod fence_doubts;
 mod heartbeat;
 mod identity;
 mod leftovers;

@@ -140,9 +140,10 @@ impl Fitting<'_> {
                 }
                 told
             }
-            message @ (Message::Database { .. } | Message::LinkRestored { .. } | Message::UpgradeRequired { .. }) => {
-                one(from, message)
-            }
+            message @ (Message::Database { .. }
+            | Message::MethodFinding { .. }
+            | Message::LinkRestored { .. }
+            | Message::UpgradeRequired { .. }) => one(from, message),
             Message::Beat { number, promise, .. } => {
                 one(from, Message::Beat { incarnation: self.incarnation_of(from), number, promise })
             }
@@ -317,6 +318,7 @@ impl Fitting<'_> {
                     last: None,
                     unwitnessed: false,
                     tested: false,
+                    ordered: false,
                     conf_version: state.conf.version,
                 };
                 state.lost.insert(STRANGER, lost);

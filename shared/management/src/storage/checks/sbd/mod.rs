@@ -9,6 +9,7 @@ use crate::storage::sbd::{NAME, NewSbd, NodeSbd, SIZE_BYTES_MIN, SLOT_NAME_MAX, 
 use crate::storage::{NodeFacts, NodeStorage};
 use shared::agents::sbd::{AGENT, SbdUse};
 use shared::conf::model::Conf;
+use shared::conf::watchdog::ITCO;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
@@ -99,6 +100,19 @@ fn check_node(new: &NewSbd, node: &NodeName, storage: &NodeStorage, paths: &[&st
             Some(node),
             sentence!("{node} is a virtual machine without a watchdog device; softdog pauses with the machine", node),
             sentence!("Add a watchdog device to the machine, or accept softdog."),
+        ));
+    }
+    if sbd.watchdog.as_deref() == Some(ITCO) && sbd.is_virtual && !sbd.is_running && !new.softdog {
+        findings.push(error(
+            Some(node),
+            sentence!(
+                "sbd would use the built-in watchdog of the virtual machine {node}, which often has no effect",
+                node
+            ),
+            sentence!(
+                "Add another watchdog to the machine and blacklist the module iTCO_wdt. Or test it with sbd \
+                 test-watchdog, which resets the machine, and accept softdog."
+            ),
         ));
     }
     findings

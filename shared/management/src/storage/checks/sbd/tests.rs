@@ -80,6 +80,10 @@ fn setup_is_refused_with_the_cause() {
         (|s| s.disks[0].link = None, "The disk a does not have the same name"),
         (|s| sbd(s).is_running = true, "sbd already runs on node2 with other settings"),
         (|s| *sbd(s) = NodeSbd { is_virtual: true, ..NodeSbd::default() }, "node2 is a virtual machine without"),
+        (
+            |s| *sbd(s) = NodeSbd { is_virtual: true, watchdog: Some("iTCO_wdt".into()), ..NodeSbd::default() },
+            "sbd would use the built-in watchdog of the virtual machine node2",
+        ),
     ];
     for (damage, expected) in cases {
         let found = refusals(new(), &nodes(false, damage), CONF);

@@ -1,0 +1,190 @@
+//! How the driver finds fence methods that do not act on their node, before they are needed: it queries the power of
+//! running members, compares addresses with this machine's management board, and reads the note of an earlier boot.
+//! The engine gets the findings.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::{DoubtCause, Event, MethodFinding};
+use shared::conf::model::{Conf, FenceInstance, FenceMethod, Node};
+use shared::ids::NodeId;
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::FenceVerdict;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use super::{Beside, Driver};
+use crate::fence_note::Note;
+use crate::hurry::Power;
+use crate::presence::AFTER_OFF;
+use crate::{own_board, warm_up};
+
+/// How often the driver looks for a check that is due. A new member or method waits once, so that the first query of
+/// fast failure detection serves both.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+const QUERY_EVERY: Duration = Duration::from_secs(15 * 60);
+/// The pause after a failed query doubles up to this, because failed logins can lock an account.
+const PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
+const BOARD_EVERY: Duration = Duration::from_secs(3600);
+/// How much the clocks of two nodes may differ.
+const CLOCKS_MS: u64 = 60_000;
+
+/// The state of the checks.
+#[derive(Default)]
+pub(super) struct FenceChecks {
+    pub(super) due: Option<Instant>,
+    watched: Vec<Watched>,
+    /// Cancelled when the query has ended, or to end it.
+    query: Option<CancellationToken>,
+    /// The configuration that was last compared with the management board, and when.
+    board: Option<(Arc<Conf>, Instant)>,
+    note: Option<Note>,
+}
+
+/// A method of a member that this node would fence first.
+struct Watched {
+    node: NodeId,
+    method: FenceMethod,
+    due: Instant,
+    pause: Duration,
+}
+
+impl FenceChecks {
+    pub(super) fn new(note: Option<Note>) -> Self {
+        Self { due: Some(Instant::now()), note, ..Self::default() }
+    }
+
+    pub(super) fn cancel_query(&self) {
+        self.query.iter().for_each(CancellationToken::cancel);
+    }
+
+    pub(super) fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power) {
+        for watched in self.watched.iter_mut().filter(|it| it.node == node && it.method == *method) {
+            watched.pause = match power {
+                Power::On => QUERY_EVERY,
+                // The node has failed or the method is disproved, unless a membership change hid the result.
+                Power::Off => LOOK_EVERY * 5,
+                Power::Unknown => (watched.pause * 2).clamp(QUERY_EVERY, PAUSE_MAX),
+            };
+            watched.due = Instant::now() + watched.pause;
+        }
+    }
+
+    fn watch(&mut self, methods: Vec<(NodeId, &FenceMethod)>) {
+        self.watched.retain(|known| methods.contains(&(known.node, &known.method)));
+        for (node, method) in methods {
+            if !self.watched.iter().any(|known| known.node == node && known.method == *method) {
+                let due = Instant::now() + LOOK_EVERY;
+                self.watched.push(Watched { node, method: method.clone(), due, pause: Duration::ZERO });
+            }
+        }
+    }
+}
+
+impl Driver {
+    pub(super) fn check_fence_methods(&mut self) {
+        let now = Instant::now();
+        self.fence_checks.due = Some(now + LOOK_EVERY);
+        let (Some(conf), Some(state)) = (self.conf.model.clone(), self.engine.replicated()) else { return };
+        let (me, is_fencing) = (self.replication.me, !state.lost.is_empty() || !state.by_hand.is_empty());
+        let is_watched = |node: &&Node| {
+            state.members.contains_key(&node.id) && state.members_with_state().find(|id| *id != node.id) == Some(me)
+        };
+        let methods = conf.nodes.iter().filter(is_watched).flat_map(|node| node.methods.iter().map(|it| (node.id, it)));
+        let is_believed = |node, method| self.engine.distrust(node, method).is_none();
+        let methods =
+            methods.filter(|(node, method)| !method.power_devices().is_empty() && is_believed(*node, *method));
+        let methods = methods.collect();
+        self.fence_checks.watch(methods);
+        self.report_note();
+        self.check_board(&conf, now);
+        let is_querying = self.fence_checks.query.as_ref().is_some_and(|query| !query.is_cancelled());
+        let due = self.fence_checks.watched.iter().filter(|it| it.due <= now).min_by_key(|it| it.due);
+        if let Some(Watched { node, method, .. }) = due.filter(|_| !is_fencing && !is_querying && !self.is_detecting())
+        {
+            let abort = CancellationToken::new();
+            let check = self.check_power(*node, method, abort.clone(), drop);
+            self.fence_checks.query = Some(abort);
+            self.tasks.spawn(async move {
+                check.await;
+            });
+        }
+    }
+
+    /// Queries the power of a node, passes it to `on_power` and cancels `abort`. Returns whether the node kept running
+    /// after "off".
+    pub(super) fn check_power<F: FnOnce(Power) + Send + 'static>(
+        &self,
+        node: NodeId,
+        method: &FenceMethod,
+        abort: CancellationToken,
+        on_power: F,
+    ) -> impl Future<Output = bool> + Send + use<F> {
+        let (agents, done, method) = (self.options.fence_agents.clone(), self.beside.clone(), method.clone());
+        let presence = self.fencing.ring.presence(node, &self.hurry.steady);
+        let boot = self.engine.replicated().and_then(|state| state.boot_of(node)).cloned();
+        async move {
+            let power = warm_up::power(&method.power_devices(), &agents, &abort).await;
+            let is_answer = !abort.is_cancelled();
+            on_power(power);
+            abort.cancel();
+            let finding = MethodFinding { node, target: method.target(), boot, cause: Some(DoubtCause::ReportsOff) };
+            if is_answer {
+                let _ = done.send(Beside::Power { node, method, power }).await;
+            }
+            let Some(presence) = presence.filter(|_| power == Power::Off) else { return false };
+            presence.still_runs_after(AFTER_OFF).await && done.send(Beside::Found(finding)).await.is_ok()
+        }
+    }
+
+    /// Another program has got "off" from a device.
+    pub(super) fn verify_off(
+        &mut self,
+        agent: &str,
+        arguments: &[(String, String)],
+        reply: oneshot::Sender<Option<Sentence>>,
+    ) {
+        let is_device = |device: &FenceInstance| device.agent == agent && device.query_arguments() == arguments;
+        let nodes = self.conf.model.iter().flat_map(|conf| &conf.nodes);
+        let found = nodes
+            .filter(|node| self.fencing.ring.presence(node.id, &self.hurry.steady).is_some())
+            .find_map(|node| Some((node, node.methods.iter().find(|it| it.devices.iter().any(is_device))?)));
+        // Fencing must get the device.
+        let is_fencing =
+            self.engine.replicated().is_some_and(|state| state.lost.values().any(|it| it.running.is_some()));
+        let Some((node, method)) = found.filter(|_| !is_fencing) else { return drop(reply.send(None)) };
+        let (devices, name) = (method.device_list(), &node.name);
+        let why = sentence!("{devices} reported {node} as off while it was running", devices, node = name);
+        let check = self.check_power(node.id, method, CancellationToken::new(), drop);
+        self.tasks.spawn(async move { drop(reply.send(check.await.then_some(why))) });
+    }
+
+    fn check_board(&mut self, conf: &Arc<Conf>, now: Instant) {
+        let is_fresh = |(known, at): &(Arc<Conf>, Instant)| Arc::ptr_eq(known, conf) && now < *at + BOARD_EVERY;
+        if self.fence_checks.board.as_ref().is_some_and(is_fresh) {
+            return;
+        }
+        self.fence_checks.board = Some((Arc::clone(conf), now));
+        let (root, conf, me) = (self.options.root.clone(), Arc::clone(conf), self.replication.me);
+        let done = self.beside.clone();
+        self.tasks.spawn(async move {
+            for finding in own_board::check(&root, &conf, me).await {
+                let _ = done.send(Beside::Found(finding)).await;
+            }
+        });
+    }
+
+    /// The loser of a race between two halves also goes down while it fences.
+    fn report_note(&mut self) {
+        let Some(Note { at, victim, target, is_race, .. }) = self.fence_checks.note.take() else { return };
+        let proofs = self.engine.replicated().and_then(|state| state.proofs.get(&self.replication.me));
+        let was_fenced = proofs.into_iter().flat_map(|proofs| proofs.values()).any(|proof| {
+            matches!(proof.verdict, FenceVerdict::Claimed | FenceVerdict::Proven) && proof.at.plus_ms(CLOCKS_MS) >= at
+        });
+        if !(is_race && was_fenced) {
+            let finding = MethodFinding { node: victim, target, boot: None, cause: Some(DoubtCause::FencerWentDown) };
+            self.happen(Event::MethodFinding { finding });
+        }
+    }
+}
