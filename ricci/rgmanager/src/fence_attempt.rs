@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use engine::{DoubtCause, MethodFinding};
-use shared::conf::model::FenceMethod;
+use shared::conf::model::{FenceInstance, FenceMethod};
 use shared::ids::{BootId, NodeId, NodeName};
 use shared::status::FenceDeviceRun;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +25,8 @@ pub(crate) struct Attempt {
     /// Set if the node must leave the ring before the method counts as successful.
     pub(crate) presence: Option<Presence>,
     pub(crate) note: Option<(Note, PathBuf)>,
+    /// Called when power devices, and nothing else, have switched a running node off.
+    pub(crate) on_off: Box<dyn Fn() + Send + Sync>,
 }
 
 /// The result of the steps that fence the node.
@@ -44,6 +46,10 @@ impl Attempt {
         let mut devices = self.agents.run(&self.steps.fence, FenceAction::Fence, abort).await;
         drop(note);
         let mut succeeded = fence::succeeded(&self.steps.fence, &devices);
+        let is_power = self.method.devices.iter().all(FenceInstance::switches_power);
+        if succeeded && is_power && !devices.iter().all(FenceDeviceRun::was_already_off) {
+            (self.on_off)();
+        }
         let (node, name) = &self.victim;
         let mut disproof = None;
         let grace = if self.steps.ends_with_off() { AFTER_OFF } else { AFTER_COMMAND };
@@ -68,8 +74,12 @@ impl Attempt {
         }
         let has_hit_another =
             outcome.disproof.is_some() && !outcome.devices.iter().all(FenceDeviceRun::was_already_off);
+        let switches_on = !self.steps.power_on.is_empty() && (outcome.succeeded || has_hit_another);
+        if switches_on && !outcome.devices.iter().all(FenceDeviceRun::was_already_off) {
+            tokio::time::sleep(self.steps.pause).await;
+        }
         let mut runs = Vec::new();
-        for device in self.steps.power_on.chunks(1).filter(|_| outcome.succeeded || has_hit_another) {
+        for device in self.steps.power_on.chunks(1).filter(|_| switches_on) {
             let Some(run) = self.agents.run(device, FenceAction::Fence, CancellationToken::new()).await.pop() else {
                 continue;
             };
@@ -92,8 +102,6 @@ impl Attempt {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
-
-    use shared::conf::model::FenceInstance;
 
     use super::*;
 
@@ -118,6 +126,7 @@ mod tests {
                 method: FenceMethod { name: "m".into(), devices },
                 presence: None,
                 note: None,
+                on_off: Box::new(|| {}),
             };
             let outcome = attempt.fence(CancellationToken::new()).await;
             assert!(outcome.succeeded, "{outcome:?}");

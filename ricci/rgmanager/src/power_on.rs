@@ -3,17 +3,24 @@
 //! The library of fence-agents carries out `reboot` as `off` and `on`, and reports success even if `on` fails. The same
 //! two steps are run here as two calls. Other agents, and `method="cycle"`, run as configured.
 
-use shared::agents::fence_targets::switches_power;
+use std::time::Duration;
+
+use shared::agents::fence_targets::{FenceTarget, fence_target, switches_power};
 use shared::conf::model::FenceInstance;
 
 /// Agents that have a reboot of their own.
 const OWN_REBOOT: [&str; 4] = ["fence_azure_arm", "fence_gce", "fence_wti", "fence_xenapi"];
+
+/// The longest default `power_wait` of an agent for a management board.
+const BOARD_PAUSE: Duration = Duration::from_secs(5);
 
 /// The devices of a method, in order.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Steps {
     /// The node is fenced when these have succeeded.
     pub(crate) fence: Vec<FenceInstance>,
+    /// Between the two.
+    pub(crate) pause: Duration,
     pub(crate) power_on: Vec<FenceInstance>,
 }
 
@@ -35,7 +42,20 @@ pub(crate) fn split(devices: &[FenceInstance], uses_library: impl Fn(&str) -> bo
         power_on.insert(0, with_action(last, "on"));
         *last = with_action(last, "off");
     }
-    Steps { fence, power_on }
+    let mut steps = Steps { fence, pause: Duration::ZERO, power_on };
+    // The agent pauses before it asks whether the power is off. A board reports the state of the machine itself, so only
+    // the next command needs that pause. A configured pause stays.
+    let ends_with_off = steps.ends_with_off();
+    let is_board = |last: &&mut FenceInstance| fence_target(&last.agent) == Some(FenceTarget::Board);
+    if let Some(last) = steps.fence.last_mut().filter(is_board)
+        && ends_with_off
+        && last.argument("power_wait").is_none()
+        && uses_library(&last.agent)
+    {
+        last.arguments.push(("power_wait".to_owned(), "0".to_owned()));
+        steps.pause = BOARD_PAUSE;
+    }
+    steps
 }
 
 /// A `delay` decides which of two running nodes fences first. It has no purpose for a node that is off.
@@ -86,7 +106,7 @@ mod tests {
     #[test]
     fn only_switching_on_is_left_for_later() {
         for (method, fence, power_on) in [
-            ("ipmilan ip=a", "ipmilan action=off ip=a", "ipmilan action=on ip=a"),
+            ("ipmilan power_wait=3", "ipmilan action=off power_wait=3", "ipmilan action=on power_wait=3"),
             ("apc option=Reboot", "apc action=off", "apc action=on"),
             ("scsi; apc", "scsi; apc action=off", "apc action=on"),
             (
@@ -95,17 +115,30 @@ mod tests {
                 "apc action=on; wti action=on",
             ),
         ] {
-            assert_eq!(split(&devices(method), |_| true), Steps { fence: devices(fence), power_on: devices(power_on) });
+            assert_eq!(
+                split(&devices(method), |_| true),
+                Steps { fence: devices(fence), pause: Duration::ZERO, power_on: devices(power_on) }
+            );
         }
+    }
+
+    #[test]
+    fn default_pause_of_a_board_comes_after_the_fencing() {
+        let (fence, power_on) = (devices("ipmilan action=off power_wait=0"), devices("ipmilan action=on"));
+        assert_eq!(split(&devices("ipmilan"), |_| true), Steps { fence, pause: BOARD_PAUSE, power_on });
     }
 
     #[test]
     fn other_methods_run_as_configured() {
         let all =
-            ["ipmilan action=off", "ipmilan method=cycle", "scsi", "brocade", "sbd", "gce", "own", "xvm", "apc; scsi"];
+            ["apc action=off", "ipmilan method=cycle", "scsi", "brocade", "sbd", "gce", "own", "xvm", "apc; scsi"];
         for method in all.into_iter().chain(["apc action=on", "scsi action=off; scsi action=on", ""]) {
             let steps = split(&devices(method), |agent| agent != "fence_xvm");
-            assert_eq!(steps, Steps { fence: devices(method), power_on: Vec::new() }, "{method}");
+            assert_eq!(
+                steps,
+                Steps { fence: devices(method), pause: Duration::ZERO, power_on: Vec::new() },
+                "{method}"
+            );
         }
     }
 }

@@ -122,7 +122,7 @@ impl Driver {
         });
         let boot = self.engine.replicated().and_then(|state| state.boot_of(id)).cloned();
         let steps = power_on::split(&method.devices, |agent| agents.uses_library(agent));
-        Attempt { agents, victim, boot, method, steps, presence, note }
+        Attempt { agents, victim, boot, method, steps, presence, note, on_off: self.on_switched_off(id) }
     }
 
     pub(super) fn take_fence(&mut self, FenceEnded { id, outcome }: FenceEnded) {

@@ -74,7 +74,7 @@ impl Driver {
             (Some(new), Some(old)) => {
                 Arc::ptr_eq(&new.conf, &old.conf)
                     && (new.ring_seq, &new.members, new.is_fencing) == (old.ring_seq, &old.members, old.is_fencing)
-                    && new.disproved == old.disproved
+                    && (&new.disproved, new.is_victim) == (&old.disproved, old.is_victim)
             }
             (new, old) => new.is_none() && old.is_none(),
         };
@@ -86,11 +86,24 @@ impl Driver {
 
     fn view(&self) -> Option<View> {
         let conf = self.conf.model.clone().filter(|conf| fast_detection::is_on(conf))?;
-        let (state, me) = (self.engine.replicated()?, self.connection.handle.as_ref()?.local().node);
+        let me = self.connection.handle.as_ref()?.local().node;
         let (ring_seq, ring) = self.hurry.ring.clone()?;
-        let is_fencing = !state.lost.is_empty() || !state.by_hand.is_empty();
+        let Some(state) = self.engine.replicated() else {
+            // A member that is marked for fencing discards its state.
+            let before = self.hurry.view.clone().filter(|view| view.ring_seq == ring_seq)?;
+            return Some(View { members: Vec::new(), is_victim: true, ..before });
+        };
+        let (is_fencing, is_victim) =
+            (!state.lost.is_empty() || !state.by_hand.is_empty(), state.by_hand.contains_key(&me));
         let disproved = ring.iter().copied().filter(|node| !self.engine.believes_power_status(*node)).collect();
-        Some(View { me, conf, ring_seq, ring, members: state.members_with_state().collect(), is_fencing, disproved })
+        let members = state.members_with_state().collect();
+        Some(View { me, conf, ring_seq, ring, members, is_fencing, is_victim, disproved })
+    }
+
+    /// For a fence method that begins now: reports to the detector that it has switched the node off.
+    pub(super) fn on_switched_off(&self, node: NodeId) -> Box<dyn Fn() + Send + Sync> {
+        let (heartbeats, ordered) = (self.hurry.heartbeats.clone(), self.clock.now());
+        Box::new(move || heartbeats.tell(Input::SwitchedOff { node, ordered }))
     }
 
     /// Called with every count of the votes: after a membership change or a reload, and regularly with a quorum device.
@@ -172,7 +185,9 @@ impl Driver {
         self.expect_loss(failure);
         // Without corosync, a node cannot fence back either.
         self.happen(Event::FoundOff { node: failure.node });
-        self.options.fence_agents.start_early(warm_up::first_devices(node));
+        if self.hurry.view.as_ref().is_none_or(|view| !view.is_fencing) {
+            self.options.fence_agents.start_early(warm_up::first_devices(node));
+        }
     }
 
     fn expect_loss(&mut self, failure: Failure) {

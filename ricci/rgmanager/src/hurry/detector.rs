@@ -3,6 +3,9 @@
 //! Each member is watched by one other: the one with the lowest ID, which would also fence it. Silence only starts a
 //! query of the fence devices. A certain failure is announced to all other nodes of the ring, and the hurry begins when
 //! all of them have confirmed the same announcement. There is at most one hurry per ring.
+//!
+//! A node that is being fenced sends its heartbeats to all others, because any member may switch it off. That member
+//! announces the failure if the heartbeats have ended by the time its agent reports success.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,6 +45,8 @@ pub(crate) struct View {
     pub(crate) members: Vec<NodeId>,
     /// A node is to be fenced. Some devices accept only one session.
     pub(crate) is_fencing: bool,
+    /// This node is to be fenced.
+    pub(crate) is_victim: bool,
     /// Nodes whose first fence method is not believed.
     pub(crate) disproved: Vec<NodeId>,
 }
@@ -49,6 +54,10 @@ pub(crate) struct View {
 impl View {
     fn watcher_of(&self, node: NodeId) -> Option<NodeId> {
         self.members.iter().copied().find(|member| *member != node).filter(|_| self.members.contains(&node))
+    }
+
+    fn may_announce(&self, member: NodeId, node: NodeId) -> bool {
+        self.watcher_of(node) == Some(member) || (self.is_fencing && self.members.contains(&member))
     }
 
     fn devices(&self, node: NodeId) -> Option<&[FenceInstance]> {
@@ -80,6 +89,8 @@ pub(crate) enum Input {
     Power(Power),
     /// The answer to [`Output::Check`].
     Checked { is_steady: bool },
+    /// The power devices of a node have switched it off, on an order that this node gave at `ordered`.
+    SwitchedOff { node: NodeId, ordered: Time },
     /// [`Output::Hurry`] came too late, and corosync is unchanged.
     Delayed,
 }
@@ -153,6 +164,10 @@ pub(super) struct Detector {
     view: Option<View>,
     stage: Stage,
     watched: BTreeMap<NodeId, Watched>,
+    /// The last heartbeat of each node of the ring, watched or not.
+    heard: BTreeMap<NodeId, Time>,
+    /// The node that this one has switched off, until it is heard again.
+    switched_off: Option<NodeId>,
     baselines: BTreeMap<NodeId, Baseline>,
     /// The last serial number of each sender.
     serials: BTreeMap<NodeId, u64>,
@@ -174,6 +189,11 @@ impl Detector {
         match input {
             Input::View(view) => self.take_view(now, view),
             Input::Power(power) => self.take_power(now, power),
+            Input::SwitchedOff { node, ordered } => {
+                // Silence means nothing from a node that sent no heartbeats before.
+                let was_heard = self.heard.get(&node).is_some_and(|at| at.plus_ms(SILENCE_MS) >= ordered);
+                self.switched_off = Some(node).filter(|_| was_heard);
+            }
             Input::Delayed => {
                 // The next tick announces it again.
                 if let Stage::Done(failure) = self.stage {
@@ -193,6 +213,7 @@ impl Detector {
         if ring_seq(&view) != ring_seq(&self.view) {
             self.stage = Stage::Watching;
             self.watched.clear();
+            (self.heard, self.switched_off) = (BTreeMap::new(), None);
         }
         self.view = view;
         let Some(view) = &self.view else { return };
@@ -204,7 +225,8 @@ impl Detector {
             self.watched.entry(node).or_insert(new);
         }
         self.baselines.retain(|node, baseline| view.devices(*node) == Some(&baseline.devices[..]));
-        if matches!(&self.stage, Stage::Announced { failure, .. } if !is_watched(&failure.node)) {
+        let is_own = |node: NodeId| is_watched(&node) || self.switched_off == Some(node);
+        if matches!(&self.stage, Stage::Announced { failure, .. } if !is_own(failure.node)) {
             self.stage = Stage::Watching;
         }
     }
@@ -229,7 +251,7 @@ impl Detector {
             Message::Died if self.watched.contains_key(&from) => {
                 self.find(now, Failure { node: from, evidence: Evidence::CorosyncDied, at: now });
             }
-            Message::Announce { round, node, evidence, after_ms } if view.watcher_of(node) == Some(from) => {
+            Message::Announce { round, node, evidence, after_ms } if view.may_announce(from, node) => {
                 if self.check.is_none() && node != view.me {
                     self.check = Some((from, round));
                     let at = Time(now.0.saturating_sub(after_ms.into()));
@@ -249,8 +271,11 @@ impl Detector {
     }
 
     fn hear(&mut self, now: Time, node: NodeId) {
-        let Some(watched) = self.watched.get_mut(&node) else { return };
-        (watched.heard, watched.queries) = (Some(now), 0);
+        self.heard.insert(node, now);
+        self.switched_off.take_if(|off| *off == node);
+        if let Some(watched) = self.watched.get_mut(&node) {
+            (watched.heard, watched.queries) = (Some(now), 0);
+        }
         if let Stage::Announced { failure, .. } = &self.stage
             && (failure.node, failure.evidence) == (node, Evidence::PowerOff)
         {
@@ -266,7 +291,13 @@ impl Detector {
             self.awake_at = now.plus_ms(BEAT_MS);
         }
         self.ticked = now;
-        self.report(now, Message::Alive);
+        match self.view.as_ref().filter(|view| view.is_victim) {
+            Some(view) => {
+                let others: Vec<NodeId> = view.ring.iter().copied().filter(|node| *node != view.me).collect();
+                others.into_iter().for_each(|to| self.send(now, to, Message::Alive));
+            }
+            None => self.report(now, Message::Alive),
+        }
         let Some(token_ms) = self.view.as_ref().map(|view| view.conf.totem.token_ms) else { return };
         match self.stage {
             Stage::Announced { failure, .. } if now.since_ms(failure.at) >= token_ms => {
@@ -275,6 +306,7 @@ impl Detector {
             Stage::Announced { failure, at, .. } if now.since_ms(at) >= ROUND_MS => self.announce(now, failure),
             Stage::Watching => {
                 self.note_readiness(now);
+                self.find_switched_off(now);
                 self.query_if_due(now);
             }
             Stage::Announced { .. } | Stage::Done(_) => {}
@@ -380,6 +412,13 @@ impl Detector {
             // The node has been heard since, so the devices are wrong or it has just failed.
             (Some(_), Power::Off) => baseline.was_on = false,
             (Some(_), Power::On | Power::Unknown) => {}
+        }
+    }
+
+    fn find_switched_off(&mut self, now: Time) {
+        let last = self.switched_off.and_then(|node| Some((node, *self.heard.get(&node)?)));
+        if let Some((node, at)) = last.filter(|(_, at)| now >= self.awake_at && now.since_ms(*at) >= SILENCE_MS) {
+            self.find(now, Failure { node, evidence: Evidence::PowerOff, at });
         }
     }
 

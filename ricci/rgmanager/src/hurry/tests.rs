@@ -36,7 +36,16 @@ fn view(nodes: u32, address: &str) -> View {
     );
     let ids: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
     let conf = Arc::new(shared::conf::load_view(&text).unwrap());
-    View { me: NodeId(0), conf, ring_seq: 5, ring: ids.clone(), members: ids, is_fencing: false, disproved: Vec::new() }
+    View {
+        me: NodeId(0),
+        conf,
+        ring_seq: 5,
+        ring: ids.clone(),
+        members: ids,
+        is_fencing: false,
+        is_victim: false,
+        disproved: Vec::new(),
+    }
 }
 
 impl Cluster {
@@ -319,4 +328,34 @@ fn off_for_a_node_that_is_heard_during_the_query_disqualifies_the_device() {
     cluster.silent.insert(2);
     cluster.run(1000);
     assert_eq!(cluster.hurries(), []);
+}
+
+#[test]
+fn member_that_has_switched_a_node_off_hurries_only_if_its_heartbeats_have_ended() {
+    for (sends, goes_silent, expected) in [(true, true, vec![(3, 1)]), (true, false, vec![]), (false, true, vec![])] {
+        let mut cluster = Cluster::ready(3);
+        cluster.change(|view| (view.members, view.is_fencing) = (vec![NodeId(2), NodeId(3)], true));
+        let victim = View { me: NodeId(1), members: Vec::new(), is_victim: sends, ..cluster.view.clone() };
+        cluster.detectors[0].take(cluster.now, Input::View(Some(victim)));
+        let ordered = cluster.now;
+        cluster.run(200);
+        if goes_silent {
+            cluster.power_off(1);
+        }
+        cluster.detectors[2].take(cluster.now, Input::SwitchedOff { node: NodeId(1), ordered });
+        cluster.run(100);
+        // A pause after a false report is no evidence.
+        cluster.silent.insert(1);
+        cluster.run(1000);
+        assert_eq!(cluster.hurries(), expected, "{sends} {goes_silent}");
+    }
+}
+
+#[test]
+fn disproved_device_is_not_queried_and_causes_no_hurry() {
+    let mut cluster = Cluster::ready(3);
+    cluster.change(|view| view.disproved = vec![NodeId(3)]);
+    cluster.power_off(3);
+    cluster.run(2000);
+    assert_eq!((cluster.queries(), cluster.hurries()), (0, vec![]));
 }

@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Place, host_name, wait_for};
+use shared::ids::RequestId;
+use shared::socket::{Ask, PutConf, Reply};
+use shared::status::{Command, Request};
 
 use crate::token::LOAD;
 
@@ -118,6 +121,41 @@ fn certain_failures_skip_the_timeouts_and_a_pause_does_not() {
     cluster.options.fence_daemon += " fast_detection=\"0\"";
     cluster.put_conf(1, 2).unwrap();
     wait_for("the end of the heartbeats", SOON, || (sockets(&cluster) == 0).then_some(())).unwrap();
+    watch.finish().unwrap();
+}
+
+/// With the default timeouts of the cluster and of the agent.
+#[test]
+fn node_that_is_switched_off_on_order_is_not_waited_for() {
+    let cluster = Cluster::boot(ClusterOptions { token_ms: 10_000, ..ClusterOptions::web(3) }).unwrap();
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    ready(&cluster);
+    let text = cluster.options.conf(2).replace(" power_wait=\"0\"", "");
+    let put = cluster.ask(1, &Ask::PutConf { text, origin: "the lab".into(), despite_agents: false }).unwrap();
+    assert!(matches!(put, Reply::PutConf { result: PutConf::Accepted { .. } }), "{put:?}");
+    for is_drill in [false, true] {
+        let owner = ready(&cluster);
+        // Not the member that watches the owner.
+        let (name, by) = (host_name(owner), cluster.others(owner)[1]);
+        let poller = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();
+        let (at, hurries) = (std::time::SystemTime::now(), cluster.hurries());
+        if is_drill {
+            let command = Command::Fence { node: name.as_str().into() };
+            let request = Request { id: RequestId("drill".into()), command, origin: "the lab".into() };
+            cluster.ask(by, &Ask::Request { request }).unwrap();
+        } else {
+            cluster.lab.sh_ok(Place::Host(by), &format!("fence_node {name}")).unwrap();
+        }
+        let answer = poller.wait_page(at, SOON, |page| page != name).unwrap();
+        println!(
+            "drill {is_drill}: back {:.2} s after the order",
+            answer.ended.duration_since(at).unwrap().as_secs_f64()
+        );
+        let is_back = || cluster.lab.is_up(owner).then_some(());
+        wait_for("the node to be switched on", SOON, is_back).unwrap();
+        cluster.formed().unwrap_or_else(|error| panic!("{error:#}\n{}", logs(&cluster)));
+        assert_eq!(cluster.hurries(), hurries + 1, "{}", logs(&cluster));
+    }
     watch.finish().unwrap();
 }
 
