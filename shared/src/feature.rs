@@ -54,6 +54,9 @@ pub enum Feature {
     Watchdog,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
     FenceDoubts,
+    /// A service leaves a node on which it fails at once, which its domain no longer has, or on which a `<together>`
+    /// partner cannot start.
+    RecoveryMoves,
     /// `<apart>`, `<together>`, `<require>`, `<prefer>`, `after`, capacity, several `depend`, `recovery="fence"`.
     PlacementRules,
     /// `<replicated>`, and the attributes that agents set.
@@ -83,7 +86,7 @@ impl Feature {
             | Self::PlacementRules
             | Self::Promotion
             | Self::UpgradeRequired => 8,
-            Self::StrayCopies | Self::FenceDoubts => 9,
+            Self::StrayCopies | Self::FenceDoubts | Self::RecoveryMoves => 9,
         }
     }
 

@@ -167,6 +167,13 @@ pub fn ocf_meaning(code: i32) -> &'static str {
     }
 }
 
+/// A name as one word of a shell command.
+pub fn shell_word(name: impl std::fmt::Display) -> String {
+    let name = name.to_string();
+    let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:/".contains(c));
+    if is_plain { name } else { format!("'{}'", name.replace('\'', "'\\''")) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

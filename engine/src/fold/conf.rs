@@ -91,6 +91,7 @@ impl Replicated {
         self.forget_changed_methods(before, conf);
         self.standby.retain(|id| conf.node_by_id(*id).is_some());
         self.attributes.retain_nodes(|name| conf.node(name).is_some());
+        self.note_narrowed_domains(before, conf);
         self.unpark();
     }
 

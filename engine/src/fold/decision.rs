@@ -11,6 +11,7 @@ use crate::fold::step::{Folded, Step};
 use crate::message::{Decide, Decision, Report, ReportOutcome};
 use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
+use crate::types::AfterStop;
 
 /// Number of finished requests that are remembered, so that a retry with the same ID gets the result and is not
 /// repeated.
@@ -34,9 +35,13 @@ impl Replicated {
                 }
             }
             Decision::Stop { service, after, .. } => {
+                if let AfterStop::Relocate { to: Some(to) } = after {
+                    self.note_search(service, &reason, *to);
+                }
                 self.step(at, conf, service, folded, |record, step| record.stop(step, *after, reason));
             }
             Decision::Migrate { service, to, .. } => {
+                self.note_search(service, &reason, *to);
                 self.step(at, conf, service, folded, |record, step| record.migrate(step, *to, reason));
                 self.note_arrival(conf, service, *to);
             }
@@ -140,7 +145,11 @@ impl Replicated {
             (ReportOutcome::MigrationFailed { failure }, ServiceState::Migrating) => {
                 record.migration_failed(step, from, failure);
             }
-            (ReportOutcome::Started, ServiceState::Starting) => record.started(step, from),
+            (ReportOutcome::Started, ServiceState::Starting) => {
+                record.started(step, from);
+                drop(record);
+                self.end_search(conf, &report.service);
+            }
             (ReportOutcome::StartFailed { failure }, ServiceState::Starting) => {
                 record.round.tried.insert(from);
                 record.round.check_failed = false;
@@ -151,6 +160,7 @@ impl Replicated {
             (ReportOutcome::CheckFailed { failure }, ServiceState::Started) => {
                 record.round.tried.clear();
                 record.round.check_failed = true;
+                record.count_immediate_failure(step);
                 record.fail(step, from, failure);
                 drop(record);
                 self.fence_for_recovery(report.at, conf, (&report.service, from), folded);

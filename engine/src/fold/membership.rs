@@ -295,6 +295,9 @@ impl Replicated {
             self.forget_reasons(Feature::Promotion);
             self.attributes = Attributes::default();
         }
+        if !self.supports(Feature::RecoveryMoves) {
+            self.forget_recovery_moves();
+        }
         if !self.supports(Feature::FenceDoubts) {
             self.forget_doubts();
         }

@@ -341,6 +341,7 @@ impl Record {
             failure: None,
         });
         self.pause = Pause::default();
+        self.moves.searched.clear();
         self.round.tried.clear();
         self.round.prefer = None;
         self.round.avoid = None;

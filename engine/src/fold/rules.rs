@@ -1,13 +1,17 @@
 //! What the placement rules change in the shared state: which services may give way, and `recovery="fence"`.
 
 use shared::conf::model::{Conf, Recovery};
+use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName, Time};
 use shared::placement::constraints::fits_alone;
+use shared::placement::is_allowed;
 use shared::sentence;
 use shared::status::{FactKind, FactSeverity, Reason, Subject};
+use shared::text::ServiceState;
 
 use crate::fold::step::Folded;
 use crate::state::placement::{Load, eligible_nodes};
+use crate::state::record::Record;
 use crate::state::replicated::{Replicated, node_name};
 
 impl Replicated {
@@ -20,6 +24,62 @@ impl Replicated {
             let nodes = eligible_nodes(self).into_iter().filter(|id| *id != node);
             if let Some(mut record) = self.services.get_mut(other) {
                 record.moves.newcomers.extend(nodes);
+            }
+        }
+    }
+
+    /// A service moves to a node for this reason, perhaps because a partner has failed to start beside it. The partner
+    /// either returns from a failed move, and the service does not lead it back, or it searches for a node.
+    pub(crate) fn note_search(&mut self, moved: &ServiceName, reason: &Reason, to: NodeId) {
+        let Reason::Together { service } = reason else { return };
+        let Some(partner) = self.services.get(service).filter(|record| !record.round.tried.is_empty()) else { return };
+        let tried = partner.round.tried.clone();
+        let (seeker, next) = if partner.returns_to().is_some() { (moved, None) } else { (service, Some(to)) };
+        if self.supports(Feature::RecoveryMoves)
+            && let Some(mut record) = self.services.get_mut(seeker)
+        {
+            record.moves.searched.extend(tried.into_iter().chain(next));
+        }
+    }
+
+    /// A service has started. Its search ends only when its partners run, too: they may fail on this node in turn.
+    pub(crate) fn end_search(&mut self, conf: &Conf, service: &ServiceName) {
+        let group = || conf.partners(service).map(|partner| &partner.name).chain([service]);
+        let is_settled = |record: &Record| matches!(record.state, ServiceState::Started | ServiceState::Disabled);
+        if !group().filter_map(|name| self.services.get(name)).all(is_settled) {
+            return;
+        }
+        for name in group() {
+            let has_searched = self.services.get(name).is_some_and(|record| !record.moves.searched.is_empty());
+            if has_searched && let Some(mut record) = self.services.get_mut(name) {
+                record.moves.searched.clear();
+            }
+        }
+    }
+
+    /// Services whose restricted failover domain has just lost their owner may move to any other node, once.
+    pub(crate) fn note_narrowed_domains(&mut self, before: &Conf, conf: &Conf) {
+        if !self.supports(Feature::RecoveryMoves) {
+            return;
+        }
+        let is_excluded = |name: &ServiceName, record: &Record| {
+            let allows = |conf: &Conf| Some(is_allowed(conf, conf.service(name)?, record.owner?));
+            (allows(before), allows(conf)) == (Some(true), Some(false))
+        };
+        let nodes = eligible_nodes(self);
+        for name in self.services.select(is_excluded) {
+            if let Some(mut record) = self.services.get_mut(&name) {
+                record.moves.newcomers.extend(&nodes);
+            }
+        }
+    }
+
+    /// For a joining member of an older release.
+    pub(crate) fn forget_recovery_moves(&mut self) {
+        for name in self.services.select(|_, it| it.restarts.immediate > 0 || !it.moves.searched.is_empty()) {
+            if let Some(mut record) = self.services.get_mut(&name) {
+                record.restarts.immediate = 0;
+                record.moves.searched.clear();
             }
         }
     }
@@ -42,6 +102,8 @@ impl Replicated {
             Some(sentence!("it has no fence method"))
         } else if methods.iter().all(|method| method.is_watchdog()) && self.watchdog_wait_ms(conf, id).is_none() {
             Some(sentence!("its watchdog is not armed"))
+        } else if !methods.iter().any(|method| self.may_use(conf, id, method)) {
+            Some(sentence!("the cluster relies on none of its fence methods"))
         } else if self.locked {
             Some(Reason::Locked.sentence())
         } else if !eligible_nodes(self).into_iter().any(takes_over) {

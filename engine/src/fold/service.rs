@@ -12,7 +12,7 @@ use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::{Folded, Step};
 use crate::state::copies::CopyState;
-use crate::state::record::{Migration, Order, Record, Round, StopAttempt, TargetMove, has_exceeded};
+use crate::state::record::{IMMEDIATE_MS, Migration, Order, Record, Round, StopAttempt, TargetMove, has_exceeded};
 use crate::state::replicated::node_name;
 use crate::types::{AfterStop, Intent};
 
@@ -97,6 +97,9 @@ impl Record {
             // The recovery policy moves the service: if no other node can start it, it is stopped and does not return
             // (rhel6.md#recovery).
             self.round.tried.extend(self.last_owner);
+        }
+        if !self.round.check_failed || self.last_owner != Some(on) {
+            self.restarts.immediate = 0;
         }
         if matches!(&self.order, Some(order) if matches!(order.request.command, Command::Enable { .. })) {
             self.enabled_by_hand = true;
@@ -307,6 +310,13 @@ impl Record {
         if !self.is_ordered_down() {
             self.end_order(step.folded, code, Some(name), String::new());
         }
+    }
+
+    /// A check of the started service has failed.
+    pub(crate) fn count_immediate_failure(&mut self, step: &Step<'_>) {
+        let is_immediate = self.last_transition.is_some_and(|started| step.at.since_ms(started) < IMMEDIATE_MS);
+        let counts = is_immediate && step.supports(Feature::RecoveryMoves);
+        self.restarts.immediate = if counts { self.restarts.immediate.saturating_add(1) } else { 0 };
     }
 
     /// A start or check failed: the owner stops the service, then it is recovered (rhel6.md#start-failures,

@@ -4,8 +4,9 @@
 //! A started service queries `Load` only once a rule is broken, so that it is not examined after every event.
 
 use shared::conf::model::Service;
+use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName, Time};
-use shared::placement::constraints::{Position, fits_alone, standing, unmet_requirement};
+use shared::placement::constraints::{Position, fits_alone, misfit, standing, unmet_requirement};
 use shared::placement::promotion::score;
 use shared::status::Reason;
 use shared::text::ServiceState;
@@ -127,6 +128,35 @@ impl ServiceView<'_> {
         self.conf.partners(self.name).next().is_some()
             && (self.state.straggler(self.conf, self.name, node).is_some()
                 || Load::of(self.state, self.conf).veto(node, service).is_some())
+    }
+
+    /// The service has failed to start beside its partners: moves the first of them to a node that is left to try. The
+    /// others follow.
+    pub(super) fn bring_partners(&self, service: &Service, load: &Load<'_>) -> Decided {
+        let (state, conf, round) = (self.state, self.conf, &self.record.round);
+        // After a failed move, all return instead.
+        if round.tried.is_empty() || self.record.returns_to().is_some() || !state.supports(Feature::RecoveryMoves) {
+            return None;
+        }
+        let is_placed = |other: &&Service| state.position(conf, &other.name) != Position::Nowhere;
+        let partners: Vec<&Service> = conf.partners(self.name).filter(is_placed).collect();
+        let first = *partners.iter().min_by_key(|other| conf.precedence(&other.name))?;
+        let record = state.services.get(&first.name).filter(|record| record.order.is_none())?;
+        load.note_asked();
+        if !partners.iter().all(|other| matches!(state.position(conf, &other.name), Position::Movable(_))) {
+            return None;
+        }
+        let is_left = |node: &NodeId| {
+            record.owner != Some(*node)
+                && !round.tried.contains(node)
+                && !self.record.moves.searched.contains(node)
+                && fits_alone(conf, service, *node, load)
+                && misfit(conf, service, &partners, *node, load).is_none()
+        };
+        let to =
+            rank(conf, first, record, self.eligible_nodes, load).into_iter().map(|rank| rank.node).find(is_left)?;
+        let view = ServiceView::new(state, conf, &first.name, record, self.eligible_nodes);
+        view.move_to(first, to, Reason::Together { service: self.name.clone() })
     }
 
     /// Whether a service without a node may get one soon: others give way, or its partners are still on their way.

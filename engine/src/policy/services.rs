@@ -19,7 +19,7 @@ use crate::policy::standby;
 use crate::state::dependency;
 use crate::state::migration::can_migrate;
 use crate::state::placement::{Criterion, Load, Rank, eligible_nodes, is_no_worse, rank, situation};
-use crate::state::record::{Record, restarts_used};
+use crate::state::record::{Record, has_restarts_left};
 use crate::state::replicated::{Replicated, node_name};
 use crate::state::rivals;
 use crate::types::AfterStop;
@@ -417,7 +417,7 @@ impl ServiceView<'_> {
     }
 
     fn restarts_left(&self, service: &Service, now: Time) -> bool {
-        service.max_restarts == 0 || restarts_used(service, self.record, now) < service.max_restarts
+        has_restarts_left(service, self.record, now)
     }
 
     /// Selects the node, or waits until something changes.
@@ -442,6 +442,9 @@ impl ServiceView<'_> {
         let Some((node, choice)) = self.choose(service, &ranked, now) else {
             if gives_way || self.expects_room(load) {
                 return None;
+            }
+            if let Some(moved) = self.bring_partners(service, load) {
+                return Some(moved);
             }
             match evict(self.state, self.conf, service, self.record, self.eligible_nodes, load) {
                 Some(Eviction::Stop(decision)) => return Some(*decision),

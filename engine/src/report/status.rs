@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use shared::conf::model::Conf;
 use shared::feature::Feature;
 use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
+use shared::placement::is_allowed;
+use shared::sentence;
 use shared::status::{
-    ClusterStatus, Command, ConfInForce, DatabaseReason, FenceProof, FenceVerdict, FencingStatus, FencingStep,
-    Membership, NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus, ServiceStatus,
-    WatchdogStatus, fencing_advice,
+    Alarm, AlarmKind, ClusterStatus, Command, ConfInForce, DatabaseReason, FenceProof, FenceVerdict, FencingStatus,
+    FencingStep, Membership, NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus,
+    ServiceStatus, WatchdogStatus, fencing_advice,
 };
-use shared::text::ServiceState;
+use shared::text::{ServiceState, shell_word};
 
 use crate::engine::Engine;
 use crate::engine::progress::Stage;
@@ -109,13 +111,35 @@ impl Engine {
             watchdog: self.watchdog(id),
             fence_proofs: state.map(|state| self.fence_proofs(state, id)).unwrap_or_default(),
             standby: state.is_some_and(|state| state.standby.contains(&id)),
-            alarms: self.release_alarm(id).into_iter().chain(self.fence_alarms(id)).collect(),
+            alarms: self
+                .release_alarm(id)
+                .into_iter()
+                .chain(self.fence_alarms(id))
+                .chain(self.domain_alarms(id))
+                .collect(),
             attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
             watches: Vec::new(),
             targets: self.connectivity.members.of(id).to_vec(),
             last_fenced: state.and_then(|state| state.last_fenced.get(&id)).map(|fenced| fenced.outcome()),
         }
+    }
+
+    /// Services that run on a node outside their restricted failover domain.
+    fn domain_alarms(&self, id: NodeId) -> Vec<Alarm> {
+        let (Some(state), Some(conf)) = (self.replicated(), self.conf()) else { return Vec::new() };
+        let alarm = |name: &ServiceName| {
+            let service = conf.service(name).filter(|service| !is_allowed(conf, service, id))?;
+            let record = state.services.get(name).filter(|record| record.state == ServiceState::Started)?;
+            let (node, domain) = (node_name(conf, id), service.domain.as_ref()?);
+            let cause =
+                sentence!("{name} runs on {node}, outside its restricted failover domain {domain}", name, node, domain);
+            let advice = sentence!("Add {node} to the domain. Or make a node of the domain available, and run:", node);
+            let remedy = Alarm::remedy_with(advice, format!("clusvcadm -r {}", shell_word(name)));
+            let since = record.last_transition.unwrap_or_default();
+            Some(Alarm { service: Some(name.clone()), ..Alarm::new(AlarmKind::OutsideDomain, cause, remedy, since) })
+        };
+        state.owned_by(id).filter_map(alarm).collect()
     }
 
     fn watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {

@@ -32,7 +32,7 @@ impl Replicated {
             (ServiceState::Stopping, AfterStop::Restart { on }) => Some(on),
             (ServiceState::Stopping, AfterStop::Recover) => prepared,
             // After a failed move, it returns.
-            (ServiceState::Recovering, _) if !round.tried.is_empty() => round.avoid,
+            (ServiceState::Recovering, _) if !round.tried.is_empty() => record.returns_to(),
             (ServiceState::Recovering, _) => {
                 round.prefer.or(prepared).or(record.last_owner.filter(|_| round.check_failed))
             }

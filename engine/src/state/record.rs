@@ -138,6 +138,13 @@ pub struct Restarts {
     /// When it was restarted in place after a failure; counts against `max_restarts`.
     #[serde(rename = "restart_times")]
     pub times: Vec<Time>,
+    /// Consecutive failures on its node directly after the start.
+    #[serde(rename = "immediate_failures", default, skip_serializing_if = "is_zero")]
+    pub immediate: u32,
+}
+
+fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+    *count == T::default()
 }
 
 /// Live migration of a virtual machine.
@@ -162,6 +169,10 @@ pub struct Moves {
     /// against the limit.
     #[serde(rename = "target_moves", default, skip_serializing_if = "Vec::is_empty")]
     pub for_targets: Vec<TargetMove>,
+    /// The nodes from and to which its `<together>` partners have moved because it failed to start. Kept until all have
+    /// started, so that a service that can start nowhere moves them to each node only once.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub searched: BTreeSet<NodeId>,
 }
 
 /// The service moved to a node that reached more connectivity targets.
@@ -225,6 +236,11 @@ impl Default for Record {
 }
 
 impl Record {
+    /// The node that it came from, to which it returns if its start fails.
+    pub(crate) fn returns_to(&self) -> Option<NodeId> {
+        self.round.avoid.filter(|node| !self.moves.searched.contains(node))
+    }
+
     /// It has never run, or its last start failed.
     pub(crate) fn is_untried(&self) -> bool {
         self.last_owner.is_none() || (self.failure.is_some() && !self.round.check_failed)
@@ -284,7 +300,18 @@ pub(crate) fn restarts_used(service: &Service, record: &Record, now: Time) -> u3
 
 /// Its recovery policy restarts it in place, but it has reached the limit (rhel6.md#recovery).
 pub(crate) fn has_exceeded(service: &Service, record: &Record, at: Time) -> bool {
-    service.recovery.restarts_in_place()
-        && service.max_restarts > 0
-        && restarts_used(service, record, at) >= service.max_restarts
+    service.recovery.restarts_in_place() && !has_restarts_left(service, record, at)
+}
+
+/// A failure counts as immediate within this time after the start.
+pub(crate) const IMMEDIATE_MS: u64 = 10_000;
+/// Without `max_restarts`, a service is restarted in place after this many immediate failures in a row.
+const IMMEDIATE_MAX: u32 = 3;
+
+pub(crate) fn has_restarts_left(service: &Service, record: &Record, at: Time) -> bool {
+    match service.max_restarts {
+        0 if service.restarts_forever || service.recovery.ends_disabled() => true,
+        0 => record.restarts.immediate <= IMMEDIATE_MAX,
+        max => restarts_used(service, record, at) < max,
+    }
 }

@@ -88,7 +88,7 @@ pub(super) fn corosync_answers(limit: Duration) -> bool {
     block_on(query::local_node(limit)).is_ok()
 }
 
-fn block_on<T>(question: impl Future<Output = Result<T, QueryError>>) -> Result<T, NoMembers> {
+pub(super) fn block_on<T>(question: impl Future<Output = Result<T, QueryError>>) -> Result<T, NoMembers> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()

@@ -12,6 +12,7 @@ pub mod fence_addresses;
 pub mod files;
 pub mod guests;
 pub mod lock_managers;
+pub mod machines;
 pub mod managers;
 pub mod process;
 pub mod refusal;

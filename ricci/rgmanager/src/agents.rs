@@ -521,6 +521,11 @@ impl Inner {
             check_parameter(name, value)?;
             environment.push((format!("OCF_RESKEY_{name}"), value.clone()));
         }
+        if spec.operation == Operation::MigrateTo && kind == "VirtualDomain" {
+            let parameters = spec.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+            let transport = crate::migration::default_transport(parameters, Path::new("/"));
+            environment.extend(transport.map(|name| ("OCF_RESKEY_migration_transport".to_owned(), name.to_owned())));
+        }
         let (path, arguments) = match spec.action {
             Some(action) => (path, vec![action.into()]),
             None => file_system_check::command(spec, path),

@@ -5,7 +5,8 @@
 //! and `address`), `fence` (fence agents) with `fence_attempt`, `fence_note`, `presence` and `own_board` (did they act
 //! on the right machine?), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
-//! `client_checks`, `clock`, `watchdog`, `leaving`. `by_hand` is for `rg_test` and works without the daemon.
+//! `client_checks`, `clock`, `watchdog`, `leaving`, `withdrawal`.
+//! `by_hand` is for `rg_test` and works without the daemon.
 //! `take_over` is for ricci, when services come from Pacemaker or return to it.
 //! `databases` runs the copies of replicated databases, and `replicas` those of `<replicated>`, with `crm_tools`.
 //! `hurry` detects certain failures before corosync does. `agents` and `fence` use
@@ -39,6 +40,7 @@ pub mod leftover;
 mod links;
 pub mod log;
 mod masking;
+mod migration;
 mod netlink;
 pub mod notice;
 mod options;
@@ -65,6 +67,7 @@ pub mod validation;
 mod waiting;
 mod warm_up;
 mod watchdog;
+mod withdrawal;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.
 #[doc(hidden)]

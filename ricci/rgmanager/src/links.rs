@@ -7,13 +7,41 @@ use std::net::IpAddr;
 
 use super::netlink::{self, Link, OwnAddress};
 
+/// The kernel's limit for links on top of each other.
+const STACK_MAX: usize = 8;
+/// How container managers name their end of a veth.
+const GUEST_PORTS: [&str; 4] = ["veth", "vnet", "vb-", "lxc"];
+
 /// The links that have such an address.
 fn links_with(is_wanted: impl Fn(&OwnAddress) -> bool) -> io::Result<Vec<Link>> {
     let indexes: Vec<u32> = netlink::addresses()?.into_iter().filter(is_wanted).map(|own| own.index).collect();
     if indexes.is_empty() {
         return Ok(Vec::new());
     }
-    Ok(netlink::links()?.into_iter().filter(|link| indexes.contains(&link.index)).collect())
+    let all = netlink::links()?;
+    let mut found: Vec<Link> = all.iter().filter(|link| indexes.contains(&link.index)).cloned().collect();
+    found.iter_mut().filter(|link| has_lost_uplinks(link, &all, STACK_MAX)).for_each(Link::cut_off);
+    Ok(found)
+}
+
+/// A bridge keeps its carrier while any port has one, such as that of a guest. So does a VLAN on it.
+fn has_lost_uplinks(link: &Link, all: &[Link], depth: usize) -> bool {
+    let is_below = |other: &&Link| match link.driver.as_str() {
+        "bridge" => other.master == Some(link.index) && is_uplink(other),
+        "vlan" | "macvlan" | "ipvlan" => link.parent == Some(other.index),
+        _ => false,
+    };
+    let mut below = all.iter().filter(is_below).peekable();
+    depth > 0 && below.peek().is_some() && below.all(|other| !other.works() || has_lost_uplinks(other, all, depth - 1))
+}
+
+/// Whether a port of a bridge leads to other machines. A veth does if this node is a container.
+fn is_uplink(port: &Link) -> bool {
+    match port.driver.as_str() {
+        "tun" | "dummy" => false,
+        "veth" => port.parent.is_none() && !GUEST_PORTS.iter().any(|prefix| port.name.starts_with(prefix)),
+        _ => true,
+    }
 }
 
 /// Finds the link that has an address, preferring a working link if there are several. `None`: the address is not on

@@ -30,6 +30,11 @@ const IFA_LOCAL: u16 = 2;
 const IFA_BROADCAST: u16 = 4;
 const IFA_F_SECONDARY: u8 = 0x1;
 const IFLA_IFNAME: u16 = 3;
+const IFLA_LINK: u16 = 5;
+const IFLA_MASTER: u16 = 10;
+const IFLA_LINKINFO: u16 = 18;
+const IFLA_LINK_NETNSID: u16 = 37;
+const IFLA_INFO_KIND: u16 = 1;
 pub(super) const IFF_UP: u32 = 0x1;
 const IFF_LOOPBACK: u32 = 0x8;
 pub(super) const IFF_RUNNING: u32 = 0x40;
@@ -82,6 +87,12 @@ impl OwnAddress {
 pub(super) struct Link {
     pub(super) index: u32,
     pub(super) name: String,
+    /// Such as `bridge` or `veth`; empty for hardware.
+    pub(super) driver: String,
+    /// The bridge or bond that it is a port of.
+    pub(super) master: Option<u32>,
+    /// The link that a VLAN is on, or the other end of a veth, if that is in this network namespace.
+    pub(super) parent: Option<u32>,
     kind: u16,
     flags: u32,
 }
@@ -90,11 +101,29 @@ impl Link {
     /// From the body of a link message.
     pub(super) fn read(body: &[u8]) -> Option<Self> {
         let index = number_u32(body, 4)?;
-        let name = match attributes(body, LINK_BODY).find(|(kind, _)| *kind == IFLA_IFNAME) {
-            Some((_, name)) => String::from_utf8_lossy(name).trim_end_matches('\0').to_owned(),
-            None => format!("number {index}"),
-        };
-        Some(Self { index, name, kind: number_u16(body, 2)?, flags: number_u32(body, 8)? })
+        let value = |wanted| attributes(body, LINK_BODY).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end_matches('\0').to_owned();
+        let driver =
+            value(IFLA_LINKINFO).and_then(|info| attributes(info, 0).find(|(kind, _)| *kind == IFLA_INFO_KIND));
+        let number = |wanted| number_u32(value(wanted)?, 0);
+        Some(Self {
+            index,
+            name: value(IFLA_IFNAME).map_or_else(|| format!("number {index}"), text),
+            driver: driver.map(|(_, name)| text(name)).unwrap_or_default(),
+            master: number(IFLA_MASTER),
+            parent: number(IFLA_LINK).filter(|_| value(IFLA_LINK_NETNSID).is_none()),
+            kind: number_u16(body, 2)?,
+            flags: number_u32(body, 8)?,
+        })
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        self.flags & IFF_UP != 0
+    }
+
+    /// Counts the link as without a carrier.
+    pub(super) fn cut_off(&mut self) {
+        self.flags &= !IFF_RUNNING;
     }
 
     /// The link is up and has a carrier.

@@ -382,7 +382,10 @@ pub(super) mod drop_ins {
 
     use super::{ANSWER_WAIT, BTreeSet, CancellationToken, How, OWN_UNIT, Path, systemctl};
 
-    const FILE: &str = "50-rgmanager.conf";
+    /// systemd applies drop-ins in the order of their names, and `systemctl edit` writes `override.conf`.
+    const FILE: &str = "zz-rgmanager.conf";
+    /// Written by earlier releases.
+    const OLD_FILE: &str = "50-rgmanager.conf";
 
     /// Updates `directory` so that exactly these units have a drop-in.
     pub(crate) async fn follow(directory: &Path, path: &Path, units: &BTreeSet<String>) {
@@ -411,6 +414,7 @@ pub(super) mod drop_ins {
         for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             let Some(unit) = name.strip_suffix(".d") else { continue };
+            changed |= std::fs::remove_file(entry.path().join(OLD_FILE)).is_ok();
             if !units.contains(unit) && std::fs::remove_file(entry.path().join(FILE)).is_ok() {
                 changed = true;
                 // The directory may contain other drop-ins.

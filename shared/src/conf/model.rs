@@ -297,6 +297,9 @@ pub struct Service {
     pub recovery: Recovery,
     /// 0 = unlimited.
     pub max_restarts: u32,
+    /// `max_restarts="0"` is written out: not even failures directly after the start relocate the service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restarts_forever: bool,
     /// 0 = restarts are never forgotten.
     pub restart_expire_ms: u64,
     /// `depend`, and whether `depend_mode` is hard.
@@ -433,6 +436,7 @@ impl Service {
             exclusive: 0,
             recovery: Recovery::Restart,
             max_restarts: 0,
+            restarts_forever: false,
             restart_expire_ms: 0,
             depend: Vec::new(),
             depend_hard: true,

@@ -418,6 +418,7 @@ impl Reader<'_> {
             recovery: attribute("recovery")
                 .map_or(Recovery::Restart, |text| parse_recovery(text).unwrap_or_else(|lenient| lenient)),
             max_restarts: count("max_restarts"),
+            restarts_forever: attribute("max_restarts").is_some_and(|text| text.trim() == "0"),
             restart_expire_ms: attribute("restart_expire_time").map_or(0, parse_duration_ms),
             depend,
             depend_hard: attribute("depend_mode") != Some("soft"),

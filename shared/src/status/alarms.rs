@@ -42,6 +42,16 @@ pub enum AlarmKind {
     ReleaseTooOld,
     /// A fence method of the node was disproved, or may act on another machine.
     FenceMethod,
+    /// The node runs a service that its restricted failover domain does not allow there.
+    OutsideDomain,
+    /// One of the cluster's links to a member is down.
+    LinkDown,
+    /// A new configuration waits for the node.
+    ChangeWaits,
+    /// corosync has not completed a membership, so the node does not know the state of the cluster.
+    MembershipStuck,
+    /// The node has stopped its corosync for a while, because it could not join the others and disturbed them.
+    Withdrawn,
     /// Any other fault, including the kinds of later releases.
     #[serde(other)]
     Other,

@@ -236,6 +236,12 @@ impl ClusterStatus {
         }
     }
 
+    /// Why the status is incomplete: corosync on this node has not completed a membership.
+    pub fn stuck(&self) -> Option<&Alarm> {
+        let local = self.nodes.iter().find(|node| node.local)?;
+        local.alarms.iter().find(|alarm| alarm.kind == AlarmKind::MembershipStuck)
+    }
+
     /// The node with this name.
     pub fn node(&self, name: &NodeName) -> Option<&NodeStatus> {
         self.nodes.iter().find(|node| &node.name == name)

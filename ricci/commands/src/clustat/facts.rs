@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use shared::ids::{NodeName, Time};
 use shared::socket::{Ask, Reply};
-use shared::status::{ClusterStatus, Membership, NodeStatus, Phase, Quorum};
+use shared::status::{Alarm, AlarmKind, ClusterStatus, Membership, NodeStatus, Phase, Quorum};
 
 use super::{LIMIT, RESERVE};
-use crate::client::{AskError, ask_once};
+use crate::client::{AskError, ask_once, socket_path};
 use crate::clustat::waiting;
 use crate::members::{self, NoMembers};
 
@@ -38,6 +38,11 @@ pub(super) fn gather() -> Result<Facts, NoFacts> {
     let mut told = None;
     let gap = match ask_once(&Ask::Status, LIMIT - RESERVE) {
         Ok(Reply::Status { status }) => {
+            // corosync still reports its last membership, too.
+            if let Some(Alarm { cause, remedy, .. }) = status.stuck() {
+                let gap = Some(format!("Service states unavailable: {cause}. {remedy}"));
+                return Ok(Facts { status: *status, gap });
+            }
             let Some(why) = phase_gap(status.phase) else { return Ok(Facts { status: *status, gap: None }) };
             told = Some(*status);
             format!("Service states unavailable: {why}")
@@ -75,9 +80,10 @@ pub(super) fn phase_gap(phase: Phase) -> Option<&'static str> {
 
 fn no_facts(problem: NoMembers, gap: String) -> NoFacts {
     let text = match problem.errno_text {
-        "Connection refused" => {
-            "The cluster is not running on this node. Start it with: systemctl start rgmanager".into()
-        }
+        "Connection refused" => match node::refusal::read(&socket_path()) {
+            Some(Alarm { kind: AlarmKind::Withdrawn, cause, remedy, .. }) => format!("{cause}. {remedy}"),
+            _ => "The cluster is not running on this node. Start it with: systemctl start rgmanager".into(),
+        },
         _ => problem.text,
     };
     // Also mention rgmanager if it is running without corosync.

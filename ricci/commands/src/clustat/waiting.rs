@@ -1,8 +1,10 @@
-//! Tells the user of any command which nodes this one is waiting for. Queries only corosync, so it is quick;
-//! `clustat --diagnose` also asks the other nodes.
+//! Tells the user of any command which nodes this one is waiting for. Only tests whether they answer, so it is
+//! quick; `clustat --diagnose` also asks them why they have not joined.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
+use node::corosync::query::{self, NodeLinks};
 use shared::ids::NodeName;
 
 use crate::members::{self, Members};
@@ -16,9 +18,24 @@ pub(crate) fn of(members: &Members) -> Option<String> {
     let absent: Vec<&NodeName> =
         members.nodes.iter().filter(|it| !it.online).filter_map(|it| it.name.as_ref()).collect();
     (!members.quorate && !absent.is_empty()).then(|| {
+        // Fewer expected votes would start a second cluster.
+        if let Some(node) = answering(&absent) {
+            return format!(
+                "Waiting for {node}, which is up but has not joined. Find the cause with: clustat --diagnose"
+            );
+        }
         let cause = management::diagnosis::waiting(local, &absent, members.votes);
         format!("{}\nOtherwise, find the cause with: clustat --diagnose", cause.line())
     })
+}
+
+/// The first of these nodes whose corosync or machine answers.
+fn answering(absent: &[&NodeName]) -> Option<NodeName> {
+    let mut nodes = members::block_on(query::link_status(LIMIT)).ok()?;
+    nodes.retain(|node| node.name.as_ref().is_some_and(|name| absent.contains(&name)));
+    let address = |node: &NodeLinks| node.links.first()?.to_address.parse::<IpAddr>().ok();
+    let up = node::machines::answering(&Vec::from_iter(nodes.iter().filter_map(address)));
+    nodes.into_iter().find(|node| node.reachable || address(node).is_some_and(|it| up.contains(&it)))?.name
 }
 
 /// Like [`of`], for the running corosync.

@@ -2,6 +2,7 @@
 //!
 //! Background tasks send reports to the driver, which passes them to [`Alarms`] and adds the result to the status.
 //! `checks` tests corosync and looks for other cluster managers, `disks` tests the folders that the node will need,
+//! `links` finds dead cluster links,
 //! `duplicates` finds resources of other nodes, `evacuation` moves services away from a node that is about to fail,
 //! and `exchange` carries the alarms between members. They do not pass through the engine.
 
@@ -10,6 +11,7 @@ mod disks;
 mod duplicates;
 mod evacuation;
 mod exchange;
+mod links;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use tokio::task::JoinSet;
 pub(super) use self::checks::{check_sbd, other_manager};
 use self::duplicates::Duplicates;
 pub(super) use self::evacuation::Evacuation;
+pub(super) use self::links::DeadLinks;
 use super::clock::Clock;
 use super::notice::Appeared;
 use super::options::Options;
@@ -36,6 +39,7 @@ pub(super) enum Source {
     Checks,
     Disks,
     Duplicates,
+    Links,
     Watchdog,
 }
 

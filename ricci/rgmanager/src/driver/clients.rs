@@ -162,6 +162,7 @@ impl Driver {
         }
         let limit = (GATHERING_PER_SERVICE * u32::try_from(status.services.len()).unwrap_or(u32::MAX))
             .min(STATUS_GATHERING_MAX);
+        self.stalls.complete(&mut status);
         self.clients.feed.publish(status);
         self.clients.gathering = (begun.elapsed() * GATHERING_PER_COST).min(limit).max(STATUS_GATHERING);
     }

@@ -118,6 +118,7 @@ impl Driver {
                     self.fencing.warm_up.cancel();
                 }
                 self.ask_service_link();
+                self.stalls.ring_changed(self.hurry.ring.as_ref().is_some_and(|(_, before)| *before == members));
                 self.fencing.ring.change(ring.seq, &members);
                 self.hurry.ring = Some((ring.seq, members.clone()));
                 self.happen(Event::RingChanged { ring_seq: ring.seq, members });

@@ -25,7 +25,7 @@ const TOKEN_MARGIN: Duration = Duration::from_millis(300);
 const CHECK_DEADLINE: Duration = Duration::from_secs(1);
 const RESTORE_PAUSE: Duration = Duration::from_millis(500);
 /// How long a quorum device can delay the report of a loss.
-const QDEVICE_MS: u64 = 30_000;
+pub(super) const QDEVICE_MS: u64 = 30_000;
 const LOSS_MARGIN_MS: u64 = 1000;
 
 /// The driver's part of fast failure detection.
@@ -195,6 +195,11 @@ impl Driver {
         self.happen(Event::Hurried { node: failure.node });
     }
 
+    /// When the token last went round a complete ring.
+    pub(super) fn last_token(&self) -> Option<std::time::Instant> {
+        self.hurry.steady.lock().unwrap_or_else(PoisonError::into_inner).map(|steady| steady.token_at)
+    }
+
     /// `None` unless the ring was complete recently, and its token timeout is not about to expire.
     fn steady_ring(&self) -> Option<Steady> {
         let token = Duration::from_millis(self.conf.model.as_ref()?.totem.token_ms);
@@ -260,7 +265,7 @@ impl Driver {
         }
     }
 
-    fn name_of(&self, id: NodeId) -> NodeName {
+    pub(super) fn name_of(&self, id: NodeId) -> NodeName {
         let node = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(id));
         node.map_or_else(|| NodeName(format!("node ID {id}")), |node| node.name.clone())
     }

@@ -14,6 +14,7 @@ mod fencing;
 mod hurry;
 mod replication;
 mod shutdown;
+mod stalls;
 mod watchdog;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -38,6 +39,7 @@ use self::fencing::{FenceEnded, Fencing};
 use self::hurry::Hurrying;
 use self::replication::Replication;
 use self::shutdown::{Shutdown, leaves_nothing_running};
+use self::stalls::Stalls;
 use self::watchdog::Reported;
 use crate::agents::{RunFinished, Runs};
 use crate::alarms::{self, Alarms, Evacuation};
@@ -134,6 +136,7 @@ enum Beside {
         power: Power,
     },
     Found(MethodFinding),
+    Links(Vec<corosync::query::NodeLinks>),
     Hurry(crate::hurry::Output),
     /// A watchdog that could not be armed is tried again.
     WatchdogDue,
@@ -175,6 +178,7 @@ enum Woken {
     OutboxDue,
     VotesDue,
     FenceChecksDue,
+    LinksDue,
     LeaveWanted(&'static str),
     RestartWanted,
     Ignored,
@@ -193,6 +197,7 @@ pub(super) struct Driver {
     hurry: Hurrying,
     clients: Clients,
     shutdown: Shutdown,
+    stalls: Stalls,
     disk: Disk,
     databases: Databases,
     replication: Replication,
@@ -263,6 +268,7 @@ impl Driver {
             hurry: Hurrying::new(heartbeats),
             clients: Clients::serve(listener, feed, ask),
             shutdown: Shutdown::default(),
+            stalls: Stalls::default(),
             disk: Disk::start(files, written)?,
             watchdog: Watchdog::default(),
             reported: Reported::default(),
@@ -293,6 +299,7 @@ impl Driver {
         self.use_conf(&conf);
         let late = self.beside.clone();
         self.restore_consensus();
+        self.ask_links();
         pauses::record(self.options.paths.pauses.clone(), self.hurry.steady.clone(), move |late_ms| {
             drop(late.try_send(Beside::TokenLate { late_ms }))
         });
@@ -344,7 +351,14 @@ impl Driver {
         }
         let mut watchdog =
             if self.shutdown.starving { Watchdog::default() } else { std::mem::take(&mut self.watchdog) };
+        let waits = self.shutdown.leaving.is_none() && leaves_nothing_running(&reason);
+        let withdrawal = self.stalls.withdrawal.take().filter(|_| waits).map(|it| (it, self.options.clone()));
         watchdog.feed_during(Box::pin(self.end(reports))).await;
+        if let Some((withdrawal, options)) = withdrawal
+            && !Box::pin(withdrawal.wait(&options)).await
+        {
+            return Ok(End::Done(ExitReason::Left));
+        }
         Ok(reason)
     }
 
@@ -374,6 +388,7 @@ impl Driver {
             () = at(self.shutdown.leaving.as_ref().map(Leaving::due)) => Woken::LeaveReportDue,
             () = at(retry) => Woken::OutboxDue,
             () = at(self.votes_due()) => Woken::VotesDue,
+            () = at(self.stalls.due) => Woken::LinksDue,
             () = at(self.fence_checks.due) => Woken::FenceChecksDue,
             () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => Woken::Ignored,
             _ = reports.terminate.recv() => Woken::LeaveWanted("SIGTERM"),
@@ -434,6 +449,8 @@ impl Driver {
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             Woken::Beside(Beside::Power { node, method, power }) => self.fence_checks.take_power(node, &method, power),
             Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
+            Woken::LinksDue => self.ask_links(),
+            Woken::Beside(Beside::Links(nodes)) => self.take_links(&nodes),
             Woken::FenceChecksDue => self.check_fence_methods(),
             Woken::Beside(Beside::Hurry(output)) => self.take_hurry(output),
             Woken::Beside(Beside::Stuck(services)) => self.shutdown.exit = Some(End::Stuck(services)),

@@ -258,6 +258,8 @@ pub struct Ring {
     pub device_votes: bool,
     pub nodes: Vec<OutlineNode>,
     pub members: Vec<NodeName>,
+    /// The nodes to which a link works.
+    pub reached: Vec<NodeName>,
     /// Time since its start.
     pub age_ms: u64,
 }

@@ -24,7 +24,7 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
                 let cause = Machine { cluster, node, facts: theirs }.cause();
                 causes.extend(cause.or_else(|| between(cluster, node, theirs).filter(|_| runs)));
             }
-            Peer::Silent if !is_online(facts, node) => silent.push(node),
+            Peer::Silent if !is_online(facts, node) && !is_reached(facts, node) => silent.push(node),
             _ if runs => causes.extend(without_facts(cluster, node, peer)),
             _ => {}
         }
@@ -70,6 +70,11 @@ pub fn waiting(local: &NodeName, absent: &[&NodeName], votes: u32) -> Cause {
 
 fn is_online(facts: &NodeFacts, node: &NodeName) -> bool {
     facts.ring.as_ref().is_some_and(|ring| ring.members.contains(node))
+}
+
+/// Its corosync answers, whatever its ricci does.
+fn is_reached(facts: &NodeFacts, node: &NodeName) -> bool {
+    facts.ring.as_ref().is_some_and(|ring| ring.reached.contains(node))
 }
 
 fn without_facts(cluster: &Cluster<'_>, node: &NodeName, peer: &Peer) -> Option<Cause> {

@@ -18,6 +18,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{Alarm, AlarmKind};
+use shared::text::shell_word as word;
 
 pub use facts::Facts;
 use facts::{NodeFacts, Peer};
@@ -72,6 +73,11 @@ impl Cause {
             AlarmKind::CorosyncStateUnwritable | AlarmKind::FilesUnwritable => "disk-unwritable",
             AlarmKind::ReleaseTooOld => "release-differs",
             AlarmKind::FenceMethod => "fence-method-doubted",
+            AlarmKind::OutsideDomain => "outside-domain",
+            AlarmKind::LinkDown => "link-down",
+            AlarmKind::ChangeWaits => "change-waits",
+            AlarmKind::MembershipStuck => "membership-stuck",
+            AlarmKind::Withdrawn => "withdrawn",
             _ => "alarm",
         };
         let mut cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());
@@ -141,7 +147,10 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
             if service.is_none() {
                 found.extend(of_nodes);
                 let alarms = status.nodes.iter().flat_map(|node| node.alarms.iter().map(move |alarm| (node, alarm)));
-                found.extend(alarms.map(|(node, alarm)| Cause::of_alarm(&node.name, alarm)));
+                // A fault of one node shows on the others, too, where no command helps.
+                let mut alarms: Vec<_> = alarms.collect();
+                alarms.sort_by_key(|(_, alarm)| alarm.kind == AlarmKind::LinkDown && alarm.repair().is_none());
+                found.extend(alarms.into_iter().map(|(node, alarm)| Cause::of_alarm(&node.name, alarm)));
             }
         }
     }
@@ -152,13 +161,6 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
         }
     }
     Diagnosis { node: cluster.local().clone(), member: status.is_some(), causes }
-}
-
-/// A name as one word of a shell command.
-fn word(name: impl std::fmt::Display) -> String {
-    let name = name.to_string();
-    let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:/".contains(c));
-    if is_plain { name } else { format!("'{}'", name.replace('\'', "'\\''")) }
 }
 
 fn list<'a>(names: impl IntoIterator<Item = &'a NodeName>) -> String {

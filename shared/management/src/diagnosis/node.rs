@@ -3,7 +3,7 @@
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::AlarmKind;
+use shared::status::{Alarm, AlarmKind};
 
 use super::facts::{ConfFile, KeyFile, NodeFacts, OtherManager, Outline, Peer, Unit};
 use super::{Cause, Cluster, word};
@@ -32,6 +32,7 @@ impl Machine<'_> {
             .or_else(|| self.names())
             .or_else(|| self.other_corosync())
             .or_else(|| self.refusal())
+            .or_else(|| self.without_membership())
             .or_else(|| self.daemons())
     }
 
@@ -218,6 +219,18 @@ impl Machine<'_> {
     fn refusal(&self) -> Option<Cause> {
         let alarm = self.facts.refusal.as_ref().filter(|alarm| alarm.kind == AlarmKind::CorosyncDiffers)?;
         (self.facts.ring.is_some() && self.facts.status.is_none()).then(|| Cause::of_alarm(self.node, alarm))
+    }
+
+    /// The node does not get along with the others. One that names the node to stop comes first.
+    fn without_membership(&self) -> Option<Cause> {
+        let has_withdrawn = |alarm: &&Alarm| alarm.kind == AlarmKind::Withdrawn && self.facts.ring.is_none();
+        if let Some(alarm) = self.facts.refusal.as_ref().filter(has_withdrawn) {
+            return Some(Cause::of_alarm(self.node, alarm));
+        }
+        self.facts.status.as_ref()?.stuck()?;
+        let all = self.cluster.known.iter().filter_map(|(node, facts)| Some((node, facts.status.as_ref()?.stuck()?)));
+        let (node, alarm) = all.min_by_key(|(node, alarm)| (alarm.repair().is_none(), *node))?;
+        Some(Cause::of_alarm(node, alarm))
     }
 
     fn daemons(&self) -> Option<Cause> {

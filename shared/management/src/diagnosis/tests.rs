@@ -85,6 +85,16 @@ fn outline(facts: &mut NodeFacts) -> &mut Outline {
 }
 
 #[test]
+fn quorum_is_never_forced_while_the_corosync_of_an_absent_node_answers() {
+    let peers = [2, 3].map(|node| (name(node), Peer::Silent)).to_vec();
+    let mut facts = Facts { local: machine(1, &[1]), peers, ..Facts::default() };
+    assert_eq!(first(&facts).code, "waiting-for-nodes");
+    facts.local.ring.as_mut().unwrap().reached = vec![name(3)];
+    let causes = diagnose(&facts, None).causes;
+    assert!(causes.iter().all(|cause| !cause.line().contains("cman_tool")), "{causes:?}");
+}
+
+#[test]
 fn healthy_cluster_has_no_cause() {
     let all = [1, 2, 3].map(|node| machine(node, &[1, 2, 3]));
     assert_eq!(diagnose(&seen_by(2, all), None).causes, []);

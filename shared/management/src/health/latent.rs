@@ -46,6 +46,8 @@ pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
     };
     let has_failed = |node: &NodeName| present.iter().filter(is_of_fencing).any(|one| one.nodes.contains(node));
     let mut problems = findings(&records.findings, &has_failed);
+    // The nodes report a dead link themselves.
+    problems.retain(|found| present.iter().all(|one| one.summary != found.summary));
     let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
     if let Some(first) = unprotected.first() {
         let nodes = list(&unprotected);

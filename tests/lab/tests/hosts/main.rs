@@ -36,6 +36,7 @@ mod secrets;
 mod servers;
 mod services;
 mod split;
+mod stalls;
 mod support;
 mod take_over;
 mod token;

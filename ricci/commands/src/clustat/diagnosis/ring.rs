@@ -36,6 +36,7 @@ pub(super) async fn read() -> (Option<Ring>, BTreeMap<NodeName, String>) {
         votes_needed: votes.quorum,
         device_votes: votes.votes_total > members().map(|node| node.votes).sum(),
         members: nodes.iter().filter(|it| members().any(|node| node.node == it.id)).map(|it| it.name.clone()).collect(),
+        reached: links.iter().filter(|node| node.reachable).filter_map(|node| node.name.clone()).collect(),
         nodes: nodes.into_iter().collect(),
         age_ms: age.and_then(|age| u64::try_from(age.as_millis()).ok()).unwrap_or(u64::MAX),
     };

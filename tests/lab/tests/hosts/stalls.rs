@@ -1,0 +1,133 @@
+//! Faults that stop no node, but leave the cluster without progress or without a reserve.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+
+use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
+use lab::{Cut, Nic, Place, wait_for};
+
+use crate::advice::{SOON, cause, follow, no_problem, sh, shows};
+
+const DROP_NODE1: &str = "nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; }; \
+    add rule inet lab in ip saddr 10.77.0.11 drop'";
+
+#[test]
+fn node_that_reaches_only_one_of_two_others_withdraws_and_returns() {
+    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+    assert_eq!(cluster.formed().unwrap(), 1);
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    // A node of an earlier release does not withdraw, and neither does one whose rgmanager hangs.
+    sh(&cluster, 1, "clusvcadm -r web -m node3 && systemctl kill --kill-who=main -s STOP rgmanager");
+    sh(&cluster, 2, DROP_NODE1);
+    shows(&cluster, 2, "clustat", "corosync on node2 cannot complete a membership, and does not reach node1");
+    shows(&cluster, 3, "clustat", "Inquorate");
+    let stuck = cause(&cluster, 2, "membership-stuck");
+    assert_eq!((&stuck["run_on"], &stuck["command"]), (&"node1".into(), &"systemctl stop corosync".into()));
+    sh(&cluster, 1, "systemctl kill --kill-who=main -s CONT rgmanager");
+
+    // node1 is fenced, boots, and withdraws again.
+    wait_for("the fencing of node1", SOON, || cluster.log(2).contains("node1 is switched on again").then_some(()))
+        .unwrap();
+    shows(&cluster, 1, "clustat", "it reaches node3 but not node2");
+    assert_eq!(cause(&cluster, 3, "withdrawn")["node"], "node1");
+    sh(&cluster, 2, "clusvcadm -r web -m node2");
+    watch.wait_holder(2, SOON).unwrap();
+    sh(&cluster, 2, "nft delete table inet lab");
+    no_problem(&cluster);
+
+    sh(&cluster, 1, "clusvcadm -r web -m node1");
+    sh(&cluster, 2, DROP_NODE1);
+    let is_recovered = || (cluster.owner(2, "web")? != 1).then_some(());
+    wait_for("another owner", SOON, is_recovered).unwrap_or_else(|error| panic!("{error}\n{}", cluster.log(1)));
+    watch.wait_holder(cluster.owner(2, "web").unwrap(), SOON).unwrap();
+    watch.finish().unwrap();
+}
+
+#[test]
+fn node_with_an_old_list_of_nodes_withdraws_and_one_command_repairs_it() {
+    let cluster = Cluster::boot(ClusterOptions::web(4)).unwrap();
+    cluster.formed().unwrap();
+    for host in 1..=4 {
+        sh(&cluster, host, "echo ricci:westos | chpasswd");
+    }
+    sh(&cluster, 3, "for node in node1 node2 node3 node4; do ccs -h $node -p westos --getversion; done");
+    let forget = "sed -i '/clusternode name=\"node4\"/d' /etc/cluster/cluster.conf";
+    sh(&cluster, 3, &format!("systemctl stop rgmanager corosync && {forget}"));
+    cluster.put_conf(1, 2).unwrap();
+    sh(&cluster, 3, "systemctl start rgmanager");
+    wait_for("node3 to withdraw", SOON, || {
+        let said = cluster.lab.sh(Place::Host(3), "clustat 2>&1").ok()?.stdout;
+        assert!(!said.contains("cman_tool expected"), "{said}");
+        said.contains("has left the cluster for a while").then_some(())
+    })
+    .unwrap_or_else(|error| panic!("{error}\n{}", cluster.log(3)));
+    sh(&cluster, 1, "clusvcadm -r web -m node4");
+    assert_eq!(cause(&cluster, 1, "conf-differs")["command"], cause(&cluster, 3, "conf-differs")["command"]);
+    follow(&cluster, 3, "conf-differs");
+    no_problem(&cluster);
+    assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
+}
+
+#[test]
+fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
+    let mut cluster = Cluster::boot(ClusterOptions { two_links: true, ..ClusterOptions::web(3) }).unwrap();
+    assert_eq!(cluster.formed().unwrap(), 1);
+    sh(&cluster, 2, "ip link set eth1 down");
+    shows(&cluster, 3, "clustat --problems", "Link 1 from node2 to node1, node3 is down");
+    follow(&cluster, 1, "link-down");
+    no_problem(&cluster);
+
+    sh(&cluster, 3, "systemctl kill --kill-who=main -s STOP rgmanager");
+    sh(&cluster, 1, "ccs --incversion >/dev/null 2>&1 &");
+    shows(&cluster, 2, "clustat --problems", "Configuration version 2 waits for node3, which has not saved it");
+    follow(&cluster, 2, "daemon-silent");
+    no_problem(&cluster);
+
+    // The only node of the new domain is in standby.
+    sh(&cluster, 1, "clusvcadm --standby node2");
+    cluster.options.rm = format!(
+        "<failoverdomains><failoverdomain name=\"second\" restricted=\"1\"><failoverdomainnode name=\"node2\"/>\
+         </failoverdomain></failoverdomains>{}",
+        web_service(" domain=\"second\"")
+    );
+    cluster.put_conf(1, 3).unwrap();
+    assert_eq!(cause(&cluster, 3, "outside-domain")["service"], "service:web");
+    sh(&cluster, 1, "clusvcadm --unstandby node2");
+    cluster.wait_owner(1, "web", 2, SOON).unwrap();
+    no_problem(&cluster);
+}
+
+/// The bridge of a virtualization host, with the port of a guest.
+const BRIDGE: &str = "set -e; ip link add br0 type bridge; ip link add guest type veth peer name inside
+    ip link set guest master br0; ip address flush eth2; ip link set eth2 master br0
+    for link in br0 guest inside; do ip link set $link up; done";
+
+const UNIT: &str =
+    "[Service]\nExecStart=/bin/sh -c 'echo >> /run/starts; test -e /run/broken || exec sleep 999; sleep 0.3'\n";
+
+#[test]
+fn service_leaves_a_bridge_without_uplink_and_a_node_on_which_its_unit_exits_at_once() {
+    let mut options = ClusterOptions::web(2);
+    options.files = vec![
+        ("/etc/systemd/system/app.service".into(), UNIT.into(), 0o644),
+        ("/etc/systemd/system/app.service.d/override.conf".into(), "[Service]\nRestart=always\n".into(), 0o644),
+    ];
+    let mut cluster = Cluster::boot(options).unwrap();
+    cluster.formed().unwrap();
+    for host in 1..=2 {
+        sh(&cluster, host, &format!("{BRIDGE}; ip address add 10.78.0.1{host}/24 dev br0"));
+    }
+    cluster.options.rm += "<service name=\"bridged\"><ip address=\"10.78.0.99/24\" monitor_link=\"1\"/></service>\
+        <service name=\"app\"><systemd name=\"app\" unit=\"app.service\"/></service>";
+    cluster.put_conf(1, 2).unwrap();
+    shows(&cluster, 1, "clustat --diagnose app", "is running on");
+    sh(&cluster, 1, "clusvcadm -r app -m node1; clusvcadm -r bridged -m node1");
+    assert_eq!(sh(&cluster, 1, "systemctl show --value -p Restart app").trim(), "no");
+    sh(&cluster, 1, "touch /run/broken && systemctl kill app");
+    wait_for("the unit on node2", SOON, || cluster.lab.sh_ok(Place::Host(2), "systemctl is-active app").ok()).unwrap();
+
+    let watch = cluster.lab.watch_address("10.78.0.99".parse().unwrap());
+    watch.wait_holder(1, SOON).unwrap();
+    cluster.lab.cut(1, &[Nic::Management], Cut::Carrier).unwrap();
+    watch.wait_holder(2, SOON).unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(1)));
+    watch.finish().unwrap();
+}
