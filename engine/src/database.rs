@@ -30,6 +30,8 @@ pub struct Job {
     /// Increases with every promotion.
     pub term: u64,
     pub role: Role,
+    /// A member runs a release whose copies may need an earlier way to connect.
+    pub has_older_member: bool,
 }
 
 /// What a copy must be.
@@ -111,7 +113,7 @@ pub struct Observation {
     pub condition: Condition,
     /// The server was started with other settings than the configured ones.
     pub needs_restart: bool,
-    pub figures: CopyFigures,
+    pub figures: Box<CopyFigures>,
     /// Of a primary or a standby.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<Timeline>,
@@ -165,7 +167,7 @@ pub struct Link {
 
 impl From<Condition> for Observation {
     fn from(condition: Condition) -> Self {
-        Self { condition, needs_restart: false, figures: CopyFigures::default(), timeline: None, stray: None }
+        Self { condition, needs_restart: false, figures: Box::default(), timeline: None, stray: None }
     }
 }
 

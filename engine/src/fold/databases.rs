@@ -476,9 +476,11 @@ impl Replication {
         if *condition == Condition::Empty {
             self.erasures.remove(&from);
         }
-        let was_stray = self.is_stray(from);
+        // The driver's finding lasts through new terms and failed jobs.
+        let is_stray = |this: &Self| this.is_stray(from) || !this.figures_pass(from, |figures| !figures.is_stray);
+        let was_stray = is_stray(self);
         self.reports.insert(from, report);
-        if self.is_stray(from) && !was_stray {
+        if is_stray(self) && !was_stray {
             let (name, node) = (&self.name, step.name_of(from));
             let text =
                 sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use shared::conf::database::ReplicationMode;
 use shared::conf::model::Service;
 use shared::ids::{NodeId, Time};
-use shared::status::{DatabaseReason, Reason};
+use shared::status::{CopyFigures, DatabaseReason, Reason};
 use shared::text::ServiceState;
 
 use crate::database::{Condition, Roster};
@@ -46,7 +46,14 @@ impl ServiceView<'_> {
                 && view.copy_nodes().into_iter().any(|node| view.wants_copy(node))
                 && !has_successor()
         };
-        let decided = decided.filter(|(_, reason)| !awaits_standby(reason));
+        let lacks_room = |decision: &Decision| match decision {
+            Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. } => {
+                self.record.order.is_none() && !view.replication.figures_pass(*to, CopyFigures::has_room)
+            }
+            _ => false,
+        };
+        let decided = decided.filter(|(decision, reason)| !awaits_standby(reason) && !lacks_room(decision));
+        let decided = decided.or_else(|| self.leave_unwritable(view, load));
         decided.or_else(|| self.change_roster(view, now)).or_else(|| {
             let is_calm = self.record.state == ServiceState::Started
                 && self.record.order.is_none()
@@ -60,6 +67,26 @@ impl ServiceView<'_> {
             let restarts = is_calm && view.next_restart() == Some(owner);
             self.stop(AfterStop::Restart { on: owner }, because(DatabaseReason::Settings)).filter(|_| restarts)
         })
+    }
+
+    /// A primary that cannot write still answers queries. It stops only if a standby with room can take over without
+    /// its report, because it may not start again.
+    fn leave_unwritable(&self, view: DatabaseView<'_>, load: &Load<'_>) -> Decided {
+        let replication = view.replication;
+        let roster = replication.roster.as_ref().filter(|roster| !replication.can_write(roster.primary))?;
+        let will_report = |node: &NodeId| {
+            *node != roster.primary && self.state.members.contains_key(node) && !replication.is_unusable(*node)
+        };
+        let is_free = self.record.state == ServiceState::Started
+            && self.state.lost.is_empty()
+            && obstacle(self.state, self.conf, self.name, self.record).is_none();
+        let suits = |node: &NodeId| replication.figures_pass(*node, |it| it.has_room() && it.can_serve());
+        let to = self
+            .others(view.service, load)
+            .find(suits)
+            .filter(|_| is_free && roster.witnesses.iter().all(will_report))?;
+        let unwritable = Some(node_name(self.conf, roster.primary));
+        self.stop(AfterStop::Relocate { to: Some(to) }, because(DatabaseReason::CopiesChanged { unwritable }))
     }
 
     /// The nodes other than the owner that can run the service, best first.
@@ -92,7 +119,7 @@ impl ServiceView<'_> {
             epoch: self.record.epoch,
             change: Box::new(change),
         });
-        Some((decision?, because(DatabaseReason::CopiesChanged)))
+        Some((decision?, because(DatabaseReason::CopiesChanged { unwritable: None })))
     }
 
     /// The standbys whose confirmation should complete a commit.
@@ -106,6 +133,7 @@ impl ServiceView<'_> {
                 || !view.wants_copy(*node)
                 || view.needs_repair(*node)
                 || replication.is_unusable(*node)
+                || (!replication.can_write(*node) && replication.can_write(roster.primary))
             {
                 return false;
             }
@@ -150,13 +178,22 @@ impl ServiceView<'_> {
         let last_record =
             vacancy.positions.get(&roster.primary).filter(|_| self.state.members.contains_key(&roster.primary));
         let end = replication.best().map(|(_, position)| position).max(last_record.copied());
-        let ready: Vec<Rank> = ranked.iter().filter(|rank| replication.position(rank.node) >= end).copied().collect();
+        let mut ready: Vec<Rank> =
+            ranked.iter().filter(|rank| replication.position(rank.node) >= end).copied().collect();
         let mut possible = load.ignoring_data(|| self.ranked(service, load));
         possible.retain(|rank| {
             let may_lead = rank.node == roster.primary || (view.is_copy_node(rank.node) && !roster.is_sole());
             let may_catch_up = may_lead && !replication.is_unusable(rank.node);
             may_catch_up || ranked.contains(rank)
         });
+        // A copy that could not serve clients is the last choice, unless an operator names it.
+        let named = self.wanted_node().filter(|_| self.record.order.is_some());
+        let serves =
+            |rank: &Rank| named == Some(rank.node) || replication.figures_pass(rank.node, CopyFigures::can_serve);
+        if possible.iter().any(serves) {
+            possible.retain(serves);
+            ready.retain(serves);
+        }
         let first = self.choose(service, &possible, now).map(|(node, _)| node);
         let is_best = first.is_none_or(|first| ready.iter().any(|rank| rank.node == first));
         let asked = self.record.order.as_ref().map(|order| order.since);
@@ -166,7 +203,8 @@ impl ServiceView<'_> {
             self.look_again(Some(until));
             return Err(Box::new(None));
         }
-        Ok(if ready.is_empty() { ranked } else { ready })
+        let serving: Vec<Rank> = ranked.iter().copied().filter(serves).collect();
+        Ok([ready, serving].into_iter().find(|nodes| !nodes.is_empty()).unwrap_or(ranked))
     }
 
     /// Whether the service leaves its node because its primary has crashed there.

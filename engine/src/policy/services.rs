@@ -233,7 +233,7 @@ impl ServiceView<'_> {
         }
         if let Some(needed) = service.needs.iter().find(|needed| self.state.is_copy_going(self.conf, needed, owner)) {
             let reason = match self.state.database(self.conf, needed).filter(|database| database.is_wanted()) {
-                Some(_) => Reason::Database { why: DatabaseReason::CopiesChanged },
+                Some(_) => Reason::Database { why: DatabaseReason::CopiesChanged { unwritable: None } },
                 None => Reason::DependencyMissing { service: needed.clone() },
             };
             return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason));
@@ -556,7 +556,7 @@ impl ServiceView<'_> {
     }
 
     /// The node that an operator or an earlier decision selected.
-    fn wanted_node(&self) -> Option<NodeId> {
+    pub(super) fn wanted_node(&self) -> Option<NodeId> {
         if let Some(node) = self.record.round.prefer {
             return Some(node);
         }

@@ -83,7 +83,7 @@ impl DatabaseView<'_> {
                 _ => CopyRole::Starting,
             },
         };
-        let figures = observation.map(|observation| observation.figures.clone()).unwrap_or_default();
+        let figures = observation.map(|observation| (*observation.figures).clone()).unwrap_or_default();
         CopyStatus {
             node: name,
             role,
@@ -134,7 +134,9 @@ impl DatabaseView<'_> {
             }
         };
         let (term, conf_version) = (replication.term(), self.conf.version);
-        let report = CopyReport { term, conf_version, purpose, observation: Observation::from(condition) };
+        let figures = before.map(|report| report.observation.figures.clone()).unwrap_or_default();
+        let report =
+            CopyReport { term, conf_version, purpose, observation: Observation { figures, ..condition.into() } };
         (before != Some(&report)).then_some(DatabaseNews::Copy(report))
     }
 

@@ -336,6 +336,7 @@ impl LocalCopy {
             lineage: roster.or(saved).map_or(0, |roster| roster.lineage),
             term: roster.map_or(0, |roster| roster.term),
             role,
+            has_older_member: here.state.is_some_and(|state| !state.supports(Feature::StrayCopies)),
         };
         if matches!(job.role, Role::Demote | Role::Stop) && roster.is_some_and(|roster| roster.primary == here.me) {
             self.ended_term = Some(job.term);

@@ -154,7 +154,7 @@ impl DatabaseView<'_> {
             _ if roster.doubtful.contains(&node) => frozen(false),
             _ => Role::Standby {
                 source: Some(node_name(self.conf, roster.primary)),
-                repair: match (may_change, roster.is_synchronous) {
+                repair: match (may_change && !self.awaits_turn(node, roster), roster.is_synchronous) {
                     (false, _) => Repair::Never,
                     (true, true) => Repair::Replace,
                     (true, false) => Repair::SetAside,
@@ -163,6 +163,17 @@ impl DatabaseView<'_> {
             },
         };
         Some((role, Purpose::Follow))
+    }
+
+    /// Copies that have data are replaced one at a time, so that a fault of the source cannot ruin all of them.
+    fn awaits_turn(&self, node: NodeId, roster: &Roster) -> bool {
+        let is_first = |other: NodeId| match self.replication.condition(other) {
+            Some(Condition::Copying) => other != node,
+            Some(Condition::Diverged) => other < node && !roster.witnesses.contains(&other),
+            _ => false,
+        };
+        self.replication.condition(node) == Some(&Condition::Diverged)
+            && self.wanted_standbys(roster).into_iter().any(is_first)
     }
 
     fn primary_role(&self) -> Option<(Role, Purpose)> {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use shared::ids::{ConfVersion, NodeId, NodeName, Time};
+use shared::status::CopyFigures;
 
 use crate::database::{Condition, Link, Observation, Position, Roster, RosterVersion, SavedRoster};
 
@@ -117,6 +118,15 @@ impl Replication {
 
     pub(crate) fn condition(&self, node: NodeId) -> Option<&Condition> {
         self.report(node).map(|report| &report.observation.condition)
+    }
+
+    /// Whether the last figures of a copy pass a test. A copy without a report passes.
+    pub(crate) fn figures_pass(&self, node: NodeId, test: impl FnOnce(&CopyFigures) -> bool) -> bool {
+        self.reports.get(&node).is_none_or(|report| test(&report.observation.figures))
+    }
+
+    pub(crate) fn can_write(&self, node: NodeId) -> bool {
+        self.figures_pass(node, |figures| figures.write_error.is_none())
     }
 
     pub(crate) fn is_doubtful(&self, node: NodeId) -> bool {

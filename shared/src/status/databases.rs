@@ -1,5 +1,7 @@
 //! The status of a replicated database and its copies.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +86,7 @@ pub enum CopyRole {
     Offline,
 }
 
-/// What a node measures about its copy. No decision depends on it.
+/// What a node measures about its copy. The policy prefers copies by it; the law does not read it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CopyFigures {
@@ -101,6 +103,48 @@ pub struct CopyFigures {
     pub is_stray: bool,
     /// A folder in which such a copy is kept, for as long as it exists.
     pub stray_folder: Option<String>,
+    /// Why the copy has not come into service for some time.
+    pub obstacle: Option<String>,
+    /// Why the copy cannot write, such as a full disk.
+    pub write_error: Option<String>,
+    /// How often it could not write as the primary in the last hour.
+    pub write_failures: u32,
+    /// The free space of its disk, if that is nearly full.
+    pub low_space_bytes: Option<u64>,
+    /// What its data needs and its node does not have, such as a locale.
+    pub lacks: Vec<String>,
+    /// What its server takes from its node, such as a certificate. All copies should have the same.
+    pub uses: Option<BTreeSet<String>>,
+    /// Settings that were changed on this copy only, with `ALTER SYSTEM` or `SET GLOBAL`.
+    pub local_settings: Vec<LocalSetting>,
+}
+
+/// A setting of one copy that is not in cluster.conf.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct LocalSetting {
+    pub name: String,
+    /// `VALUE` if it may contain a password.
+    pub value: String,
+    /// Replication or durability depends on the setting, so it must not be adopted.
+    pub is_unsafe: bool,
+}
+
+impl CopyFigures {
+    /// A disk with less free space would be full again at once.
+    const ROOM_BYTES: u64 = 64 << 20;
+
+    /// Whether the cluster may move a working or a full primary here by itself. A copy whose disk keeps filling up is
+    /// left out, so that the primary does not go round in a circle.
+    pub fn has_room(&self) -> bool {
+        let is_nearly_full = self.low_space_bytes.is_some_and(|free| free < Self::ROOM_BYTES);
+        self.write_error.is_none() && !is_nearly_full && self.write_failures < 2
+    }
+
+    /// Whether clients could work with this copy as the primary.
+    pub fn can_serve(&self) -> bool {
+        self.write_error.is_none() && self.lacks.is_empty()
+    }
 }
 
 /// Why a database waits, or why it is changed.
@@ -128,7 +172,11 @@ pub enum DatabaseReason {
     /// Changed settings need a restart.
     Settings,
     /// The state of a copy has changed.
-    CopiesChanged,
+    CopiesChanged {
+        /// The node of a primary that cannot write.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unwritable: Option<NodeName>,
+    },
     /// A service that reads from the database belongs on a standby.
     StandbyReady { node: NodeName },
 }
@@ -161,7 +209,8 @@ impl DatabaseReason {
             Self::NoCurrentCopy => sentence!("no suitable node has an up-to-date copy of the database"),
             Self::PrimaryStopped => sentence!("the primary of its database is not running"),
             Self::Settings => sentence!("changed database settings need a restart"),
-            Self::CopiesChanged => sentence!("the state of a database copy changed"),
+            Self::CopiesChanged { unwritable: None } => sentence!("the state of a database copy changed"),
+            Self::CopiesChanged { unwritable: Some(node) } => sentence!("the primary on {node} cannot write", node),
             Self::StandbyReady { node } => sentence!("the standby on {node} can answer queries", node),
         }
     }

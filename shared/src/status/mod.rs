@@ -21,7 +21,7 @@ use crate::watch::Watch;
 
 pub use alarms::{Alarm, AlarmKind};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
-pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
+pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection};
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencedHow,

@@ -323,6 +323,9 @@ impl Stage<'_> {
             ["database", "promoted", "on", node, ref how @ ..] => {
                 sim.promote_by_hand(parse_node(node)?, how == ["unseen"])
             }
+            ["database", word @ ("full" | "freed"), "on", node] => {
+                sim.fill_database_disk(parse_node(node)?, word == "full")
+            }
             ["database", "cut", "on", node, time] => {
                 sim.cut_replication(parse_node(node)?, time.parse::<u64>()? * 1000)
             }

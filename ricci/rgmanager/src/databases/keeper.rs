@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use engine::database::{Condition, Job, JobId, Observation, Position, Repair, Role, Stray};
-use shared::conf::database::Database;
+use shared::conf::database::{Database, ReplicationMode};
 use shared::ids::NodeName;
 use tokio::sync::watch;
 
+use super::disk::DiskWatch;
 use super::folder::{self, Folder, Holds, STRAY_SUFFIX};
 use super::lags::Lags;
 use super::reporter::Reporter;
@@ -25,6 +26,13 @@ const CALM: Duration = Duration::from_secs(1);
 const STREAM_WAIT: Duration = Duration::from_secs(3);
 const TEND_EVERY: Duration = Duration::from_secs(10);
 const MEASURE_EVERY: Duration = Duration::from_secs(60);
+/// A standby that is without a stream for this long is reported.
+const STREAM_USUALLY: Duration = Duration::from_secs(15);
+/// A server that cannot write may hang in its stop.
+const UNWRITABLE_STOP_WAIT: Duration = Duration::from_secs(3);
+/// A copy that needs more new copies in one term and within this time would need the next one, too.
+const REBUILDS_MAX: usize = 2;
+const REBUILDS_COUNT_FOR: Duration = Duration::from_secs(3600);
 
 /// What the main loop wants.
 #[derive(Debug, Clone)]
@@ -43,11 +51,14 @@ pub(super) struct Keeper<S> {
     surroundings: Surroundings,
     lags: Lags,
     measured: Option<Instant>,
+    disk: Option<DiskWatch>,
+    /// The term and the time of each new copy that replaced data without a request.
+    rebuilds: Vec<(u64, Instant)>,
 }
 
 impl<S: Server> Keeper<S> {
     pub(super) fn new(server: S, reporter: Reporter, surroundings: Surroundings) -> Self {
-        Self { server, reporter, surroundings, lags: Lags::default(), measured: None }
+        Self { server, reporter, surroundings, lags: Lags::default(), measured: None, disk: None, rebuilds: Vec::new() }
     }
 
     /// Runs until `orders` is closed and a release is complete.
@@ -101,6 +112,10 @@ impl<S: Server> Keeper<S> {
                 ended = &mut work => {
                     let Err(why) = ended else { return true };
                     tracing::error!("database {}: {why}", ctx.job.database.name);
+                    // The problem lasts during the next attempt.
+                    if matches!(ctx.job.role, Role::Standby { source: Some(_), .. }) {
+                        ctx.reporter.note(|figures| figures.obstacle = Some(format!("the last attempt failed: {why}")));
+                    }
                     ctx.reporter.tell(Condition::Failed(why));
                     return false;
                 }
@@ -120,6 +135,12 @@ impl<S: Server> Keeper<S> {
             }
             Err(why) => return Err(why),
         };
+        if self.disk.as_ref().is_none_or(|disk| disk.folder != folder.path) {
+            self.disk = Some(DiskWatch::start(folder.path.clone(), ctx.reporter.clone()));
+        }
+        if !matches!(ctx.job.role, Role::Standby { source: Some(_), .. }) {
+            ctx.reporter.note(|figures| figures.obstacle = None);
+        }
         match &ctx.job.role {
             Role::Watch => self.watch(ctx, None).await,
             Role::Create if folder.holds == Holds::Copy => self.standby(ctx, &folder, None).await,
@@ -136,7 +157,7 @@ impl<S: Server> Keeper<S> {
                 let looked = tokio::time::timeout(CALM, self.look(ctx)).await;
                 let position = match looked.is_ok_and(|seen| seen.is_ok_and(is_harmless)) {
                     true => None,
-                    false => self.server.demote(ctx).await?,
+                    false => self.demote(ctx, &folder).await?,
                 };
                 self.watch(ctx, position).await
             }
@@ -149,6 +170,21 @@ impl<S: Server> Keeper<S> {
                 self.watch(ctx, None).await
             }
         }
+    }
+
+    async fn demote(&mut self, ctx: &Context, folder: &Folder) -> Outcome<Option<Position>> {
+        if !ctx.reporter.cannot_write() {
+            return self.server.demote(ctx).await;
+        }
+        // A clean stop would write files into an emptied folder. Only asynchronous standbys need the end of the log.
+        if (folder.holds == Holds::Copy || ctx.job.database.mode == ReplicationMode::Async)
+            && let Ok(demoted) = tokio::time::timeout(UNWRITABLE_STOP_WAIT, self.server.demote(ctx)).await
+        {
+            return demoted;
+        }
+        tracing::warn!("database {}: killing the server because it cannot write", ctx.job.database.name);
+        kill(ctx).await;
+        self.server.stop(ctx).await
     }
 
     fn folder(&mut self, job: &Job) -> Outcome<Folder> {
@@ -168,6 +204,8 @@ impl<S: Server> Keeper<S> {
         if is_writable && folder.holds == Holds::Copy && folder.note_writes().await? {
             tracing::warn!("database {}: this copy was made writable outside of the cluster", ctx.job.database.name);
         }
+        let is_emptied = folder.holds != Holds::Copy && matches!(seen.state, State::Primary { .. });
+        ctx.reporter.note_server_error(is_emptied.then(|| lacks_data(&folder)).or_else(|| seen.write_error.clone()));
         let is_stray = folder.is_stray() || seen.has_local_writes;
         let kept = folder.kept_stray().map(|path| path.display().to_string());
         ctx.reporter.note(|figures| (figures.is_stray, figures.stray_folder) = (is_stray, kept));
@@ -212,6 +250,7 @@ impl<S: Server> Keeper<S> {
     }
 
     async fn erase(&mut self, ctx: &Context, folder: &Folder, keeps_folder: bool) -> Outcome<()> {
+        self.rebuilds.clear();
         self.server.stop(ctx).await?;
         self.server.claim(ctx).await?;
         match folder.holds {
@@ -246,6 +285,9 @@ impl<S: Server> Keeper<S> {
             _ => (Repair::Never, false),
         };
         if folder.holds != Holds::Copy {
+            if folder.holds == Holds::Nothing {
+                kill(ctx).await;
+            }
             self.server.stop(ctx).await?;
             return match source.filter(|_| repair != Repair::Never && folder.holds != Holds::Foreign) {
                 Some(source) => self.copy(ctx, source, None).await,
@@ -273,6 +315,7 @@ impl<S: Server> Keeper<S> {
             return self.await_repair(ctx).await;
         }
         let name = &ctx.job.database.name;
+        let may_wait = fit != Fit::NeedsRewind;
         let kept_as = match fit {
             Fit::Stray => Some(STRAY_SUFFIX),
             _ => (repair == Repair::SetAside).then_some("diverged"),
@@ -286,8 +329,19 @@ impl<S: Server> Keeper<S> {
                 Err(why) => format!("the rewind failed: {why}"),
             },
         };
+        self.rebuilds.retain(|(term, at)| *term == ctx.job.term && at.elapsed() < REBUILDS_COUNT_FOR);
+        if self.rebuilds.len() >= REBUILDS_MAX {
+            return Err(format!("{REBUILDS_MAX} new copies within an hour have not helped: {why}"));
+        }
+        if may_wait && ctx.job.copies.len() > 2 {
+            // The cluster withdraws this job if it is another copy's turn.
+            ctx.reporter.tell(Condition::Diverged);
+            tokio::time::sleep(CALM).await;
+        }
         tracing::warn!("database {name} needs a new copy on this node: {why}");
-        self.copy(ctx, source, kept_as).await
+        self.copy(ctx, source, kept_as).await?;
+        self.rebuilds.push((ctx.job.term, Instant::now()));
+        Ok(())
     }
 
     /// Reports a standby that cannot follow, until the next job.
@@ -356,8 +410,12 @@ impl<S: Server> Keeper<S> {
         }
     }
 
-    /// Reports a standby, and returns its position and the node from which it receives.
-    async fn observe_standby(&mut self, ctx: &Context, is_urgent: bool) -> Outcome<(Position, Option<NodeName>)> {
+    /// Reports a standby, and returns its position, the node from which it receives, and its `Seen::obstacle`.
+    async fn observe_standby(
+        &mut self,
+        ctx: &Context,
+        is_urgent: bool,
+    ) -> Outcome<(Position, Option<NodeName>, Option<String>)> {
         let seen = self.look(ctx).await?;
         let State::Standby { position, is_complete, receives_from } = seen.state.clone() else {
             return Err(left(ctx, &seen.state));
@@ -365,20 +423,20 @@ impl<S: Server> Keeper<S> {
         // A server keeps running on deleted files, and would confirm commits that it cannot keep.
         let folder = self.folder(&ctx.job)?;
         if folder.holds != Holds::Copy {
-            unit::signal(&unit::name(&ctx.job.database), "SIGKILL").await;
+            kill(ctx).await;
             return Err(lacks_data(&folder));
         }
         self.measure(ctx);
         ctx.reporter.note(|figures| figures.last_commit = seen.last_commit.or(figures.last_commit));
         ctx.reporter.observe(observation(Condition::Standby { position, is_complete }, &seen), is_urgent);
-        Ok((position, receives_from))
+        Ok((position, receives_from, seen.obstacle))
     }
 
     /// Keeps a standby following. Returns only if it needs a repair.
     async fn follow(&mut self, ctx: &Context, source: &NodeName, receives: bool) -> Outcome<Fit> {
         let begun = Instant::now();
         let mut fitted = receives.then_some(begun);
-        let (mut logged, mut goal) = (String::new(), None);
+        let (mut logged, mut goal, mut streamed) = (String::new(), None, begun);
         loop {
             if fitted.is_none_or(|at| at.elapsed() >= STREAM_WAIT) {
                 // A driver would make a server that was promoted during the pause a standby again, without a trace.
@@ -396,10 +454,16 @@ impl<S: Server> Keeper<S> {
                 }
             }
             // Before a promotion, the cluster may wait for this copy to reach the position of another standby.
-            let (position, receives_from) = self.observe_standby(ctx, goal.is_some()).await?;
+            let (position, receives_from, obstacle) = self.observe_standby(ctx, goal.is_some()).await?;
             goal = goal.filter(|goal| position < *goal);
             if receives_from.as_ref() == Some(source) {
-                fitted = Some(Instant::now());
+                (fitted, streamed) = (Some(Instant::now()), Instant::now());
+                logged.clear();
+                ctx.reporter.note(|figures| figures.obstacle = obstacle);
+            } else if streamed.elapsed() >= STREAM_USUALLY {
+                let log = format!("see: journalctl -u {}", unit::name(&ctx.job.database));
+                let why = if logged.is_empty() { obstacle.unwrap_or(log) } else { logged.clone() };
+                ctx.reporter.note(|figures| figures.obstacle = Some(format!("it cannot follow {source}: {why}")));
             }
             self.steer(ctx).await?;
             let is_awaited = goal.is_some() || (fitted.is_none() && begun.elapsed() < QUICK_FOR);
@@ -433,6 +497,7 @@ impl<S: Server> Keeper<S> {
         if let Some(kept) = folder.replace(&ctx.job, kept_as).await? {
             ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
         }
+        unit::relabel(&folder.path).await?;
         self.server.start(ctx).await?;
         folder.set_unfinished(false).await
     }
@@ -538,6 +603,10 @@ fn observation(condition: Condition, seen: &Seen) -> Observation {
         other => (other, None),
     };
     Observation { needs_restart: seen.needs_restart, timeline: seen.timeline, stray, ..condition.into() }
+}
+
+async fn kill(ctx: &Context) {
+    unit::signal(&unit::name(&ctx.job.database), "SIGKILL").await;
 }
 
 fn lacks_data(folder: &Folder) -> String {

@@ -3,6 +3,7 @@
 //! Each database has one task, a `keeper`, which works through the `server` trait of its kind. `store` writes the
 //! rosters. Nothing here decides which copy is the primary, and no server is started or promoted without a job.
 
+mod disk;
 mod folder;
 mod keeper;
 mod lags;
@@ -98,7 +99,15 @@ impl Databases {
 
     pub(crate) fn release(&mut self, name: &str, was_primary: bool) {
         if let Some(Known { database, node }) = self.store.forget(name) {
-            let job = Job { database, node, copies: BTreeMap::new(), lineage: 0, term: 0, role: Role::Stop };
+            let job = Job {
+                database,
+                node,
+                copies: BTreeMap::new(),
+                lineage: 0,
+                term: 0,
+                role: Role::Stop,
+                has_older_member: false,
+            };
             self.order(&job.database.clone(), Order::Release { job: Box::new(job), was_primary });
         }
         self.dismiss(name);

@@ -8,6 +8,9 @@ use shared::status::CopyFigures;
 use tokio::sync::Notify;
 
 const NUMBERS_EVERY: Duration = Duration::from_secs(1);
+/// A start or a rewind that takes longer is reported.
+const WORK_USUALLY: Duration = Duration::from_secs(120);
+const FAILURES_COUNT_FOR: Duration = Duration::from_secs(3600);
 
 /// Shared by a keeper and the main loop. Only the newest observation waits, so there is no queue.
 #[derive(Clone)]
@@ -22,6 +25,37 @@ struct Inner {
     figures: CopyFigures,
     last: Option<(Instant, Observation)>,
     is_unread: bool,
+    /// Why writes fail, according to the disk and to the server.
+    disk_error: Option<String>,
+    server_error: Option<String>,
+    /// When writes began to fail on the primary.
+    write_failures: Vec<Instant>,
+    /// Since when the copy is starting or rewinding.
+    working_since: Option<Instant>,
+}
+
+impl Inner {
+    /// The figures for an observation with this condition.
+    fn figures(&mut self, condition: &Condition) -> CopyFigures {
+        if *condition != Condition::Copying {
+            self.figures.copied_bytes = None;
+        }
+        let error = self.disk_error.clone().or_else(|| self.server_error.clone());
+        self.write_failures.retain(|at| at.elapsed() < FAILURES_COUNT_FOR);
+        if error.is_some() && self.figures.write_error.is_none() && matches!(condition, Condition::Primary { .. }) {
+            self.write_failures.push(Instant::now());
+        }
+        self.figures.write_error = error;
+        self.figures.write_failures = u32::try_from(self.write_failures.len()).unwrap_or(u32::MAX);
+        let works = matches!(condition, Condition::Starting | Condition::Rewinding);
+        self.working_since = works.then(|| self.working_since.unwrap_or_else(Instant::now));
+        let mut figures = self.figures.clone();
+        if self.working_since.is_some_and(|since| since.elapsed() >= WORK_USUALLY) {
+            let minutes = WORK_USUALLY.as_secs() / 60;
+            figures.obstacle.get_or_insert_with(|| format!("its server has not started within {minutes} minutes"));
+        }
+        figures
+    }
 }
 
 impl Reporter {
@@ -50,6 +84,23 @@ impl Reporter {
         change(&mut self.lock().figures);
     }
 
+    /// Reports at once, because the keeper may be waiting for a server that hangs.
+    pub(super) fn note_disk(&self, error: Option<String>, low_space_bytes: Option<u64>) {
+        let mut inner = self.lock();
+        (inner.disk_error, inner.figures.low_space_bytes) = (error, low_space_bytes);
+        if let Some((_, last)) = inner.last.clone() {
+            self.send(&mut inner, last, true);
+        }
+    }
+
+    pub(super) fn note_server_error(&self, error: Option<String>) {
+        self.lock().server_error = error;
+    }
+
+    pub(super) fn cannot_write(&self) -> bool {
+        self.lock().figures.write_error.is_some()
+    }
+
     pub(super) fn copied(&self, bytes: u64, total: u64) {
         self.note(|figures| (figures.copied_bytes, figures.size_bytes) = (Some(bytes), Some(total)));
         self.tell(Condition::Copying);
@@ -61,11 +112,11 @@ impl Reporter {
 
     /// Adds the figures. `is_urgent`: a change of the numbers is reported at once, too.
     pub(super) fn observe(&self, observation: Observation, is_urgent: bool) {
-        let mut inner = self.lock();
-        if observation.condition != Condition::Copying {
-            inner.figures.copied_bytes = None;
-        }
-        let observation = Observation { figures: inner.figures.clone(), ..observation };
+        self.send(&mut self.lock(), observation, is_urgent);
+    }
+
+    fn send(&self, inner: &mut Inner, observation: Observation, is_urgent: bool) {
+        let observation = Observation { figures: Box::new(inner.figures(&observation.condition)), ..observation };
         let is_due = inner.last.as_ref().is_none_or(|(at, last)| {
             *last != observation && (is_urgent || at.elapsed() >= NUMBERS_EVERY || gist(last) != gist(&observation))
         });
@@ -97,7 +148,7 @@ fn gist(observation: &Observation) -> Observation {
         Condition::Standby { position, .. } => *position = Position::default(),
         _ => {}
     }
-    Observation { condition, figures: CopyFigures::default(), ..*observation }
+    Observation { condition, figures: Box::default(), ..*observation }
 }
 
 #[cfg(test)]
@@ -118,5 +169,17 @@ mod tests {
         reporter.begin(JobId(2));
         assert_eq!(reporter.take(), None);
         assert_eq!(told(standby(3)), Some(2));
+    }
+
+    #[test]
+    fn primary_whose_disk_fills_twice_has_no_room_although_it_is_free_again() {
+        let reporter = Reporter::new(Arc::default());
+        reporter.begin(JobId(1));
+        reporter.tell(Condition::Primary { is_settled: true, standbys: Default::default() });
+        let has_room = [true, false, true, false].map(|is_full| {
+            reporter.note_disk(is_full.then(|| "full".to_owned()), None);
+            reporter.take().unwrap().1.figures.has_room()
+        });
+        assert_eq!(has_room, [false, true, false, false]);
     }
 }

@@ -16,6 +16,7 @@ use node::secrets::Secrets;
 use shared::conf::database::Database;
 use shared::conf::sealed::referred;
 use shared::ids::{NodeName, Time};
+use shared::status::LocalSetting;
 
 use super::folder::Folder;
 use super::reporter::Reporter;
@@ -103,11 +104,15 @@ pub(super) struct Seen {
     pub(super) timeline: Option<Timeline>,
     /// The log of a standby ends with writes that no primary has made.
     pub(super) has_local_writes: bool,
+    /// Why a standby does not replay or does not answer queries.
+    pub(super) obstacle: Option<String>,
+    /// Why the server refuses writes, if it reports that itself.
+    pub(super) write_error: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum State {
-    /// No process is left.
+    /// No process is left that could write or send log.
     Down,
     /// It replays its log, and will be a standby.
     Starting,
@@ -128,7 +133,15 @@ pub(super) enum State {
 
 impl From<State> for Seen {
     fn from(state: State) -> Self {
-        Self { state, needs_restart: false, last_commit: None, timeline: None, has_local_writes: false }
+        Self {
+            state,
+            needs_restart: false,
+            last_commit: None,
+            timeline: None,
+            has_local_writes: false,
+            obstacle: None,
+            write_error: None,
+        }
     }
 }
 
@@ -156,6 +169,14 @@ pub(super) enum Fit {
     NeedsCopy(String),
     /// It has a history that the cluster did not create.
     Stray,
+}
+
+/// Everybody who may see the status sees the result.
+pub(super) fn local_setting(name: &str, value: &str, is_unsafe: bool) -> LocalSetting {
+    let is_secret =
+        ["command", "conninfo", "pass", "secret", "token", "_key", ".key"].iter().any(|it| name.contains(it));
+    let is_hidden = is_secret && value.parse::<u64>().is_err() && name != "password_encryption";
+    LocalSetting { name: name.to_owned(), value: if is_hidden { "VALUE" } else { value }.to_owned(), is_unsafe }
 }
 
 /// The paths of this daemon.

@@ -125,6 +125,18 @@ pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
     )
 }
 
+pub(super) fn has_selinux() -> bool {
+    Path::new("/sys/fs/selinux/enforce").exists()
+}
+
+/// Gives a folder the SELinux labels of its path. What this daemon creates has a label that servers may not write to.
+pub(super) async fn relabel(folder: &Path) -> Outcome<()> {
+    if has_selinux() {
+        output("restorecon", run("restorecon", &["-R", &folder.display().to_string()], "", STOP_WAIT).await?)?;
+    }
+    Ok(())
+}
+
 fn is_masked(unit: &str) -> bool {
     std::fs::read_link(Path::new("/etc/systemd/system").join(unit)).is_ok_and(|target| target == Path::new("/dev/null"))
 }

@@ -10,7 +10,9 @@ use management::databases::{Contents, CopyFacts, CopyQuery, Installed};
 use management::servers::{Server, Setup};
 use management::storage::StepDone;
 use node::databases::{self, mariadb, postgresql, redis};
+use node::distribution;
 use node::files::off_loop;
+use shared::agents::programs::Platform;
 use shared::sentence;
 
 use super::config::failed;
@@ -28,6 +30,37 @@ struct Found {
     contents: databases::Contents,
     port: u16,
     unit: Option<String>,
+    provides: Vec<String>,
+}
+
+/// `KIND NAME` for each file with this extension.
+fn files_as(kind: &str, folders: &[PathBuf], extension: &str) -> Vec<String> {
+    let files = folders.iter().flat_map(|folder| databases::entries(folder));
+    let named = |path: PathBuf| Some(format!("{kind} {}", path.file_name()?.to_str()?.strip_suffix(extension)?));
+    files.filter_map(named).collect()
+}
+
+fn postgresql_provides(layout: &postgresql::Layout, settings: &str) -> Vec<String> {
+    let debian = PathBuf::from(format!("/usr/share/postgresql/{}/extension", layout.version));
+    let folders = [debian, layout.bin.join("../share/extension"), layout.bin.join("../share/pgsql/extension")];
+    let certificate = postgresql::last_setting(settings, "ssl_cert_file");
+    // A relative path is in the data folder, which is copied.
+    let certificate =
+        certificate.filter(|file| file.starts_with('/') && !file.contains("snakeoil") && Path::new(file).exists());
+    let log = layout.data.join("pg_wal").is_symlink().then(|| "pg_wal outside of the data folder".to_owned());
+    let own = certificate.map(|file| format!("certificate {file}")).into_iter().chain(log);
+    own.chain(files_as("extension", &folders, ".control")).collect()
+}
+
+/// The package, or the module stream where the default one is too old to be replicated.
+fn copy_package(server: Server) -> Option<String> {
+    match (distribution::platform(), server) {
+        (Platform::EnterpriseLinux9, Server::Postgresql) => Some("@postgresql:16".into()),
+        (Platform::EnterpriseLinux9, Server::Mariadb) => Some("@mariadb:10.11".into()),
+        (Platform::EnterpriseLinux9, Server::Redis) => Some("@redis:7".into()),
+        (Platform::EnterpriseLinux10, Server::Redis) => package(Server::Valkey),
+        _ => package(server),
+    }
 }
 
 fn find_postgresql(directory: Option<&str>) -> Option<Found> {
@@ -38,6 +71,7 @@ fn find_postgresql(directory: Option<&str>) -> Option<Found> {
         version_needed: (layout.version < postgresql::VERSION_MIN).then(|| postgresql::VERSION_MIN.to_string()),
         contents: layout.contents(),
         port: postgresql::last_setting(&settings, "port").and_then(|port| port.parse().ok()).unwrap_or(5432),
+        provides: postgresql_provides(&layout, &settings),
         data: layout.data,
         unit: layout.unit,
     })
@@ -48,11 +82,14 @@ async fn find_mariadb(directory: Option<&str>) -> Result<Option<Found>, ApiError
     let printed = system::output(&layout.server.display().to_string(), &["--version"]).await?;
     let (version, text) =
         (mariadb::version(&printed).unwrap_or_default(), |(major, minor): (u32, u32)| format!("{major}.{minor}"));
+    let certificate = layout.options.get("ssl_cert").map(|file| format!("certificate {file}"));
+    let plugins = ["/usr/lib/mysql/plugin", "/usr/lib64/mariadb/plugin"].map(PathBuf::from);
     Ok(Some(Found {
         version: text(version),
         version_needed: (version < mariadb::VERSION_MIN).then(|| text(mariadb::VERSION_MIN)),
         contents: layout.contents(),
         port: layout.options.get("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
+        provides: certificate.into_iter().chain(files_as("plugin", &plugins, ".so")).collect(),
         data: layout.data,
         unit: layout.unit,
     }))
@@ -89,6 +126,7 @@ async fn find_redis(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
         version_needed: (version < redis::VERSION_MIN).then(|| text(redis::VERSION_MIN)),
         contents,
         port: layout.port(),
+        provides: Vec::new(),
         data: layout.data,
         unit: layout.unit,
     }))
@@ -100,7 +138,15 @@ async fn find(query: &CopyQuery) -> Result<Option<Found>, ApiError> {
         return Err(ApiError::bad_request("enter the full path, for example /srv/data"));
     }
     match query.server {
-        Server::Postgresql => Ok(off_loop(move || find_postgresql(directory.as_deref())).await),
+        Server::Postgresql => {
+            let Some(mut found) = off_loop(move || find_postgresql(directory.as_deref())).await else {
+                return Ok(None);
+            };
+            found
+                .provides
+                .extend(system::output("locale", &["-a"]).await?.lines().map(|name| format!("locale {name}")));
+            Ok(Some(found))
+        }
         Server::Mariadb => find_mariadb(directory.as_deref()).await,
         Server::Redis | Server::Valkey => find_redis(query).await,
         _ => Err(ApiError::refused(sentence!("this release cannot replicate this type of server"))),
@@ -132,6 +178,7 @@ async fn describe(found: Found, port: Option<u16>) -> Result<Installed, ApiError
         port,
         listeners: system::other_listeners(port, found.unit.as_deref().unwrap_or("no unit")).await?,
         unit: found.unit,
+        provides: Some(found.provides),
     })
 }
 
@@ -143,7 +190,7 @@ pub(in crate::agent) async fn inspect_copy(JsonBody(query): JsonBody<CopyQuery>)
     let attached = crate::agent::balancer::network().await?.attached;
     let network = |address: &std::net::IpAddr| network_of(*address, attached.clone());
     Ok(Json(CopyFacts {
-        package: package(query.server),
+        package: copy_package(query.server),
         installed,
         unattached: query.addresses.iter().copied().filter(|address| network(address).is_none()).collect(),
         network: query.addresses.first().and_then(network),

@@ -62,6 +62,8 @@ pub struct Installed {
     pub unit: Option<String>,
     /// Other programs that listen on the port.
     pub listeners: Vec<Listener>,
+    /// What data can depend on: `locale de_DE.utf8`, `extension citext`. Earlier releases do not report it.
+    pub provides: Option<Vec<String>>,
 }
 
 /// What a data folder contains.

@@ -57,16 +57,20 @@ pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
     let lacking = answers(reports).filter(|(_, facts)| facts.installed.is_none());
     for (package, nodes) in grouped(lacking.map(|(node, facts)| (node, facts.package.as_deref()))) {
         let package = package.unwrap_or(offer.kind.name());
-        findings.push(error(
-            sentence!("{program} is not installed on {nodes}", program, nodes),
-            sentence!("Install the package {package} on {node}.", package, node = nodes),
-        ));
+        let remedy = match package {
+            "valkey" if offer.kind.name() != package => {
+                sentence!("This system has Valkey instead. Install it, and choose that type.")
+            }
+            _ => sentence!("Install the package {package} on {node}.", package, node = nodes),
+        };
+        findings.push(error(sentence!("{program} is not installed on {nodes}", program, nodes), remedy));
     }
     for (version, nodes) in grouped(hosts.iter().filter_map(|(node, it)| Some((*node, it.version_needed.as_ref()?)))) {
-        findings.push(error(
-            sentence!("{program} on {nodes} is too old", program, nodes),
-            sentence!("Install version {version} or later.", version),
-        ));
+        let remedy = match answers(reports).find_map(|(_, facts)| facts.package.as_ref()?.strip_prefix('@')) {
+            Some(stream) => sentence!("Install a later version: dnf module switch-to {stream}", stream),
+            None => sentence!("Install version {version} or later.", version),
+        };
+        findings.push(error(sentence!("{program} on {nodes} is too old", program, nodes), remedy));
     }
     let differing = |value: fn(&Installed) -> String| {
         let groups = grouped(hosts.iter().map(|(node, installed)| (*node, value(installed))));
@@ -138,6 +142,21 @@ fn rival(conf: &Conf, service: &Service, (node, installed): Host<'_>) -> Option<
             sentence!("Remove that service first, or choose other nodes."),
         )
     })
+}
+
+/// What the source has and another node lacks. Whether the data uses it shows when the copy runs.
+pub(super) fn of_equipment((source, theirs): Host<'_>, (node, own): Host<'_>) -> Option<Finding> {
+    const NAMED_MAX: usize = 8;
+    let (theirs, own) = theirs.provides.as_ref().zip(own.provides.as_ref())?;
+    let mut missing: Vec<&str> = theirs.iter().filter(|it| !own.contains(it)).map(String::as_str).collect();
+    if missing.len() > NAMED_MAX {
+        missing.splice(NAMED_MAX.., ["…"]);
+    }
+    let missing = Some(missing.join(", ")).filter(|missing| !missing.is_empty())?;
+    Some(warning(
+        sentence!("{node} lacks what {source} has: {missing}", node, source, missing),
+        sentence!("Install and configure the server in the same way on all nodes."),
+    ))
 }
 
 /// Whether a node has room for a copy of `bytes`, and whether its own data may be set aside.

@@ -69,6 +69,7 @@ impl Review {
         let (node, bytes) = (source.0, source.1.bytes);
         for &(target, installed) in targets {
             self.findings.extend(findings::of_target((target, installed), bytes, replace.contains(target)));
+            self.findings.extend(findings::of_equipment(source, (target, installed)));
             if installed.has_data() {
                 let (directory, size) = (&installed.directory, size_text(installed.bytes));
                 self.change(sentence!("Rename and keep {directory} on {target} ({size})", directory, target, size));

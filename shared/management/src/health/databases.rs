@@ -15,8 +15,8 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         }
         problems.extend(unprotected(service, database));
         problems.extend(warning(service, database));
-        problems.extend(database.copies.iter().filter_map(|copy| unusable(service, copy)));
-        problems.extend(database.copies.iter().filter_map(|copy| stray(service, copy)));
+        problems.extend(database.copies.iter().filter_map(|copy| unusable(service, database, copy)));
+        super::database_copies::add_problems(service, database, problems);
     }
 }
 
@@ -80,7 +80,7 @@ fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
 }
 
-fn unusable(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
+fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatus) -> Option<Problem> {
     let (name, node, full_name) = (service.name.bare(), &copy.node, service.name.clone());
     let problem = |summary| Problem::new(Kind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
     let problem = match copy.role {
@@ -94,23 +94,17 @@ fn unusable(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
         CopyRole::NeedsDiscard => problem(sentence!("{node} has data that {name} does not have", node, name))
             .advice(sentence!("Save what you need of it, then run: clusvcadm --discard {name} -m {node}", name, node))
             .remedies([Remedy::DiscardData { service: full_name, node: node.clone() }]),
-        _ => return None,
+        _ if copy.figures.obstacle.is_none() => return None,
+        _ if database.primary.is_some() => problem(sentence!("The copy of {name} on {node} is not ready", name, node))
+            .advice(sentence!(
+                "Remove the cause; the node retries by itself. For a new copy: clusvcadm --rebuild {name} -m {node}",
+                name,
+                node
+            ))
+            .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
+        _ => problem(sentence!("The copy of {name} on {node} is not ready", name, node))
+            .advice(sentence!("To continue without this copy, run on {node}: systemctl stop rgmanager", node)),
     };
-    let problem = problem.cause(copy.failure.clone().unwrap_or_default());
-    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
-}
-
-fn stray(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
-    let (name, node) = (service.name.bare(), &copy.node);
-    let summary = sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
-    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/{node}/stray", service.name), summary);
-    let problem = if copy.figures.is_stray {
-        problem
-            .next(sentence!("This copy is not promoted. The primary sends a new one, and the old folder is kept."))
-            .advice(sentence!("To switch the primary, use only: clusvcadm -r {name} -m NODE", name))
-    } else {
-        let folder = copy.figures.stray_folder.as_ref()?;
-        problem.advice(sentence!("Its data is kept in {folder}. Save what you need, then delete that folder.", folder))
-    };
+    let problem = problem.cause(copy.failure.clone().or_else(|| copy.figures.obstacle.clone()).unwrap_or_default());
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
 }

@@ -4,6 +4,7 @@
 //! Problems with one cause are one problem: ten services that wait for the fencing of a node belong to that node.
 
 mod client_checks;
+mod database_copies;
 mod databases;
 mod latent;
 mod nodes;

@@ -56,6 +56,8 @@ pub struct Habits {
     pub forgets: bool,
     /// An administrator promotes standbys by hand.
     pub has_strays: bool,
+    /// The disks of copies fill up.
+    pub has_full_disks: bool,
     pub is_ever_async: bool,
     pub shortcut: Option<Shortcut>,
 }
@@ -72,6 +74,7 @@ impl Default for Habits {
             fails_permille: 0,
             forgets: false,
             has_strays: false,
+            has_full_disks: false,
             is_ever_async: false,
             shortcut: None,
         }
@@ -109,6 +112,8 @@ impl Databases {
     pub(crate) fn heal(&mut self) {
         (self.habits.lag_permille, self.habits.fails_permille) = (0, 0);
         self.cut.clear();
+        self.habits.has_full_disks = false;
+        self.models.values_mut().flat_map(|model| model.servers.values_mut()).for_each(|server| server.is_full = false);
     }
 }
 
@@ -292,6 +297,17 @@ impl Sim {
             self.databases.is_damaged = true;
             self.plan_database_steps();
         }
+    }
+
+    /// The disk of `DATABASE` on a node fills up, or gets room again.
+    pub fn fill_database_disk(&mut self, id: NodeId, is_full: bool) {
+        self.tell(|| {
+            format!("world: the database disk on n{id} {}", if is_full { "is full" } else { "has room again" })
+        });
+        if let Some(server) = self.databases.models.get_mut(DATABASE).and_then(|model| model.servers.get_mut(&id)) {
+            server.is_full = is_full;
+        }
+        self.plan_database_steps();
     }
 
     /// A node loses what rgmanager has saved about databases.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::database::{Condition, Job, JobId, Link, Observation, Position, Repair, Role, Stray, Timeline};
 use shared::conf::database::ReplicationMode;
 use shared::ids::{NodeId, NodeName};
+use shared::status::CopyFigures;
 
 use super::{Habits, Shortcut};
 use crate::rng::Rng;
@@ -89,6 +90,8 @@ pub(super) struct Server {
     is_incomplete: bool,
     /// The driver has noticed a promotion by hand.
     is_stray: bool,
+    /// Its disk is full: it keeps running, but does not write, receive or start.
+    pub(super) is_full: bool,
     settings: BTreeMap<String, String>,
 }
 
@@ -186,7 +189,7 @@ impl Model {
 
     /// A client writes to the copy, if it is a primary.
     pub(super) fn write(&mut self, id: NodeId, commits: u64) {
-        if self.server(id).is_primary() {
+        if self.server(id).is_primary() && !self.server(id).is_full {
             (0..commits).for_each(|_| self.append(id, None));
         }
     }
@@ -311,8 +314,9 @@ impl Model {
         let (data, end) = (self.server(id).data.clone(), self.server(id).position(around.habits));
         let entries = self.server(id).entries().to_vec();
         for (other, server) in &mut self.servers {
-            let follows =
-                server.process == Process::Standby { source: Some(id) } && entries.starts_with(server.entries());
+            let follows = server.process == Process::Standby { source: Some(id) }
+                && entries.starts_with(server.entries())
+                && !server.is_full;
             if follows && around.reachable.contains(other) && !around.rng.chance(around.habits.lag_permille) {
                 (server.data, server.has_received) = (data.clone(), true);
             }
@@ -365,7 +369,9 @@ impl Model {
             (Process::Repairing { .. }, _) => {}
             (_, Some(_)) if server.data == Data::Empty && may_repair => server.process = Process::Repairing { until },
             _ if !is_own => {}
-            (Process::Stopped, _) if fails => server.failure = Some("the server did not start".to_owned()),
+            (Process::Stopped, _) if fails || server.is_full => {
+                server.failure = Some("the server did not start".to_owned())
+            }
             (Process::Stopped, _) => {
                 (server.process, server.end) = (Process::Starting { until }, None);
                 server.settings.clone_from(&job.database.settings);
@@ -393,6 +399,7 @@ impl Model {
             return false;
         };
         let count = if around.rng.chance(around.habits.lag_permille) { around.rng.index(2) } else { rest.len() };
+        let count = if self.servers[&id].is_full { 0 } else { count };
         let (received, has_all): (Vec<Entry>, bool) = (rest.iter().take(count).copied().collect(), count >= rest.len());
         let from_primary = self.servers[&source].is_primary();
         let server = self.server(id);
@@ -464,7 +471,7 @@ impl Model {
                 let standbys = connected.map(|(node, connection)| (name(node), link(connection))).collect();
                 Condition::Primary { is_settled: primary.is_settled, standbys }
             }
-            (_, Process::Repairing { .. }) if server.data == Data::Empty => Condition::Copying,
+            (_, Process::Repairing { .. }) if server.data == Data::Empty || server.is_stray => Condition::Copying,
             (_, Process::Repairing { .. }) => Condition::Rewinding,
             _ if is_foreign => Condition::Foreign,
             _ if server.data == Data::Empty => match (&job.role, habits.shortcut) {
@@ -493,6 +500,10 @@ impl Model {
             needs_restart: server.runs() && server.settings != job.database.settings,
             timeline: server.timeline(habits),
             stray,
+            figures: Box::new(CopyFigures {
+                write_error: server.is_full.then(|| "the disk is full".to_owned()),
+                ..CopyFigures::default()
+            }),
             ..condition.into()
         })
     }

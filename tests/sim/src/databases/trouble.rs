@@ -117,6 +117,7 @@ impl Habits {
             fails_permille: if rng.chance(200) { 100 } else { 0 },
             forgets: shortcut.is_none() && rng.chance(100),
             has_strays: shortcut.is_none() && rng.chance(300),
+            has_full_disks: shortcut.is_none() && rng.chance(300),
             is_ever_async: false,
             shortcut,
         }
@@ -226,6 +227,10 @@ impl Sim {
         let shortcut = self.databases.habits.shortcut;
         let command = match self.rng.below(30) {
             0..=2 if self.databases.habits.has_strays => return self.stray(any),
+            3..=7 if self.databases.habits.has_full_disks => {
+                let is_full = self.rng.chance(600);
+                return self.fill_database_disk(if is_full { node } else { any }, is_full);
+            }
             0..=5 => return self.crash_database(node),
             6..=10 => {
                 let blow = BLOWS[self.rng.index(BLOWS.len())];

@@ -12,7 +12,7 @@ use sha1::{Digest as _, Sha1};
 use shared::ids::NodeId;
 
 use super::files::Files;
-use super::session::literal;
+use super::session::{identifier, literal};
 use super::{ANSWER_WAIT, Mariadb, Patience};
 use crate::databases::server::{Context, Outcome};
 
@@ -20,11 +20,20 @@ use crate::databases::server::{Context, Outcome};
 pub(super) const ADMINISTRATOR: &str = "rgmanager";
 /// Reads positions and data of other copies.
 pub(super) const REPLICATOR: &str = "rgmanager_replication";
-const READ_PRIVILEGES: &str = "SELECT, SHOW VIEW, TRIGGER, EVENT, RELOAD, LOCK TABLES, BINLOG MONITOR, SLAVE MONITOR";
+/// A dump needs `EXECUTE` for a view that calls a function.
+const READ_PRIVILEGES: &str =
+    "SELECT, SHOW VIEW, EXECUTE, TRIGGER, EVENT, RELOAD, LOCK TABLES, BINLOG MONITOR, SLAVE MONITOR";
 
 const ACCOUNTS: &str = "SELECT User, Host, JSON_VALUE(Priv, '$.authentication_string') AS hash, \
     JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true') AS locked, JSON_EXISTS(Priv, '$.rgmanager') AS marked \
     FROM mysql.global_priv";
+
+/// The first access to a MEMORY table after a start logs a `TRUNCATE`, also on a standby. It must be one line.
+const OPEN_MEMORY_TABLES: &str = "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
+    FOR t IN (SELECT REPLACE(table_schema, '`', '``') AS d, REPLACE(table_name, '`', '``') AS n \
+        FROM information_schema.tables WHERE engine = 'MEMORY' \
+        AND table_schema NOT IN ('information_schema', 'performance_schema', 'sys', 'mysql')) \
+    DO EXECUTE IMMEDIATE CONCAT('DO (SELECT 1 FROM `', t.d, '`.`', t.n, '` LIMIT 1)'); END FOR; END;";
 
 /// The password of the accounts for replication, and whether each is locked.
 pub(super) type Admission = (String, BTreeMap<String, bool>);
@@ -53,7 +62,7 @@ pub(super) fn init_file(password: &str) -> String {
     format!(
         "SET sql_log_bin = 0;\n\
         CREATE OR REPLACE USER {ADMINISTRATOR}@localhost IDENTIFIED BY PASSWORD '{}' PASSWORD EXPIRE NEVER;\n\
-        GRANT ALL ON *.* TO {ADMINISTRATOR}@localhost WITH GRANT OPTION;\n",
+        GRANT ALL ON *.* TO {ADMINISTRATOR}@localhost WITH GRANT OPTION;\n{OPEN_MEMORY_TABLES}\n",
         hash(password)
     )
 }
@@ -133,8 +142,11 @@ impl Mariadb {
         for (user, is_locked) in locks {
             let row = present.iter().find(|row| row.text("User") == user && row.text("hash") == hash);
             if row.is_none() {
-                let privileges = if user == REPLICATOR { READ_PRIVILEGES } else { "REPLICATION SLAVE" };
                 self.ask(files, &format!("CREATE USER IF NOT EXISTS {user} ACCOUNT LOCK")).await?;
+            }
+            // Earlier releases granted less.
+            if row.is_none() || (user == REPLICATOR && !std::mem::replace(&mut self.has_granted, true)) {
+                let privileges = if user == REPLICATOR { READ_PRIVILEGES } else { "REPLICATION SLAVE" };
                 self.ask(files, &format!("GRANT {privileges} ON *.* TO {user}")).await?;
             }
             if row.is_none_or(|row| (row.text("locked") == "1") != *is_locked) {
@@ -160,6 +172,19 @@ impl Mariadb {
         Ok(())
     }
 
+    /// Data that an earlier database of the cluster has left has the password of that database.
+    pub(super) async fn renew_password(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+        let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
+        let (name, hash) = (literal(user), hash(&ctx.password("user_password")?));
+        for row in self.ask(files, &format!("{ACCOUNTS} WHERE User = {name}")).await? {
+            if row.text("marked") == "1" {
+                let host = literal(row.text("Host"));
+                self.ask(files, &format!("ALTER USER {name}@{host} IDENTIFIED BY PASSWORD '{hash}'")).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Gives the user of the database one account for each network of its clients. A user that the data had before is
     /// left alone, because a new account could hide its own.
     pub(super) async fn admit_clients(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
@@ -171,7 +196,7 @@ impl Mariadb {
         if marked.is_empty() && present.iter().any(|row| row.text("hash") != hash) {
             return Ok(());
         }
-        let database = format!("`{}`", user.replace('`', "``"));
+        let database = identifier(user);
         if present.is_empty() {
             self.ask(files, &format!("CREATE DATABASE IF NOT EXISTS {database}")).await?;
         }

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::accounts::REPLICATOR;
 use super::files::{Files, Settings, complaint, line, lines};
-use super::session::{LOG, Log, Peer};
+use super::session::{LOG, Log, Peer, identifier};
 use super::{ANSWER_WAIT, SLOW_POLL};
 use crate::databases::server::{Context, Outcome};
 
@@ -26,11 +26,41 @@ const TABLES: &str = "SELECT IFNULL(SUM(data_length + index_length), 0) AS bytes
     FROM information_schema.tables \
     WHERE table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
 
+const VIEWS: &str = "SELECT table_schema AS d, table_name AS n FROM information_schema.tables \
+    WHERE table_type = 'VIEW' AND table_schema <> 'sys'";
+
+/// The missing table of a view that stands for a broken one, so that a later `DROP VIEW` can be replayed.
+pub(super) const PLACEHOLDER: &str = "rgmanager_broken_view";
+
 /// Nobody uses the data before it is complete and synced.
 const LOADING: &str = "skip_networking = 1\nskip_log_bin\nskip_log_error\nevent_scheduler = OFF\nloose_wsrep_on = OFF\n\
     innodb_flush_log_at_trx_commit = 0\nmax_allowed_packet = 1G\nmax_statement_time = 0\nrelay_log = copy-relay\n\
     relay_log_index = copy-relay.index\nrelay_log_info_file = copy-relay.info\nmaster_info_file = copy-relay.source\n\
     pid_file = copy.pid\n";
+
+/// The database and the name of each view that would end a dump, because it refers to something that was dropped.
+async fn broken_views(peer: &Peer) -> Outcome<Vec<(String, String)>> {
+    let (session, views) = peer.ask(None, VIEWS).await?;
+    let (mut kept, mut broken) = (Some(session), Vec::new());
+    for (database, view) in views.iter().map(|row| (row.text("d"), row.text("n"))) {
+        match peer.ask(kept.take(), &format!("SHOW FIELDS FROM {}.{}", identifier(database), identifier(view))).await {
+            Ok((session, _)) => kept = Some(session),
+            Err(why) if why.contains("references invalid table") => broken.push((database.to_owned(), view.to_owned())),
+            // The dump reports it.
+            Err(_) => {}
+        }
+    }
+    Ok(broken)
+}
+
+fn placeholder((database, view): &(String, String)) -> String {
+    format!(
+        "USE {};\nCREATE TABLE {PLACEHOLDER} (x INT);\nCREATE VIEW {} AS SELECT x FROM {PLACEHOLDER};\n\
+        DROP TABLE {PLACEHOLDER};\n",
+        identifier(database),
+        identifier(view)
+    )
+}
 
 impl Files {
     /// Creates the system tables in a missing folder. Returns the option file of a server that loads data into it.
@@ -70,6 +100,10 @@ impl Files {
                 "--lock-all-tables"
             }
         };
+        let broken = broken_views(&peer).await?;
+        let placeholders = self.generate("views.sql", &broken.iter().map(placeholder).collect::<String>())?;
+        let left_out: Vec<String> =
+            broken.iter().map(|(database, view)| format!("--ignore-table={database}.{view}")).collect();
         let Peer { host, port, password } = &peer;
         let login = format!(
             "[client]\nprotocol = tcp\nhost = {host}\nport = {port}\nuser = {REPLICATOR}\npassword = {password}\n\
@@ -87,6 +121,9 @@ impl Files {
             }
             ctx.copied(into, size.saturating_sub(*empty.get_or_insert(size)).min(total), total).map(|()| true)
         };
-        self.account.run_long(&["bash", "-c", SCRIPT, "copy", &server, &target, &options, &login, snapshot], each).await
+        let mut command =
+            vec!["bash", "-c", SCRIPT, "copy", &server, &target, &options, &login, &placeholders, snapshot];
+        command.extend(left_out.iter().map(String::as_str));
+        self.account.run_long(&command, each).await
     }
 }

@@ -81,7 +81,7 @@ fn omits_data(name: &str) -> bool {
 }
 
 /// Why a setting would break replication.
-fn objection(name: &str) -> Option<&'static str> {
+pub(super) fn objection(name: &str) -> Option<&'static str> {
     let is_own = |name: &str| {
         RESERVED.contains(&name) || REQUIRED.lines().any(|it| option_name(it.split('=').next().unwrap_or(it)) == name)
     };

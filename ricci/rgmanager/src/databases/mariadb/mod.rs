@@ -10,6 +10,7 @@ mod history;
 mod primary;
 mod session;
 mod standby;
+mod survey;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -104,6 +105,14 @@ pub(super) struct Mariadb {
     /// False for a primary that an earlier daemon has promoted, until its standbys have been queried.
     knows_standbys: bool,
     waiting: Option<Waiting>,
+    has_granted: bool,
+    surveyed: Option<Instant>,
+    /// The variables before any `SET GLOBAL`.
+    started_with: Settings,
+    /// The views that were broken when this copy was made.
+    placeholders: Option<Vec<String>>,
+    /// A MEMORY table whose rows differ from those of the primary.
+    volatile_table: Option<String>,
 }
 
 impl Mariadb {
@@ -172,6 +181,12 @@ impl Mariadb {
         if matches!(scheduler.as_deref(), Some("on" | "1")) {
             faults.push("the event scheduler is off, because events would write to standbys".into());
         }
+        faults.extend(self.placeholders.iter().flatten().map(|view| {
+            format!("the view {view} was broken, so this copy lacks its definition; drop or replace it on the primary")
+        }));
+        faults.extend(self.volatile_table.iter().map(|table| {
+            format!("the MEMORY table {table} differs between the copies after a restart; convert it to InnoDB")
+        }));
         ctx.warn((!faults.is_empty()).then(|| faults.join("; ")));
         valid
     }
@@ -217,6 +232,7 @@ impl Mariadb {
             return Err(format!("MariaDB is not opened to the network, because the account {account} has no password"));
         }
         self.admit(ctx, files).await?;
+        self.renew_password(ctx, files).await?;
         self.admit_clients(ctx, files).await?;
         // A standby without any GTID would accept the start of every binary log as the start of the data.
         self.query(files, "SET GLOBAL gtid_slave_pos = ''", ANSWER_WAIT).await?;
@@ -246,7 +262,8 @@ impl Mariadb {
         if let Some(purge) = files.purge() {
             self.ask(files, &purge).await?;
         }
-        self.admit(ctx, files).await
+        self.admit(ctx, files).await?;
+        self.survey(ctx, files).await
     }
 
     async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
@@ -295,6 +312,7 @@ impl Server for Mariadb {
             folder::remove(new.clone()).await?;
             files.install(&new, &settings).await?;
             std::fs::rename(&new, data).map_err(|error| format!("cannot create {}: {error}", data.display()))?;
+            unit::relabel(data).await?;
         } else if !mariadb::has_data(data) {
             return Err(format!("{} contains other files; use an empty directory", data.display()));
         }

@@ -82,6 +82,18 @@ impl Stream {
         self.0.text("Slave_SQL_Running") == "Yes"
     }
 
+    /// The login is under way, and no attempt has failed.
+    pub(super) fn is_connecting(&self) -> bool {
+        let is_trying = matches!(self.0.text("Slave_IO_Running"), "Connecting" | "Preparing");
+        is_trying && self.applies() && self.0.number("Last_IO_Errno") == Some(0)
+    }
+
+    /// The database and the table in which a row was missing, or was there already.
+    pub(super) fn mismatched_table(&self) -> Option<(&str, &str)> {
+        matches!(self.0.number("Last_SQL_Errno"), Some(1032 | 1062)).then_some(())?;
+        self.0.text("Last_SQL_Error").split_once(" on table ")?.1.split_once("; ")?.0.split_once('.')
+    }
+
     pub(super) fn flows(&self) -> bool {
         self.applies() && self.0.text("Slave_IO_Running") == "Yes"
     }
@@ -139,6 +151,11 @@ pub(super) fn silent(wait: Duration) -> String {
 /// A text as an SQL literal.
 pub(super) fn literal(value: &str) -> String {
     format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+/// A text as an SQL name.
+pub(super) fn identifier(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
 }
 
 pub(super) struct Session(MysqlSession);

@@ -30,7 +30,10 @@ impl Mariadb {
     pub(super) async fn halt(&mut self, files: &Files) -> Outcome<Option<String>> {
         (self.goal, self.has_vouched) = (None, false);
         let Some(stream) = self.stream(files).await? else { return Ok(None) };
-        if !stream.applies() && stream.0.text("Slave_IO_Running") != "No" {
+        if !stream.applies()
+            && stream.0.text("Slave_IO_Running") != "No"
+            && !self.forgive_memory_table(files, &stream).await?
+        {
             self.ask(files, "START SLAVE SQL_THREAD").await?;
         }
         self.ask(files, "STOP SLAVE IO_THREAD").await?;
@@ -56,6 +59,29 @@ impl Mariadb {
         Ok(error)
     }
 
+    /// A restart empties MEMORY tables, also those of a new copy, so their rows cannot match. Returns whether the replay
+    /// had stopped at such a row, and continues now.
+    async fn forgive_memory_table(&mut self, files: &Files, stream: &Stream) -> Outcome<bool> {
+        let keeps_relay_log = !stream.applies() && stream.0.text("Slave_IO_Running") != "No";
+        let Some((database, table)) = stream.mismatched_table().filter(|_| keeps_relay_log) else { return Ok(false) };
+        let query = format!(
+            "SELECT 1 FROM information_schema.tables WHERE table_schema = {} AND table_name = {} AND engine = 'MEMORY' \
+            AND @@global.slave_exec_mode = 'STRICT'",
+            literal(database),
+            literal(table)
+        );
+        if self.ask(files, &query).await?.is_empty() {
+            return Ok(false);
+        }
+        self.volatile_table = Some(format!("{database}.{table}"));
+        for statement in
+            ["STOP SLAVE SQL_THREAD", "SET GLOBAL slave_exec_mode = 'IDEMPOTENT'", "START SLAVE SQL_THREAD"]
+        {
+            self.ask(files, statement).await?;
+        }
+        Ok(true)
+    }
+
     /// Starts the stream of a halted standby. `confirms`: in semi-synchronous mode, with the account for it.
     async fn connect(&mut self, ctx: &Context, files: &Files, host: &str, confirms: bool) -> Outcome<()> {
         files.set_unapplied(true).await?;
@@ -79,8 +105,17 @@ impl Mariadb {
 
     pub(super) async fn join(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<Fit> {
         let peer = Peer::of(ctx, source)?;
-        let is_refused = |it: Stream| it.host() == peer.host && it.0.number("Last_IO_Errno") == Some(LOG_IS_GONE);
-        let is_refused = self.stream(files).await?.is_some_and(is_refused);
+        let stream = self.stream(files).await?.filter(|stream| stream.host() == peer.host);
+        let error = stream.as_ref().and_then(|stream| stream.0.number("Last_IO_Errno"));
+        // A login can take long, for example with slow DNS. `steer_standby` changes a locked account.
+        if stream
+            .as_ref()
+            .is_some_and(|it| it.is_connecting() || it.flows() || (it.applies() && error == Some(ACCOUNT_IS_LOCKED)))
+        {
+            return Ok(Fit::Follows { behind: None });
+        }
+        let is_refused = error == Some(LOG_IS_GONE);
+        let confirms = stream.is_none_or(|it| it.0.text("Master_User") != stream_user(ctx.job.node.0, false));
         if let Some(error) = self.halt(files).await? {
             return Ok(Fit::NeedsCopy(format!("it cannot apply a commit: {error}")));
         }
@@ -96,7 +131,7 @@ impl Mariadb {
             (true, true) if is_refused => return Ok(Fit::NeedsCopy(format!("{source} no longer has the log"))),
             (true, _) => {}
         }
-        self.connect(ctx, files, &peer.host, true).await?;
+        self.connect(ctx, files, &peer.host, confirms).await?;
         Ok(Fit::Follows { behind: (!has_term).then(|| history.position()) })
     }
 
@@ -104,6 +139,7 @@ impl Mariadb {
     pub(super) async fn steer_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
         let stream = self.stream(files).await?.filter(|stream| stream.host() == ctx.host(source));
         let Some(stream) = stream else { return Ok(()) };
+        self.forgive_memory_table(files, &stream).await?;
         if stream.applies() && !stream.flows() && stream.0.number("Last_IO_Errno") == Some(ACCOUNT_IS_LOCKED) {
             let confirms = stream.0.text("Master_User") != stream_user(ctx.job.node.0, true);
             self.halt(files).await?;

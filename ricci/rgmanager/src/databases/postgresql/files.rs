@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use engine::database::Timeline;
+use engine::database::{Position, Timeline};
 use node::databases::entries;
 use node::databases::postgresql::Layout;
 use shared::conf::database::Database;
@@ -63,7 +63,25 @@ impl Control {
     /// The timeline and the start of the last record, if a primary has stopped cleanly.
     pub(super) fn last_record(&self) -> Option<(u64, u64)> {
         (self.value("Database cluster state") == "shut down").then_some(())?;
-        Some((self.checkpoint_timeline()?, lsn(self.value("Latest checkpoint location"))?))
+        self.checkpoint().map(|checkpoint| (checkpoint.timeline, checkpoint.offset))
+    }
+
+    pub(super) fn checkpoint(&self) -> Option<Position> {
+        Some(Position { timeline: self.checkpoint_timeline()?, offset: lsn(self.value("Latest checkpoint location"))? })
+    }
+
+    /// The bytes of a page and of a file of the log.
+    pub(super) fn log_sizes(&self) -> Option<(u64, u64)> {
+        self.value("WAL block size").parse().ok().zip(self.value("Bytes per WAL segment").parse().ok())
+    }
+
+    pub(super) fn is_consistent_at(&self, offset: u64) -> bool {
+        lsn(self.value("Backup start location")) == Some(0)
+            && lsn(self.value("Minimum recovery ending location")).is_some_and(|needed| needed <= offset)
+    }
+
+    pub(super) fn system(&self) -> &str {
+        self.value("Database system identifier")
     }
 
     pub(super) fn checkpoint_timeline(&self) -> Option<u64> {
@@ -142,7 +160,7 @@ impl Files {
         Ok(raised.collect())
     }
 
-    fn inherited(&self) -> PathBuf {
+    pub(super) fn inherited(&self) -> PathBuf {
         Some(self.layout.data.join(INHERITED)).filter(|it| it.is_dir()).unwrap_or_else(|| self.layout.data.clone())
     }
 
@@ -160,16 +178,6 @@ impl Files {
             copied?;
         }
         self.account.run(&["find", &word(&target), "-exec", "sync", "{}", "+"], "", COMMAND_WAIT).await.map(drop)
-    }
-
-    /// Removes what `ALTER SYSTEM` must not set. Returns whether there was something.
-    pub(super) async fn clean_auto_conf(&self, database: &Database) -> Outcome<bool> {
-        let present = self.read("postgresql.auto.conf").unwrap_or_default();
-        let Some(cleaned) = settings::cleaned(&present, database.mode) else { return Ok(false) };
-        tracing::warn!("database {}: undoing ALTER SYSTEM for settings that replication depends on", database.name);
-        let path = self.layout.data.join("postgresql.auto.conf");
-        self.account.write(&path, &cleaned)?;
-        self.account.run(&["sync", &word(&path)], "", COMMAND_WAIT).await.map(|_| true)
     }
 
     /// The password file of the replication account.
@@ -200,7 +208,8 @@ impl Files {
         let sources = Sources { job: &ctx.job, data: &self.layout.data, run: &self.run, inherited, kept_mb };
         let settings = self.valid_settings(ctx, &sources).await?;
         self.generate("postgresql.conf", settings::MAIN)?;
-        Ok(self.generate("settings.conf", &settings)?
+        Ok(self.yield_auto_conf(&ctx.job.database, &settings).await?
+            | self.generate("settings.conf", &settings)?
             | self.generate("pg_hba.conf", &settings::rules(&ctx.job, &earlier("pg_hba.conf")))?
             | self.generate("pg_ident.conf", &format!("{}{}", settings::IDENT, earlier("pg_ident.conf")))?
             | self.clean_auto_conf(&ctx.job.database).await?)

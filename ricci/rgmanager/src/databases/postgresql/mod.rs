@@ -3,10 +3,14 @@
 //! The role of a running server is in role.conf, which is replaced and reloaded. Every change is confirmed by a query
 //! before it is reported.
 
+mod alter_system;
+mod closed;
 mod files;
 mod history;
+mod needs;
 mod session;
 mod settings;
+mod shutdown;
 mod source;
 
 use std::collections::BTreeMap;
@@ -14,12 +18,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use engine::database::{Job, Position, Role};
-use node::databases::postgresql::{Layout, VERSION_MIN, data_version, last_setting};
+use node::databases::postgresql::{Layout, VERSION_MIN, data_version, last_setting, setting};
 use node::databases::{Contents, beside};
 use node::files::off_loop;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use shared::conf::database::Database;
 use shared::ids::{NodeId, NodeName, Time};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use self::files::{Control, Files, Postmaster, word};
@@ -38,21 +43,24 @@ const REPLAY_WAIT: Duration = Duration::from_secs(6 * 3600);
 /// PostgreSQL has no notification for the end of a start, a reload or a promotion.
 const POLL: Duration = Duration::from_millis(5);
 const SLOW_POLL: Duration = Duration::from_millis(200);
-/// How long standbys may take to confirm the last record of a primary that stops. A silent one would hold it up.
-const LAST_RECORD_WAIT: Duration = Duration::from_millis(500);
-/// For the checkpoint that shortens a stop.
-const CHECKPOINT_WAIT: Duration = Duration::from_secs(10);
 
-/// `pending_restart` stays set after a setting that never took effect is removed again.
+/// Between two comparisons of a standby's files with its node.
+const TEND_EVERY: Duration = Duration::from_secs(10);
+
+/// `pending_restart` stays set after a setting that never took effect is removed again. `ALTER SYSTEM` restarts nothing;
+/// a star marks a setting whose present value comes from it.
 const LOOK: &str = "select pg_is_in_recovery(), \
         case when pg_is_in_recovery() then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) \
             else pg_current_wal_flush_lsn() end, \
         (select received_tli from pg_stat_wal_receiver where status = 'streaming'), \
-        exists (select from pg_settings where pending_restart \
-            and (source = 'configuration file' or lower(name) in (select lower(name) from pg_file_settings))), \
+        (select string_agg(lower(name) || case when sourcefile like '%/postgresql.auto.conf' then '*' else '' end, ' ') \
+            from pg_settings s where pending_restart and coalesce((select f.sourcefile from pg_file_settings f \
+                where lower(f.name) = lower(s.name) order by seqno desc limit 1), \
+                case when source = 'configuration file' then '' end) not like '%/postgresql.auto.conf'), \
         (extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::bigint, \
         current_setting('synchronous_standby_names'), \
-        case when not pg_is_in_recovery() then left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) end; \
+        case when not pg_is_in_recovery() then left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) end, \
+        case when pg_is_in_recovery() then pg_is_wal_replay_paused() end; \
     select application_name, flush_lsn, replay_lsn, (extract(epoch from replay_lag) * 1e6)::bigint \
         from pg_stat_replication where usename = 'rgmanager_replication' and state = 'streaming' order by backend_start";
 
@@ -67,6 +75,7 @@ const REPLAY: &str = "select not pg_is_in_recovery() or current_setting('primary
 pub(super) fn read_output(text: &str) {
     drop((Source::read(text), Postmaster::read(text), Control(text.to_owned()).last_record()));
     drop((settings::cleaned(text, Default::default()), Part::read(text), files::first_complaint(text)));
+    let _ = closed::record_end(text, 8192, 1 << 24);
     let _ = (text.lines().filter_map(source::progress).max(), text.lines().any(settings::trusts_the_network));
 }
 
@@ -78,6 +87,19 @@ pub(super) struct Postgresql {
     files: Option<Files>,
     session: Option<Session>,
     is_down: bool,
+    /// A demoted primary has no process but its archiver.
+    archives: bool,
+    /// The position of a standby that accepts no connections.
+    closed: Option<Position>,
+    /// Since when the replay of a starting server sleeps.
+    idle_since: Option<Instant>,
+    /// The source is a standby, so the cluster waits for the position of this copy.
+    catches_up: bool,
+    has_dropped_slots: bool,
+    is_paused: bool,
+    tended: Option<Instant>,
+    /// It ends when the next one is due.
+    survey: Option<JoinHandle<()>>,
     /// The last query got no answer in time.
     is_hung: bool,
     /// The final position of a frozen standby, and the end of its last complete record.
@@ -167,6 +189,10 @@ impl Postgresql {
     async fn set_part(&mut self, ctx: &Context, files: &Files, part: Part, value: &str) -> Outcome<()> {
         files.generate("role.conf", &part.text(ctx.job.node.0, value))?;
         files.clean_auto_conf(&ctx.job.database).await?;
+        if self.closed_at(files).is_some() {
+            files.reload();
+            return Ok(());
+        }
         self.ask(files, "select pg_reload_conf()").await.map(drop)
     }
 
@@ -181,7 +207,7 @@ impl Postgresql {
     }
 
     async fn write_files(&mut self, ctx: &Context, files: &Files) -> Outcome<bool> {
-        let kept_mb = folder::room(&files.layout.data).map_or(1024, folder::kept_mb);
+        let kept_mb = folder::room(&files.layout.data.join("pg_wal")).map_or(1024, folder::kept_mb);
         let has_changed = files.configure(ctx, kept_mb).await?;
         self.has_own_limits &= !has_changed;
         self.configured = Some((ctx.job.database.clone(), ctx.job.copies.clone()));
@@ -196,7 +222,11 @@ impl Postgresql {
             files.generate("raised.conf", &files.raised().await?)?;
         }
         files.account.write(&files.layout.data.join("standby.signal"), "")?;
-        self.launch(files, &[]).await?;
+        // Only an argument overrides `ALTER SYSTEM`.
+        let (raised, altered) = (files.generated("raised.conf"), files.auto_conf());
+        let overridden = raised.lines().filter_map(setting).filter(|(name, _)| last_setting(&altered, name).is_some());
+        let options: Vec<String> = overridden.map(|(name, value)| format!("--{name}={value}")).collect();
+        self.launch(files, &options.iter().map(String::as_str).collect::<Vec<_>>()).await?;
         self.commits_wait = true;
         Ok(())
     }
@@ -213,6 +243,7 @@ impl Postgresql {
 
     async fn launch(&mut self, files: &Files, options: &[&str]) -> Outcome<()> {
         (self.is_down, self.is_hung, self.frozen, self.session) = (false, false, None, None);
+        (self.closed, self.idle_since, self.has_dropped_slots) = (None, None, false);
         let properties = [
             "User=postgres",
             // A fast shutdown. Sessions may be killed for lack of memory, but not the main process.
@@ -227,10 +258,18 @@ impl Postgresql {
             [program.as_str(), "-D", &data, "-c", &config].iter().chain(options).copied().collect();
         self.has_own_limits = false;
         unit::start(&files.unit, &properties, &command).await?;
+        self.await_start(files).await
+    }
+
+    /// Returns when the server accepts connections, or is a standby that stays closed.
+    async fn await_start(&mut self, files: &Files) -> Outcome<()> {
         let (begun, mut checked) = (Instant::now(), Instant::now());
         while files.postmaster().is_none_or(|postmaster| postmaster.status != "ready") {
-            if checked.elapsed() > SLOW_POLL && files.postmaster().is_none() {
-                if !unit::is_active(&files.unit).await? {
+            if checked.elapsed() > SLOW_POLL {
+                if files.is_starting() && matches!(self.see_starting(files).await?.state, State::Standby { .. }) {
+                    break;
+                }
+                if files.postmaster().is_none() && !unit::is_active(&files.unit).await? {
                     let why = unit::last_words(&files.unit, &["FATAL: ", "PANIC: ", "DETAIL: "]).await;
                     return Err(format!("PostgreSQL did not start: {why}"));
                 }
@@ -281,20 +320,57 @@ impl Postgresql {
     /// The history of a standby, which is frozen for it.
     async fn history(&mut self, ctx: &Context, files: &Files) -> Outcome<History> {
         let Position { timeline, offset } = self.freeze(ctx).await?;
-        let row = self.ask(files, &format!("select system_identifier, {PROMOTIONS} from pg_control_system()")).await?;
-        // This function shows the unsigned identifier as a signed number.
-        let system = row.text(0).parse::<i64>().map_err(text)?.cast_unsigned().to_string();
-        // The server replays towards its latest history file, even if it has no record of that timeline yet.
-        let histories = (timeline.max(2)..u64::from(u32::MAX)).map_while(|number| files.read(&history::file(number)));
-        let latest = histories.last().unwrap_or_default();
+        let (system, promotions) = if self.closed_at(files).is_some() {
+            (files.control().await?.system().to_owned(), String::new())
+        } else {
+            let query = format!("select system_identifier, {PROMOTIONS} from pg_control_system()");
+            let row = self.ask(files, &query).await?;
+            // This function shows the unsigned identifier as a signed number.
+            (row.text(0).parse::<i64>().map_err(text)?.cast_unsigned().to_string(), row.text(1).to_owned())
+        };
+        let (_, latest) = files.latest_history(timeline).unwrap_or_default();
         Ok(History {
             system,
             timeline,
             end: self.frozen.map_or(offset, |(_, replayed)| replayed),
             forks: history::forks(&latest),
             marks: history::marks(&latest),
-            promotions: row.text(1).split_whitespace().map(str::to_owned).collect(),
+            promotions: promotions.split_whitespace().map(str::to_owned).collect(),
         })
+    }
+
+    async fn tend_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> Outcome<()> {
+        if !self.has_dropped_slots {
+            // Slots from a time as the primary would keep the log forever.
+            self.ask(files, &drop_slots(&[])).await?;
+            self.has_dropped_slots = true;
+        }
+        // The primary has started with higher limits. The replay continues only after a restart.
+        if self.is_paused && files.raised().await? != files.generated("raised.conf") {
+            tracing::info!("database {}: restarting this standby with the limits of {source}", ctx.job.database.name);
+            self.stop(ctx).await?;
+            let stream = Self::stream_from(ctx, files, source);
+            return self.start_standby(ctx, files, Part::Follows(source.clone()), &stream).await;
+        }
+        if self.tended.get_or_insert_with(Instant::now).elapsed() >= TEND_EVERY {
+            self.tended = None;
+            match self.write_files(ctx, files).await {
+                Ok(true) => files.reload(),
+                Ok(false) => {}
+                Err(why) => tracing::warn!("database {}: {why}", ctx.job.database.name),
+            }
+        }
+        Ok(())
+    }
+
+    /// Data that an earlier database of the cluster has left has the password of that database.
+    async fn renew_password(&mut self, ctx: &Context, files: &Files) -> Outcome<()> {
+        let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
+        if self.ask(files, &format!("select {PROMOTIONS} <> ''")).await?.is_true(0) {
+            let password = verifier(ctx.password("user_password")?).await;
+            self.ask(files, &format!("alter role {} password {password}", escape_identifier(user))).await?;
+        }
+        Ok(())
     }
 
     /// The connection string with which this copy streams.
@@ -306,7 +382,12 @@ impl Postgresql {
     async fn see(&mut self, ctx: &Context, files: &Files) -> Outcome<Seen> {
         let rows = self.query_within(files, LOOK, ANSWER_WAIT).await?;
         let (own, followers) = rows.split_first().ok_or("the server returned no row")?;
-        let (offset, mut needs_restart) = (own.lsn(1).unwrap_or_default(), own.is_true(3));
+        let is_configured = |name: &str| ctx.job.database.settings.keys().any(|it| it.eq_ignore_ascii_case(name));
+        let mut needs_restart =
+            own.text(3).split_whitespace().any(|name| name.strip_suffix('*').is_none_or(is_configured));
+        let offset = own.lsn(1).unwrap_or_default();
+        self.is_paused = own.is_true(7);
+        let obstacle = self.is_paused.then(|| "its replay is paused; run there: select pg_wal_replay_resume()".into());
         let state = match (own.is_true(0), files.part()) {
             (_, Part::Promoting) | (true, Part::Primary) => State::Promoting,
             (false, _) => {
@@ -334,7 +415,7 @@ impl Postgresql {
             _ => u64::from_str_radix(own.text(6), 16).ok(),
         };
         let timeline = number.and_then(|number| files.timeline(number));
-        Ok(Seen { needs_restart, last_commit: own.number(4).map(Time), timeline, ..Seen::from(state) })
+        Ok(Seen { needs_restart, last_commit: own.number(4).map(Time), timeline, obstacle, ..Seen::from(state) })
     }
 }
 
@@ -376,66 +457,43 @@ impl Server for Postgresql {
             return Err(format!("{} contains other files; use an empty directory", data.display()));
         }
         files.inherit().await?;
+        files.inherit_auto_conf(&ctx.job.database).await?;
         self.start_writable(ctx, &files, "", &["-c", "listen_addresses="]).await?;
         self.accounts = None;
-        let created = self.create_accounts(ctx, &files).await;
+        let created = match self.create_accounts(ctx, &files).await {
+            Ok(()) => self.renew_password(ctx, &files).await,
+            failed => failed,
+        };
         self.stop(ctx).await?;
         created.map_err(|why| format!("cannot create the accounts: {why}"))
     }
 
     async fn start(&mut self, ctx: &Context) -> Outcome<()> {
         let files = self.files(&ctx.job.database).await?;
+        if self.archives {
+            self.stop(ctx).await?;
+        }
         self.start_standby(ctx, &files, Part::Frozen, "").await
     }
 
     async fn stop(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
-        if self.is_down {
-            return Ok(None);
-        }
-        let files = self.files(&ctx.job.database).await?;
-        let was_primary = files.part() == Part::Primary;
-        if self.session.is_none() && !self.is_hung && files.postmaster().is_some_and(|it| it.status == "ready") {
-            drop(self.query_within(&files, "select", ANSWER_WAIT).await);
-        }
-        if self.is_hung {
-            // A clean stop would hold up the failover until the timeout of the unit. systemd kills the other processes.
-            tracing::warn!("database {}: killing the server because it does not respond", ctx.job.database.name);
-            unit::signal(&files.unit, "SIGKILL").await;
-        } else if was_primary && self.session.is_some() {
-            // Clients can still write now, but not during the checkpoint of the stop.
-            drop(self.query_within(&files, "checkpoint", CHECKPOINT_WAIT).await);
-        }
-        (self.frozen, self.session) = (None, None);
-        let end_senders = async {
-            loop {
-                sleep(SLOW_POLL).await;
-                if was_primary && files.control().await.is_ok_and(|control| control.last_record().is_some()) {
-                    sleep(LAST_RECORD_WAIT).await;
-                    unit::signal(&files.unit, "SIGQUIT").await;
-                }
-            }
-        };
-        tokio::select! {
-            stopped = unit::stop(&files.unit) => stopped?,
-            () = end_senders => {}
-        }
-        self.is_down = true;
-        let last = if was_primary { files.control().await.ok().and_then(|it| it.last_record()) } else { None };
-        // The length of the last record is not recorded. A standby that has it is beyond its start.
-        Ok(last.map(|(timeline, start)| Position { timeline, offset: start + 1 }))
+        self.shut_down(ctx, false).await
+    }
+
+    async fn demote(&mut self, ctx: &Context) -> Outcome<Option<Position>> {
+        self.shut_down(ctx, true).await
     }
 
     async fn look(&mut self, ctx: &Context) -> Outcome<Seen> {
         let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
-        while !self.is_down {
+        while !self.is_down && !self.archives {
+            if files.is_starting() {
+                return self.see_starting(&files).await;
+            }
             let why = match self.see(ctx, &files).await {
                 Ok(seen) => return Ok(seen),
                 Err(why) => why,
             };
-            if files.postmaster().is_some_and(|postmaster| postmaster.status == "starting") {
-                let is_standby = matches!(files.part(), Part::Frozen | Part::Follows(_));
-                return Ok(Seen::from(if is_standby { State::Starting } else { State::Promoting }));
-            }
             self.is_down = !unit::is_active(&files.unit).await?;
             if !self.is_down && begun.elapsed() >= ANSWER_WAIT {
                 return Err(why);
@@ -467,6 +525,10 @@ impl Server for Postgresql {
         }
         let files = self.files(&ctx.job.database).await?;
         self.write_files(ctx, &files).await?;
+        if self.closed_at(&files).is_some() {
+            files.reload();
+            return Ok(());
+        }
         // A cancelled step may have written the files without a reload.
         let configured = self.configured.take();
         let loaded = self.ask(&files, "select pg_conf_load_time(), pg_reload_conf()").await?;
@@ -481,6 +543,15 @@ impl Server for Postgresql {
             return Ok(position);
         }
         let files = self.files(&ctx.job.database).await?;
+        // No query can confirm that a closed server has stopped receiving.
+        if self.closed_at(&files).is_some() && files.part() != Part::Frozen {
+            self.stop(ctx).await?;
+            self.start(ctx).await?;
+        }
+        if let Some(position) = self.closed_at(&files) {
+            self.frozen = Some((position, position.offset));
+            return Ok(position);
+        }
         self.set_part(ctx, &files, Part::Frozen, "").await?;
         self.ask(&files, "select pg_wal_replay_resume()").await?;
         let (mut last, mut unchanged) = (None, 0);
@@ -514,23 +585,41 @@ impl Server for Postgresql {
         }
         self.frozen = None;
         self.set_part(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await?;
-        // Slots from a time as the primary would keep the log forever.
-        self.ask(&files, &drop_slots(&[])).await?;
+        (self.catches_up, self.has_dropped_slots) = (theirs.is_standby, false);
         let History { timeline, end, .. } = theirs.history;
         Ok(Fit::Follows { behind: theirs.is_standby.then_some(Position { timeline, offset: end }) })
+    }
+
+    async fn steer(&mut self, ctx: &Context) -> Outcome<()> {
+        let files = self.files(&ctx.job.database).await?;
+        if self.closed_at(&files).is_some() {
+            return Ok(());
+        }
+        ctx.reporter.note(|figures| figures.local_settings = files.local_settings());
+        if self.survey.as_ref().is_none_or(JoinHandle::is_finished) {
+            self.survey = Some(tokio::spawn(needs::survey(files.clone(), ctx.job.database.port, ctx.reporter.clone())));
+        }
+        match &ctx.job.role {
+            Role::Standby { source: Some(source), .. } => self.tend_standby(ctx, &files, source).await,
+            _ => Ok(()),
+        }
     }
 
     async fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder) -> Outcome<()> {
         let files = self.files(&ctx.job.database).await?;
         let (own, theirs) = (self.history(ctx, &files).await?, files.ask_source(ctx, source).await?);
         // After a restartpoint, the stop records the exact end of the log, which `pg_rewind` reads.
-        let (ours, checkpoint) =
-            (self.query_within(&files, "checkpoint", WRITE_WAIT), files.checkpoint_source(ctx, source));
-        tokio::try_join!(ours, checkpoint)?;
+        let is_open = self.closed_at(&files).is_none();
+        let ours = async {
+            if is_open { self.query_within(&files, "checkpoint", WRITE_WAIT).await.map(drop) } else { Ok(()) }
+        };
+        tokio::try_join!(ours, files.checkpoint_source(ctx, source))?;
         self.stop(ctx).await?;
         files.save_log(&own, &theirs).await?;
         folder.set_unfinished(true).await?;
-        files.checkpoint_on(own.timeline).await?;
+        if !is_open || files.control().await?.checkpoint_timeline() != Some(own.timeline) {
+            files.recover_alone().await?;
+        }
         files.rewind(ctx, source).await?;
         // The data is consistent only with log that the source has written during the rewind.
         self.start_standby(ctx, &files, Part::Follows(source.clone()), &Self::stream_from(ctx, &files, source)).await
@@ -560,6 +649,17 @@ impl Server for Postgresql {
         let files = self.files(&ctx.job.database).await?;
         if let Some((position, _)) = self.frozen.take() {
             files.account.append(&files.layout.data.join(history::file(position.timeline)), &history::new_mark())?;
+        }
+        if files.is_starting() {
+            // No commit completes until the acknowledgers below are in force.
+            files.generate("role.conf", &Part::Promoting.text(ctx.job.node.0, &settings::synchronous(&[], true)))?;
+            let command = [&files.program("pg_ctl"), "promote", "--no-wait", "-D", &files.data()];
+            let asked = files.account.run(&command, "", ANSWER_WAIT).await;
+            // An earlier attempt may have got that far.
+            if !self.has_left_standby() {
+                asked?;
+            }
+            self.await_start(&files).await?;
         }
         self.set_acknowledgers(ctx, &files, Part::Promoting).await?;
         self.ask(&files, "select pg_promote(false) where pg_is_in_recovery()").await?;
@@ -622,6 +722,7 @@ impl Server for Postgresql {
         let files = self.files(database).await?;
         let data = &files.layout.data;
         folder::remove(data.join("standby.signal")).await?;
+        files.restore_auto_conf().await?;
         // The distribution's configuration has no limit for slots.
         for slot in node::databases::entries(&data.join("pg_replslot")) {
             if slot.file_name().is_some_and(|name| name.to_string_lossy().starts_with("rgmanager_")) {

@@ -73,6 +73,12 @@ impl Session {
         let parameters = PARAMETERS.into_iter().chain(replicates.then_some(("replication", "database")));
         frontend::startup_message(parameters, &mut request).map_err(text)?;
         session.exchange(&request).await?;
+        // Versions before 17 would refuse this setting as a parameter.
+        if !replicates {
+            session
+                .query("select set_config(name, '0', false) from pg_settings where name = 'transaction_timeout'")
+                .await?;
+        }
         Ok(session)
     }
 

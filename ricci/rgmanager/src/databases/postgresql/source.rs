@@ -3,10 +3,11 @@
 //! Connections are encrypted. Channel binding proves that the other side knows the password and owns the certificate,
 //! so no certificate authority is needed.
 
-use std::path::Path;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use node::databases::{beside, entries};
+use node::databases::{beside, entries, unused_beside};
 use shared::ids::NodeName;
 
 use super::files::{Files, word};
@@ -18,6 +19,10 @@ use crate::databases::server::{Context, Outcome};
 const QUERY_WAIT: Duration = Duration::from_secs(20);
 /// For a checkpoint, and for saving log files.
 pub(super) const WRITE_WAIT: Duration = Duration::from_secs(1800);
+
+/// For psql. `transaction_timeout` exists from version 17 on.
+const NO_TIMEOUTS: &str = "select count(set_config(name, '0', false)) from pg_settings \
+    where name in ('statement_timeout', 'transaction_timeout') \\gset\n";
 
 /// The promotions in the history of the data; see `History::promotions`.
 pub(super) const PROMOTIONS: &str =
@@ -53,7 +58,7 @@ impl Files {
         let own = format!("from pg_replication_slots where slot_name = '{slot}'");
         // After a power cut, the sender of the previous boot holds the slot until its timeout.
         let script = format!(
-            "set statement_timeout = 0; set default_transaction_read_only = on;\n\
+            "{NO_TIMEOUTS}set default_transaction_read_only = on;\n\
             IDENTIFY_SYSTEM \\gset\n\
             select count(pg_terminate_backend(active_pid)) {own} and active \\gset\n\
             select count(pg_drop_replication_slot(slot_name)) {own} and wal_status = 'lost' and not active \\gset\n\
@@ -72,9 +77,7 @@ impl Files {
 
     /// `pg_rewind` reads the timeline of the last checkpoint. Soon after a promotion it would find nothing to rewind.
     pub(super) async fn checkpoint_source(&self, ctx: &Context, source: &NodeName) -> Outcome<()> {
-        self.psql(&self.connection(ctx, source), "set statement_timeout = 0;\ncheckpoint;\n", WRITE_WAIT)
-            .await
-            .map(drop)
+        self.psql(&self.connection(ctx, source), &format!("{NO_TIMEOUTS}checkpoint;\n"), WRITE_WAIT).await.map(drop)
     }
 
     /// Keeps the log that a rewind drops, for `pg_waldump`, until the next rewind.
@@ -98,10 +101,7 @@ impl Files {
 
     /// `pg_rewind` also takes the timeline of this copy from its last checkpoint. A standby cannot write one, so a copy
     /// that has none since the last promotion recovers in single-user mode. The data must be marked as unfinished.
-    pub(super) async fn checkpoint_on(&self, timeline: u64) -> Outcome<()> {
-        if self.control().await?.checkpoint_timeline() == Some(timeline) {
-            return Ok(());
-        }
+    pub(super) async fn recover_alone(&self) -> Outcome<()> {
         folder::remove(self.layout.data.join("standby.signal")).await?;
         let (program, data) = (self.program("postgres"), self.data());
         let config = format!("config_file={}", word(&self.run.join("postgresql.conf")));
@@ -119,19 +119,43 @@ impl Files {
         // Without its first log file, the server would wait forever.
         let label = self.read("backup_label").ok_or("pg_rewind found nothing to rewind")?;
         let first = label.split_once("(file ").and_then(|(_, rest)| rest.split_once(')')).unwrap_or_default().0;
-        let has = |path: &std::path::PathBuf| first.get(8..).is_some_and(|number| word(path).ends_with(number));
+        let has = |path: &PathBuf| first.get(8..).is_some_and(|number| word(path).ends_with(number));
         match entries(&self.layout.data.join("pg_wal")).iter().any(has) {
             true => Ok(()),
             false => Err(format!("the log file {first} no longer exists")),
         }
     }
 
+    /// If the earlier data of this node has its log elsewhere: an empty folder on that disk. Removes the folders of
+    /// copies that no longer exist.
+    async fn prepare_log_folder(&self) -> Outcome<Option<PathBuf>> {
+        let data = self.layout.data.canonicalize().unwrap_or_else(|_| self.layout.data.clone());
+        let is_of_data = |path: &PathBuf| *path == data || word(path).starts_with(&format!("{}.", word(&data)));
+        let links = entries(data.parent().unwrap_or(&data)).into_iter().filter(is_of_data).map(|it| it.join("pg_wal"));
+        let used: Vec<PathBuf> = links.filter(|it| it.is_symlink()).filter_map(|it| it.canonicalize().ok()).collect();
+        let Some((earlier, parent)) = used.first().and_then(|it| Some((it, it.parent()?))) else { return Ok(None) };
+        let device = |path: &Path| path.metadata().ok().map(|about| about.dev());
+        let disk = if device(earlier) == device(parent) { parent } else { earlier };
+        let first = disk.join(self.unit.trim_end_matches(".service"));
+        let is_own = |path: &PathBuf| word(path).starts_with(&word(&beside(&first, "wal")));
+        for left in entries(disk).iter().filter(|path| is_own(path) && !used.contains(path)) {
+            // The account may be unable to remove the empty folder.
+            drop(self.account.run(&["rm", "-rf", "--", &word(left)], "", WRITE_WAIT).await);
+        }
+        let folder = unused_beside(&first, "wal");
+        self.account.create_folder(&folder).map(|()| Some(folder))
+    }
+
     pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
         self.account.create_folder(into)?;
         let (program, target, connection) = (self.program("pg_basebackup"), word(into), self.connection(ctx, source));
         let options = ["--checkpoint=fast", "--wal-method=stream", "--progress", "--no-password", "--no-manifest"];
-        let command: Vec<&str> =
-            [program.as_str(), "-D", &target, "-d", &connection].into_iter().chain(options).collect();
+        let log = self.prepare_log_folder().await?.map(|folder| format!("--waldir={}", word(&folder)));
+        let command: Vec<&str> = [program.as_str(), "-D", &target, "-d", &connection]
+            .into_iter()
+            .chain(options)
+            .chain(log.as_deref())
+            .collect();
         let each = |line: &str| match progress(line) {
             Some((done, total)) => ctx.copied(into, done, total).map(|()| true),
             None => Ok(line == "waiting for checkpoint"),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node::databases::redis::Layout;
@@ -10,9 +11,10 @@ use node::databases::{entries, set_aside};
 use node::files::{self, off_loop};
 use shared::conf::database::Database;
 use shared::ids::NodeName;
+use tokio::sync::Mutex;
 
 use super::position::{Info, Record, TITLE};
-use super::settings::{self, ADMINISTRATOR, Logins, REPLICATOR};
+use super::settings::{self, ADMINISTRATOR, Logins, REPLICATOR, Tls};
 use crate::databases::folder::text;
 use crate::databases::server::{Context, Outcome, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
@@ -25,12 +27,14 @@ const IN_FORCE: &str = "settings.json";
 const QUERY_WAIT: Duration = Duration::from_secs(10);
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct Files {
     pub(super) layout: Layout,
     pub(super) account: Account,
     pub(super) run: PathBuf,
     pub(super) unit: String,
+    /// The last result of `Logins::certificates`.
+    derived: Arc<Mutex<Option<(Logins, Tls)>>>,
 }
 
 fn word(path: &Path) -> String {
@@ -46,7 +50,13 @@ pub(super) async fn write_record(data: &Path, record: Record) -> Outcome<()> {
 impl Files {
     pub(super) async fn new(layout: Layout, database: &Database) -> Outcome<Self> {
         let account = Account::find(layout.name).await?;
-        Ok(Self { layout, account, run: run_folder(&database.name), unit: unit::name(database) })
+        Ok(Self {
+            layout,
+            account,
+            run: run_folder(&database.name),
+            unit: unit::name(database),
+            derived: Arc::default(),
+        })
     }
 
     /// Writes a file in the run folder, and returns its path.
@@ -56,8 +66,17 @@ impl Files {
         Ok(word(&self.run.join(name)))
     }
 
+    /// SELinux lets the server create a socket only below its own folder in /run.
+    fn socket_folder(&self) -> PathBuf {
+        let usual = self.run.join("socket");
+        if usual.exists() || !unit::has_selinux() {
+            return usual;
+        }
+        Path::new("/run").join(self.layout.name).join(self.unit.trim_end_matches(".service"))
+    }
+
     pub(super) fn socket(&self) -> PathBuf {
-        self.run.join("socket/server")
+        self.socket_folder().join("server")
     }
 
     pub(super) fn administrator_password(&self) -> String {
@@ -77,10 +96,17 @@ impl Files {
         self.generate(IN_FORCE, &serde_json::to_string(settings).map_err(text)?).map(drop)
     }
 
-    /// Writes the certificate of the copies, and returns its path.
-    pub(super) fn certificate(&self, logins: &Logins) -> Outcome<String> {
-        let (name, content) = logins.certificate()?;
-        self.generate(&name, &content)
+    /// Writes the certificates of the copies, and returns their paths.
+    pub(super) async fn certificates(&self, logins: &Logins) -> Outcome<Tls> {
+        let (mut derived, own) = (self.derived.lock().await, logins.clone());
+        let contents = match derived.take().filter(|(known, _)| known == logins) {
+            Some((_, contents)) => contents,
+            None => off_loop(move || own.certificates()).await?,
+        };
+        let write = |content: &str| self.generate(&settings::file_name(content), content);
+        let paths = Tls { own: write(&contents.own)?, trusted: write(&contents.trusted)? };
+        *derived = Some((logins.clone(), contents));
+        Ok(paths)
     }
 
     /// The settings of cluster.conf with which the server would start, and why the others are left out.
@@ -114,7 +140,9 @@ impl Files {
     pub(super) async fn launch(&self, lines: &str) -> Outcome<()> {
         let password = uuid::Uuid::new_v4().simple().to_string();
         self.generate(ADMINISTRATOR, &password)?;
-        self.account.create_folder(&self.run.join("socket"))?;
+        let socket_folder = self.socket_folder();
+        self.account.create_folder(&socket_folder)?;
+        unit::relabel(socket_folder.parent().unwrap_or(&socket_folder)).await?;
         let config = format!(
             "{}{lines}{}{}{}appendonly {}\nshutdown-on-sigterm nosave now force\n\
             user {ADMINISTRATOR} reset on {} ~* &* +@all\n",
@@ -146,22 +174,38 @@ impl Files {
     }
 
     /// The command of a client that is logged in at `source`. The password is in no list of arguments.
-    fn client(&self, ctx: &Context, source: &NodeName, redirection: &str) -> Outcome<Vec<String>> {
+    async fn client(&self, ctx: &Context, source: &NodeName, redirection: &str) -> Outcome<Vec<String>> {
         let logins = Logins::of(ctx)?;
-        let (tls, password) = (self.certificate(&logins)?, self.generate(REPLICATOR, &logins.replication)?);
+        let (tls, password) = (self.certificates(&logins).await?, self.generate(REPLICATOR, &logins.replication)?);
         let script = format!("REDISCLI_AUTH=$(cat \"$0\"); export REDISCLI_AUTH; exec \"$@\" {redirection}");
         let (program, host) = (self.layout.program("cli"), ctx.host(source));
         let port = settings::replication_port(ctx.job.database.port).to_string();
         let words: [&str; 18] = [
-            "sh", "-c", &script, &password, &program, "-h", &host, "-p", &port, "--user", REPLICATOR, "--tls",
-            "--cert", &tls, "--key", &tls, "--cacert", &tls,
+            "sh",
+            "-c",
+            &script,
+            &password,
+            &program,
+            "-h",
+            &host,
+            "-p",
+            &port,
+            "--user",
+            REPLICATOR,
+            "--tls",
+            "--cert",
+            &tls.own,
+            "--key",
+            &tls.own,
+            "--cacert",
+            &tls.trusted,
         ];
         Ok(words.map(str::to_owned).to_vec())
     }
 
     pub(super) async fn ask_source(&self, ctx: &Context, source: &NodeName) -> Outcome<Info> {
         // The client succeeds even if it cannot connect.
-        let command = self.client(ctx, source, "2>&1")?;
+        let command = self.client(ctx, source, "2>&1").await?;
         let command: Vec<&str> = command.iter().map(String::as_str).collect();
         let output = self.account.run(&command, &format!("CONFIG GET {TITLE}\nINFO\n"), QUERY_WAIT).await?;
         Info::read(&output).ok_or_else(|| output.lines().next().unwrap_or("it did not answer").to_owned())
@@ -171,7 +215,7 @@ impl Files {
     pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path, total: u64) -> Outcome<()> {
         self.account.create_folder(into)?;
         let target = into.join(self.layout.names()[0].1);
-        let mut command = self.client(ctx, source, "")?;
+        let mut command = self.client(ctx, source, "").await?;
         command.extend(["--rdb".to_owned(), word(&target)]);
         let command: Vec<&str> = command.iter().map(String::as_str).collect();
         let is_routine = |line: &str| Ok(line.starts_with("sending ") || line.starts_with("SYNC sent"));

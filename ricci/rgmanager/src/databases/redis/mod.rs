@@ -283,6 +283,7 @@ impl Server for Redis {
             return Err(format!("{} contains other files; use an empty directory", layout.data.display()));
         }
         files.account.create_folder(&layout.data)?;
+        unit::relabel(&layout.data).await?;
         files.set_stale_log_aside()?;
         // A record of an earlier database would outrank later terms.
         folder::remove(layout.data.join(RECORD)).await?;
@@ -299,7 +300,8 @@ impl Server for Redis {
         if record.is_exact {
             write_record(&files.layout.data, Record::at_least(record.position)).await?;
         }
-        let lines = format!("{}{}", settings::lines(&accepted), logins.required(ctx, &files.certificate(&logins)?));
+        let lines =
+            format!("{}{}", settings::lines(&accepted), logins.required(ctx, &files.certificates(&logins).await?));
         self.configured = Some((ctx.job.database.settings.clone(), logins));
         if !self.launch(&files, &lines, record).await?.has_log() {
             self.ask(&files, &[&["CONFIG", "SET", "appendonly", "yes"]]).await?;
@@ -352,7 +354,9 @@ impl Server for Redis {
             // Nothing is acknowledged before the first promotion.
             State::Standby { position, is_complete: is_exact || ctx.job.term == 0, receives_from: source.cloned() }
         };
-        Ok(Seen { needs_restart: self.needs_restart, ..Seen::from(state) })
+        let refuses = info.text("aof_last_write_status") == "err";
+        let write_error = refuses.then(|| "the server cannot write its append-only file".to_owned());
+        Ok(Seen { needs_restart: self.needs_restart, write_error, ..Seen::from(state) })
     }
 
     async fn pause(&mut self, limit: Duration) {
@@ -371,13 +375,13 @@ impl Server for Redis {
         }
         let (files, logins) = (self.files(&ctx.job.database).await?, &wanted.1);
         self.configured = None;
-        let tls = files.certificate(logins)?;
+        let tls = files.certificates(logins).await?;
         let [client, replication] = [&logins.client, &logins.replication].map(|it| settings::password_rule(it));
         let commands: [&[&str]; 4] = [
             &["ACL", "SETUSER", "default", "resetpass", &client],
             &["ACL", "SETUSER", REPLICATOR, "resetpass", &replication],
             &["CONFIG", "SET", "masterauth", &logins.replication],
-            &["CONFIG", "SET", "tls-cert-file", &tls, "tls-key-file", &tls, "tls-ca-cert-file", &tls],
+            &["CONFIG", "SET", "tls-cert-file", &tls.own, "tls-key-file", &tls.own, "tls-ca-cert-file", &tls.trusted],
         ];
         self.ask(&files, &commands).await?;
         let ((accepted, warning), mut in_force) = (files.accepted(&ctx.job.database).await, files.in_force());

@@ -3,8 +3,10 @@
 //! Later lines win: our defaults, the settings of cluster.conf, and what replication requires.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::path::Path;
 
+use aws_lc_rs::pbkdf2;
 use sha2::{Digest as _, Sha256};
 
 use crate::databases::server::{Context, Outcome};
@@ -80,6 +82,33 @@ fn hex(bytes: &[u8]) -> String {
 pub(super) struct Logins {
     pub(super) client: String,
     pub(super) replication: String,
+    /// Differs between databases.
+    salt: String,
+    /// Earlier releases accept only the certificate with the quickly derived key.
+    has_older_member: bool,
+}
+
+/// A file with a certificate and its key, and one with the certificates of other copies.
+pub(super) struct Tls {
+    pub(super) own: String,
+    pub(super) trusted: String,
+}
+
+/// A certificate and its key, in PEM.
+fn certificate(seed: &[u8], subject: Option<&str>) -> Outcome<(String, String)> {
+    /// An Ed25519 key in PKCS #8, without its 32 bytes (RFC 8410, section 7).
+    const HEAD: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+    let made = rcgen::KeyPair::try_from([HEAD, seed].concat()).and_then(|key| {
+        let mut parameters = rcgen::CertificateParams::new(vec!["replication".to_owned()])?;
+        subject.into_iter().for_each(|name| parameters.distinguished_name.push(rcgen::DnType::CommonName, name));
+        Ok((parameters.self_signed(&key)?.pem(), key.serialize_pem()))
+    });
+    made.map_err(|error| format!("cannot create a certificate: {error}"))
+}
+
+/// A running server loads a file again only if its name changes.
+pub(super) fn file_name(content: &str) -> String {
+    format!("tls-{}.pem", &hex(&Sha256::digest(content.as_bytes()))[..12])
 }
 
 impl Logins {
@@ -88,33 +117,40 @@ impl Logins {
             password if password.is_empty() => Err(format!("the {name} of the database is empty")),
             password => Ok(password),
         };
-        Ok(Self { client: read("user_password")?, replication: read("password")? })
+        Ok(Self {
+            client: read("user_password")?,
+            replication: read("password")?,
+            salt: format!("rgmanager replication key\n{}\n{}", ctx.job.database.name, ctx.job.lineage),
+            has_older_member: ctx.job.has_older_member,
+        })
     }
 
-    /// A file name, and a certificate with its key in PEM. The key is derived from the replication password, so all
-    /// copies have the same certificate and accept no other.
-    pub(super) fn certificate(&self) -> Outcome<(String, String)> {
-        /// An Ed25519 key in PKCS #8, without its 32 bytes (RFC 8410, section 7).
-        const HEAD: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
-        let mut der = HEAD.to_vec();
-        der.extend(Sha256::digest(format!("rgmanager replication key\n{}", self.replication).as_bytes()).iter());
-        let made = rcgen::KeyPair::try_from(der).and_then(|key| {
-            let certificate = rcgen::CertificateParams::new(vec!["replication".to_owned()])?.self_signed(&key)?;
-            Ok((certificate.pem(), key.serialize_pem()))
-        });
-        let (certificate, key) = made.map_err(|error| format!("cannot create a certificate: {error}"))?;
-        // A running server loads the file again only if its name changes.
-        let digest = hex(&Sha256::digest(certificate.as_bytes()));
-        Ok((format!("tls-{}.pem", &digest[..12]), format!("{certificate}{key}")))
+    /// The contents of the files. The key is derived from the replication password, so all copies have the same
+    /// certificate and accept no other. That is slow, because anybody who connects can test passwords against it.
+    pub(super) fn certificates(&self) -> Outcome<Tls> {
+        const ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not 0");
+        let mut seed = [0; 32];
+        pbkdf2::derive(
+            pbkdf2::PBKDF2_HMAC_SHA256,
+            ROUNDS,
+            self.salt.as_bytes(),
+            self.replication.as_bytes(),
+            &mut seed,
+        );
+        let slow = certificate(&seed, Some("replication"))?;
+        let quick = certificate(&Sha256::digest(format!("rgmanager replication key\n{}", self.replication)), None)?;
+        let trusted = format!("{}{}", slow.0, quick.0);
+        let (own, key) = if self.has_older_member { quick } else { slow };
+        Ok(Tls { own: own + &key, trusted })
     }
 
-    /// The lines for the network and for replication. `tls`: the path of `certificate`.
-    pub(super) fn required(&self, ctx: &Context, tls: &str) -> String {
+    /// The lines for the network and for replication. `tls`: the paths of `certificates`.
+    pub(super) fn required(&self, ctx: &Context, tls: &Tls) -> String {
         let port = ctx.job.database.port;
         let named = [
-            ("tls-cert-file", tls),
-            ("tls-key-file", tls),
-            ("tls-ca-cert-file", tls),
+            ("tls-cert-file", tls.own.as_str()),
+            ("tls-key-file", tls.own.as_str()),
+            ("tls-ca-cert-file", tls.trusted.as_str()),
             ("masterauth", self.replication.as_str()),
             ("replica-announce-ip", ctx.job.node.1.as_str()),
         ];
@@ -149,8 +185,14 @@ mod tests {
 
     #[test]
     fn copies_have_the_same_certificate_only_with_the_same_password() {
-        let made = |password: &str| Logins { client: "c".into(), replication: password.into() }.certificate().unwrap();
-        assert_eq!(made("one"), made("one"));
-        assert_ne!(made("one").0, made("two").0);
+        let made = |password: &str, salt: &str, has_older_member| {
+            let (client, replication, salt) = ("c".into(), password.into(), salt.into());
+            Logins { client, replication, salt, has_older_member }.certificates().unwrap().own
+        };
+        let first = made("one", "a", false);
+        assert_eq!(first, made("one", "a", false));
+        assert_ne!(first, made("two", "a", false));
+        assert_ne!(first, made("one", "b", false), "one table of guesses would serve for all databases");
+        assert_eq!(made("one", "a", true), made("one", "b", true));
     }
 }

@@ -1,0 +1,193 @@
+//! A standby that has replayed its log but accepts no connections, and the processes of a server.
+//!
+//! PostgreSQL stays closed while a transaction with more than 64 subtransactions is open at the checkpoint from which
+//! it starts. Only more log or a promotion ends that. The driver reads the position of such a server from its files,
+//! and controls it by signals.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use engine::database::Position;
+use node::databases::entries;
+use rustix::process::{Pid, Signal};
+
+use super::Postgresql;
+use super::files::{Files, word};
+use super::history;
+use super::session::lsn;
+use super::settings::Part;
+use super::source::WRITE_WAIT;
+use crate::databases::server::{Outcome, Seen, State};
+
+/// A replay that sleeps for this long has reached the end of the log.
+const IDLE: Duration = Duration::from_secs(1);
+/// A standby that lacks log may get it from its source within this time.
+const INCONSISTENT_MAX: Duration = Duration::from_secs(60);
+/// The headers of the first page of a log file, and of the other pages.
+const HEADER_BYTES: [u64; 2] = [40, 24];
+
+/// A process of the server.
+pub(super) struct Child {
+    pid: u32,
+    is_asleep: bool,
+    /// Such as `walsender USER HOST streaming 0/3000148`.
+    pub(super) title: String,
+}
+
+impl Child {
+    fn read(process: &Path, parent: u32) -> Option<Self> {
+        let pid = process.file_name()?.to_str()?.parse().ok()?;
+        let stat = std::fs::read_to_string(process.join("stat")).ok()?;
+        let mut fields = stat.rsplit_once(") ")?.1.split(' ');
+        let is_asleep = fields.next()? == "S";
+        (fields.next()?.parse() == Ok(parent)).then_some(())?;
+        // `postgres: CLUSTER_NAME: TITLE`
+        let command = std::fs::read(process.join("cmdline")).ok()?;
+        Some(Self { pid, is_asleep, title: String::from_utf8_lossy(&command).splitn(3, ": ").nth(2)?.to_owned() })
+    }
+
+    pub(super) fn is(&self, kind: &str) -> bool {
+        self.title.split([' ', '\0']).next() == Some(kind)
+    }
+
+    pub(super) fn end(&self) {
+        signal(self.pid, Signal::TERM);
+    }
+}
+
+fn signal(pid: u32, signal: Signal) {
+    if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
+        // It may have ended.
+        let _ = rustix::process::kill_process(pid, signal);
+    }
+}
+
+/// The end of the record in a line of `pg_waldump`.
+pub(super) fn record_end(line: &str, page_bytes: u64, segment_bytes: u64) -> Option<u64> {
+    let field = |name: &str| line.split_once(name)?.1.split(',').next();
+    let mut left = u64::from(field("(rec/tot):")?.split_once('/')?.1.trim().parse::<u32>().ok()?);
+    let mut at = lsn(field(" lsn:")?)?;
+    if line.starts_with("rmgr: XLOG") && field(" desc:")?.trim() == "SWITCH" {
+        return at.checked_add(left)?.checked_next_multiple_of(segment_bytes);
+    }
+    (page_bytes > HEADER_BYTES[0]).then_some(())?;
+    loop {
+        let room = page_bytes - at % page_bytes;
+        if left <= room {
+            return at.checked_add(left)?.checked_next_multiple_of(8);
+        }
+        (left, at) = (left - room, at.checked_add(room)?);
+        at += HEADER_BYTES[usize::from(!at.is_multiple_of(segment_bytes))];
+    }
+}
+
+impl Files {
+    pub(super) fn children(&self) -> Vec<Child> {
+        let Some(postmaster) = self.postmaster() else { return Vec::new() };
+        entries(Path::new("/proc")).iter().filter_map(|process| Child::read(process, postmaster.pid)).collect()
+    }
+
+    pub(super) fn is_starting(&self) -> bool {
+        self.postmaster().is_some_and(|postmaster| postmaster.status == "starting")
+    }
+
+    pub(super) fn reload(&self) {
+        self.postmaster().into_iter().for_each(|postmaster| signal(postmaster.pid, Signal::HUP));
+    }
+
+    /// The latest history file from this timeline on, with its number. A standby replays towards it.
+    pub(super) fn latest_history(&self, timeline: u64) -> Option<(u64, String)> {
+        let read = |number| Some((number, self.read(&history::file(number))?));
+        (timeline.max(2)..u64::from(u32::MAX)).map_while(read).last()
+    }
+
+    /// The end of the last complete record in the log files. `None`: the data is not consistent there.
+    async fn log_end(&self) -> Outcome<Option<Position>> {
+        let (control, program) = (self.control().await?, self.program("pg_waldump"));
+        if !Path::new(&program).exists() {
+            return Err(format!("the server accepts no connections, and {program} is missing; install it"));
+        }
+        let (checkpoint, (page, segment)) =
+            control.checkpoint().zip(control.log_sizes()).ok_or("unexpected output of pg_controldata")?;
+        let (latest, text) = self.latest_history(checkpoint.timeline).unwrap_or_default();
+        let forks = history::forks(&text);
+        let numbers = forks.iter().skip(1).map(|(timeline, _)| *timeline).chain([latest]);
+        let later = numbers.zip(&forks).map(|(timeline, fork)| Position { timeline, offset: fork.1 });
+        let mut starts = vec![checkpoint];
+        starts.extend(later.filter(|start| start.timeline > checkpoint.timeline));
+        // A history file can arrive before the first record of its timeline.
+        for Position { timeline, offset } in starts.into_iter().rev() {
+            // The program always ends with an error at the end of the log.
+            let script = "\"$0\" -p \"$1\" -t \"$2\" -s \"$3\" 2> /dev/null | grep -a '^rmgr: ' | tail -n 1";
+            let (folder, number) = (word(&self.layout.data.join("pg_wal")), timeline.to_string());
+            let start = format!("{:X}/{:X}", offset >> 32, offset & 0xffff_ffff);
+            let last =
+                self.account.run(&["sh", "-c", script, &program, &folder, &number, &start], "", WRITE_WAIT).await?;
+            if let Some(offset) = record_end(&last, page, segment) {
+                let is_consistent = control.is_consistent_at(offset) && self.read("backup_label").is_none();
+                return Ok(is_consistent.then_some(Position { timeline, offset }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Postgresql {
+    /// The position of a standby that is known to be closed.
+    pub(super) fn closed_at(&mut self, files: &Files) -> Option<Position> {
+        self.closed = self.closed.filter(|_| files.is_starting());
+        self.closed
+    }
+
+    /// Looks at a server that is starting. Fails if it waits for log that does not come.
+    pub(super) async fn see_starting(&mut self, files: &Files) -> Outcome<Seen> {
+        let source = match files.part() {
+            Part::Frozen => None,
+            Part::Follows(node) => Some(node),
+            Part::Promoting | Part::Primary => return Ok(Seen::from(State::Promoting)),
+        };
+        let children = files.children();
+        let is_idle = children.iter().any(|child| child.is("startup") && child.is_asleep);
+        self.idle_since = is_idle.then(|| self.idle_since.unwrap_or_else(Instant::now));
+        let idle = self.idle_since.map_or(Duration::ZERO, |since| since.elapsed());
+        let is_stale = if self.closed.is_some() { self.catches_up && source.is_some() } else { idle >= IDLE };
+        if is_stale {
+            self.closed = files.log_end().await?;
+        }
+        let Some(position) = self.closed else {
+            if idle >= INCONSISTENT_MAX {
+                return Err("PostgreSQL lacks log that it needs to start".into());
+            }
+            return Ok(Seen::from(State::Starting));
+        };
+        let receives_from = source.filter(|_| children.iter().any(|child| child.is("walreceiver")));
+        let why = "it accepts no connections until a transaction with many subtransactions has ended on the primary";
+        Ok(Seen {
+            timeline: files.timeline(position.timeline),
+            obstacle: Some(why.into()),
+            ..Seen::from(State::Standby { position, is_complete: true, receives_from })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn record_ends_after_the_page_headers_that_it_spans() {
+        let end = |manager: &str, length: u64, start: &str, description: &str| {
+            let line = format!(
+                "rmgr: {manager:11} len (rec/tot):     49/{length:6}, tx:        735, lsn: {start}, prev 0/01000028, \
+                desc: {description} \n"
+            );
+            record_end(&line, 0x2000, 0x100_0000)
+        };
+        assert_eq!(end("Heap", 59, "0/01000060", "INSERT off 1"), Some(0x100_00a0));
+        assert_eq!(end("Heap", 0x40, "0/01001FC0", "INSERT off 1"), Some(0x100_2000));
+        assert_eq!(end("Heap", 0x48, "0/01001FC0", "INSERT off 1"), Some(0x100_2020));
+        assert_eq!(end("Heap", 0x48, "0/01FFFFC0", "INSERT off 1"), Some(0x200_0030));
+        assert_eq!(end("XLOG", 24, "0/01000060", "SWITCH"), Some(0x200_0000));
+        assert_eq!(record_end("", 0x2000, 0x100_0000), None);
+    }
+}

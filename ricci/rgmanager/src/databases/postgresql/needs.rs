@@ -1,0 +1,87 @@
+//! Compares what the data needs with what this node has. A standby replays without locales and extensions, so their
+//! absence would show only after its promotion.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use super::files::{Files, word};
+use crate::databases::reporter::Reporter;
+use crate::databases::server::Outcome;
+use crate::databases::unit::COMMAND_WAIT;
+
+/// The pause between two surveys, and what each database adds to it.
+const PAUSE: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(2)];
+const LACKS_MAX: usize = 10;
+
+/// A session in a template would make `CREATE DATABASE` wait.
+const SERVER: &str = "select setting from pg_config where name = 'PKGLIBDIR'; show ssl_cert_file; \
+    select datname from pg_database where datallowconn and not datistemplate;";
+
+/// A locale that is missing makes the login or one of the last queries fail.
+const DATABASE: &str = "select distinct 'library ' || probin from pg_proc where probin is not null and oid >= 16384; \
+    select 'the extension ' || extname from pg_extension where extname not in (select name from pg_available_extensions); \
+    select format('version %s of the locale of %s', datcollversion, datname) from pg_database \
+        where case when datname = current_database() then datcollversion <> pg_database_collation_actual_version(oid) end; \
+    with used as materialized (select distinct refobjid as id from pg_depend where refclassid = 'pg_collation'::regclass) \
+        select format('version %s of the collation %s', collversion, collname) from used join pg_collation on oid = id \
+        where collversion <> pg_collation_actual_version(id);";
+
+/// Updates the figures of the copy, then waits until the next survey is due.
+pub(super) async fn survey(files: Files, port: u16, reporter: Reporter) {
+    let databases = match compare(&files, port, &reporter).await {
+        Ok(databases) => databases,
+        Err(why) => {
+            tracing::debug!("cannot compare the database with this node: {why}");
+            0
+        }
+    };
+    tokio::time::sleep(PAUSE[0] + PAUSE[1] * databases).await;
+}
+
+/// Returns the number of databases.
+async fn compare(files: &Files, port: u16, reporter: &Reporter) -> Outcome<u32> {
+    let server = ask(files, port, "postgres", SERVER).await?;
+    let mut lines = server.lines();
+    let (libraries, certificate) = (Path::new(lines.next().unwrap_or_default()), lines.next().unwrap_or_default());
+    let (mut lacks, mut count) = (BTreeSet::new(), 0);
+    for database in lines {
+        count += 1;
+        match ask(files, port, database, DATABASE).await {
+            Ok(found) => lacks.extend(found.lines().filter_map(|line| match line.strip_prefix("library ") {
+                Some(name) => (!has_library(libraries, name)).then(|| format!("the library {name}")),
+                None => Some(line.to_owned()),
+            })),
+            Err(why) if why.contains("locale") || why.contains("LC_") => {
+                let named = why.rsplit('"').nth(1).unwrap_or(&why);
+                lacks.insert(format!("the locale {named} for {database}"));
+            }
+            Err(why) => tracing::debug!("cannot query {database}: {why}"),
+        }
+    }
+    let uses = [
+        (!Path::new(certificate).starts_with(&files.run)).then(|| format!("the certificate {certificate}")),
+        files.layout.data.join("pg_wal").is_symlink().then(|| "a folder for pg_wal outside of the data".to_owned()),
+    ];
+    reporter.note(|figures| {
+        figures.lacks = lacks.into_iter().take(LACKS_MAX).collect();
+        figures.uses = Some(uses.into_iter().flatten().collect());
+    });
+    Ok(count)
+}
+
+fn has_library(libraries: &Path, name: &str) -> bool {
+    let name = name.strip_prefix("$libdir/").unwrap_or(name);
+    libraries.join(name).exists() || libraries.join(format!("{name}.so")).exists()
+}
+
+async fn ask(files: &Files, port: u16, database: &str, script: &str) -> Outcome<String> {
+    let socket = files.postmaster().ok_or("PostgreSQL is not running")?.socket;
+    let (folder, port) = (word(socket.parent().unwrap_or(&socket)), port.to_string());
+    // In an argument, the name could be a connection string.
+    let (database, options) =
+        (format!("PGDATABASE={database}"), "PGOPTIONS=-c search_path=pg_catalog -c lc_messages=C");
+    let program = files.program("psql");
+    let command = [&database, options, &program, "-XAtqw", "--set=ON_ERROR_STOP=1", "-h", &folder, "-p", &port];
+    files.account.run(&command, script, COMMAND_WAIT).await
+}
