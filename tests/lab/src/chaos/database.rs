@@ -1,7 +1,7 @@
 //! Random faults on three hosts with a replicated database and two writers.
 //!
 //! After every round, the database must return to full health without a command and have every acknowledged commit. At
-//! the end, all copies must be equal.
+//! the end, all copies must be equal. Every third round begins with a habit of administrators.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::{Chance, FORMING, HOSTS, Report};
 use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use crate::database::{Dialect, NAME, Replicated};
+use crate::database::{Dialect, NAME, POSTGRESQL, Replicated};
 use crate::{Nic, Place, Running, host_name, wait_for};
 
 /// A round can end with a new copy of the data.
@@ -17,7 +17,9 @@ const RECOVERED: Duration = Duration::from_secs(180);
 
 /// Injects faults for the given time. `say` receives one line per round.
 pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str)) -> Result<Report> {
-    let cluster = Cluster::boot(ClusterOptions { two_links: true, ..dialect.options(HOSTS) })?;
+    let logical = if dialect.kind == POSTGRESQL.kind { "<setting name=\"wal_level\" value=\"logical\"/>" } else { "" };
+    let rm = dialect.service(logical);
+    let cluster = Cluster::boot(ClusterOptions { two_links: true, rm, ..dialect.options(HOSTS) })?;
     let db = Replicated { cluster, dialect, limit: RECOVERED };
     let (lab, mut primary) = (&db.cluster.lab, db.healthy()?);
     let watch = lab.watch_address(SERVICE_ADDRESS.parse()?);
@@ -26,7 +28,17 @@ pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str
     while began.elapsed() < time {
         report.rounds += 1;
         let (mut story, mut commands) = (Vec::new(), Vec::new());
-        for _ in 0..=chance.below(3) {
+        let mut faults = 1 + chance.below(3);
+        if report.rounds % 3 == 1 {
+            let habits = if dialect.kind == POSTGRESQL.kind { &HABITS[..] } else { &HABITS[..4] };
+            let kind = habits[(report.rounds as usize / 3 + (seed % 60) as usize) % habits.len()];
+            let host = db.cluster.others(primary)[chance.below(HOSTS - 1)];
+            indulge(&db, kind, (primary, host), &mut commands).with_context(|| format!("seed {seed}: {kind}"))?;
+            *report.faults.entry(kind).or_default() += 1;
+            story.push(kind.to_owned());
+            faults = 1;
+        }
+        for _ in 0..faults {
             // Half of the faults hit the node that was the primary. Injection can fail on a host that is being fenced.
             let host = if chance.below(2) == 0 { primary } else { chance.host() };
             if let Ok(kind) = strike(&db, host, chance.below(FAULTS.len()), &mut commands) {
@@ -47,6 +59,13 @@ pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str
         wait_for("the repair", FORMING, repair)?;
         let repaired = Instant::now();
         let mut check = || {
+            if story.starts_with(LONG_TRANSACTION) {
+                // It would keep a standby closed to queries.
+                drop(db.local(
+                    primary,
+                    "select pg_terminate_backend(pid) from pg_stat_activity where wait_event = 'PgSleep';",
+                ));
+            }
             primary = db.healthy()?;
             let now = std::time::SystemTime::now();
             db.explained(first.wait_commit(now, RECOVERED).and_then(|()| second.wait_commit(now, RECOVERED)))?;
@@ -83,6 +102,56 @@ const FAULTS: [&str; 14] = [
     "switchover",
     "switchover",
 ];
+
+const LONG_TRANSACTION: &str = "long transaction";
+
+/// The last two exist only in PostgreSQL.
+const HABITS: [&str; 6] =
+    ["promotion by hand", "deleted folder", "full disk", "setting by hand", LONG_TRANSACTION, "logical client"];
+
+/// Begins with a healthy database. One random fault follows.
+fn indulge(
+    db: &Replicated,
+    habit: &str,
+    (primary, standby): (usize, usize),
+    commands: &mut Vec<Running>,
+) -> Result<()> {
+    let is_postgresql = db.dialect.kind == POSTGRESQL.kind;
+    let is_noticed = || db.wait(primary, "one witness", |it| (!it.copies[standby - 1].is_witness).then_some(()));
+    match habit {
+        "promotion by hand" => {
+            let written = "stop slave; set global read_only = 0; create or replace table stray (n int);";
+            db.sh(standby, &format!("rm -rf {}.stray*", db.dialect.folder))?;
+            db.local(standby, if is_postgresql { "select pg_promote(false);" } else { written })?;
+            is_noticed()
+        }
+        "deleted folder" => db.empty_folder(standby).and_then(|()| is_noticed()),
+        "full disk" => {
+            db.use_small_disk(standby)?;
+            db.switch_over(standby)?;
+            db.healthy()?;
+            db.fill_small_disk(standby, Some(0))?;
+            db.wait_copies(&db.cluster.others(standby))?;
+            db.fill_small_disk(standby, None)?;
+            db.healthy()?;
+            db.leave_small_disk(standby)
+        }
+        "setting by hand" => {
+            let limit = 110 + 20 * standby;
+            let statement = match is_postgresql {
+                true => format!("alter system set max_connections = {limit}; select pg_reload_conf();"),
+                false => format!("set global max_connections = {limit};"),
+            };
+            db.local(primary, &statement).map(drop)
+        }
+        LONG_TRANSACTION => db.begin_batch(primary).map(|batch| commands.push(batch)),
+        _ => {
+            commands.push(db.begin_logical_client(primary)?);
+            db.switch_over(standby)?;
+            db.sh(primary, "pkill -KILL -x pg_recvlogical || true").map(drop)
+        }
+    }
+}
 
 /// `commands` keeps those that were started, because the host may hang.
 fn strike(db: &Replicated, host: usize, fault: usize, commands: &mut Vec<Running>) -> Result<&'static str> {

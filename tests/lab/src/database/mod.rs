@@ -2,6 +2,7 @@
 //! lost. For tests, chaos and benchmarks of every kind of server; `Dialect` has the differences.
 
 mod dialect;
+mod habits;
 mod writer;
 
 use std::collections::BTreeSet;
