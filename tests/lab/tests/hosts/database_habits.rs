@@ -298,8 +298,8 @@ fn postgresql_standby_that_lacks_a_locale_an_extension_or_a_certificate_is_repor
 fn mariadb_standby_follows_despite_a_broken_view_a_memory_table_and_slow_logins() -> Result<()> {
     let db = bare(MARIADB)?;
     // Without extensions, this certificate has the version 1.
-    let certificate = "set -e; cd /srv; openssl req -newkey rsa:2048 -nodes -subj /CN=db -keyout db.key | \
-        openssl x509 -req -key db.key -out db.crt; chown mysql db.*; \
+    let certificate = "set -e; cd /srv; openssl req -newkey rsa:2048 -nodes -subj /CN=db -keyout db.key -out db.csr; \
+        openssl x509 -req -in db.csr -key db.key -out db.crt; chown mysql db.*; \
         printf '[mysqld]\\nssl_cert=/srv/db.crt\\nssl_key=/srv/db.key\\n' > /etc/mysql/mariadb.conf.d/99-site.cnf";
     db.sh(1, &format!("{certificate}; systemctl start mariadb; mariadb -e 'create database app'"))?;
     db.local(
