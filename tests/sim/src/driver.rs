@@ -8,7 +8,7 @@ use engine::{
 };
 use shared::conf::model::{FenceInstance, FenceMethod};
 use shared::ids::{NodeId, NodeName, Time};
-use shared::status::{Answer, Command, Fact, FactKind, FenceDeviceRun};
+use shared::status::{AlarmKind, Answer, Command, Fact, FactKind, FenceDeviceRun};
 
 use crate::meter::processor_time;
 use crate::sim::{Node, Sim, Task, summary};
@@ -299,6 +299,9 @@ impl Sim {
 
     fn run_fence(&mut self, by: NodeId, id: FenceId, victim: &NodeName, method: &FenceMethod) {
         let Some(pid) = self.daemon(by).map(|daemon| daemon.pid) else { return };
+        if self.must_skip(by, id.victim, method) {
+            self.violate(|| format!("n{by} runs the disproved method {} against {victim}", method.name));
+        }
         let broken = self.broken_fences.contains(&None) || self.broken_fences.contains(&Some(id.victim));
         let wrong = method.devices.iter().position(|device| self.is_broken(by, device));
         let lies = self.lying_fences.contains(&None) || self.lying_fences.contains(&Some(id.victim));
@@ -354,6 +357,30 @@ impl Sim {
         let boot = engine.replicated()?.boot_of(node).cloned();
         self.happen(by, Event::MethodFinding { finding: MethodFinding { node, target, boot, cause } });
         Some(())
+    }
+
+    /// The fence device of a running member tells another member that it is off. That member must raise the alarm.
+    pub(crate) fn report_false_off(&mut self, node: NodeId) {
+        let Some(by) = self.some_daemon() else { return };
+        let state = self.daemon(by).and_then(|daemon| daemon.engine.replicated());
+        let is_member = state.is_some_and(|state| state.members_with_state().any(|id| id == node));
+        if by == node || !is_member || self.find_fault(by, node, Some(DoubtCause::ReportsOff)).is_none() {
+            return;
+        }
+        self.tell(|| format!("world: the fence device of n{node} wrongly reports to n{by} that it is off"));
+        let Some(status) = self.daemon(by).map(|daemon| daemon.engine.status(Time(self.now))) else { return };
+        if !status.nodes.iter().flat_map(|it| &it.alarms).any(|alarm| alarm.kind == AlarmKind::FenceMethod) {
+            self.violate(|| format!("n{by} has no alarm for the fence device of n{node}"));
+        }
+    }
+
+    /// Whether a member has disproved a method for a lost node, and nobody has ordered a test.
+    fn must_skip(&self, by: NodeId, victim: NodeId, method: &FenceMethod) -> bool {
+        self.daemon(by).map(|daemon| &daemon.engine).is_some_and(|engine| {
+            let is_test = engine.replicated().and_then(|state| state.lost.get(&victim)).is_none_or(|lost| lost.ordered);
+            let retries = engine.conf().is_some_and(|conf| conf.fence_daemon.require_witness);
+            engine.distrust(victim, method).is_some() && !is_test && !retries
+        })
     }
 
     /// Whether this device fails for the node, because of a wrong password or because the scenario broke it.

@@ -423,8 +423,14 @@ impl Sim {
             let tried = lost.last.iter().flat_map(|last| &last.devices);
             lost.boot.is_some() && tried.filter(|run| run.code != Some(0)).any(|run| run.agent == watchdog::AGENT)
         };
-        let unfenceable: Vec<NodeId> =
-            state.lost.iter().filter(|(_, lost)| lost.unfenceable || is_unarmed(lost)).map(|(&id, _)| id).collect();
+        let is_disproved = |id: &NodeId| {
+            let mut engines = self.nodes.values().filter_map(|node| Some(&node.daemon.as_ref()?.engine));
+            engines.any(|engine| !engine.believes_power_status(*id))
+        };
+        let waits = |(id, lost): &(&NodeId, &engine::Lost)| {
+            lost.unfenceable || is_unarmed(lost) || (lost.attempt > 0 && lost.boot.is_some() && is_disproved(id))
+        };
+        let unfenceable: Vec<NodeId> = state.lost.iter().filter(waits).map(|(&id, _)| id).collect();
         for id in unfenceable {
             self.power_off(id);
             self.later(1000, Task::Boot(id));
