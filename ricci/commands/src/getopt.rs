@@ -1,6 +1,7 @@
 //! Command line parser compatible with getopt(3): combined options (`-fx`), values with or without a space (`-mX`,
 //! `-m X`), `--`, and operands in any position. Options are returned one by one, because some commands act on an
-//! option immediately. Long options can be abbreviated, as with getopt_long(3).
+//! option immediately. Long options can be abbreviated, as with getopt_long(3). An abbreviation that worked in a
+//! release keeps its meaning when later releases add options.
 //!
 //! Used by every command.
 
@@ -10,6 +11,25 @@ use super::definition::{Definition, OptionDefinition};
 
 /// Characters that web pages and word processors substitute for `-`. No name that a command takes begins with one.
 const DASHES: [char; 7] = ['\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2015}', '\u{2212}'];
+
+const RELEASED_OPTIONS: &str = include_str!("released_options.txt");
+
+/// The released long options of a program, each with the release that added it, oldest first.
+fn released_options(program: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let lines = RELEASED_OPTIONS.lines().filter_map(move |line| {
+        let mut words = line.split(' ');
+        let release = words.next().filter(|word| *word != "#")?;
+        (words.next()? == program).then_some(words.map(move |option| (release, option)))
+    });
+    lines.flatten()
+}
+
+/// The option that an abbreviation stood for in the first release that had any option with this beginning.
+fn first_meaning(program: &str, typed: &str) -> Option<&'static str> {
+    let mut candidates = released_options(program).filter(|(_, option)| option.starts_with(typed));
+    let (release, option) = candidates.next()?;
+    candidates.next().is_none_or(|(other, _)| other != release).then_some(option)
+}
 
 /// One parsed argument.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +47,7 @@ pub enum Item {
 /// Iterator over the options.
 #[derive(Debug)]
 pub struct Getopt {
+    program: &'static str,
     options: &'static [OptionDefinition],
     arguments: VecDeque<String>,
     /// Remaining options of a combination such as `-fx`.
@@ -38,6 +59,7 @@ impl Getopt {
     /// Parses `arguments` with the options of a command.
     pub fn new(definition: &Definition, arguments: impl IntoIterator<Item = String>) -> Self {
         Self {
+            program: definition.program,
             options: definition.options,
             arguments: arguments.into_iter().collect(),
             bundle: VecDeque::new(),
@@ -71,13 +93,17 @@ impl Getopt {
         }
     }
 
-    /// Finds an option by its full name or a unique abbreviation.
+    /// Finds an option by its full name, or by an abbreviation that is unique or was unique in a release.
     fn find_long(&self, typed: &str) -> Result<(&'static str, bool), String> {
         let named = || self.options.iter().filter_map(|option| Some((option.long?, option.value.is_some())));
         if let Some(found) = named().find(|(name, _)| *name == typed) {
             return Ok(found);
         }
         let beginnings: Vec<_> = named().filter(|(name, _)| !typed.is_empty() && name.starts_with(typed)).collect();
+        let meaning = first_meaning(self.program, typed);
+        if let Some(found) = beginnings.iter().find(|(name, _)| Some(*name) == meaning) {
+            return Ok(*found);
+        }
         match beginnings[..] {
             [one] => Ok(one),
             [] => Err(format!("unrecognized option '--{typed}'")),
@@ -218,5 +244,42 @@ mod tests {
             [Item::Unknown("option '--pla' is ambiguous; possibilities: '--plan' '--place'".into())]
         );
         assert_eq!(read(&["--=web"]).0, [Item::Unknown("unrecognized option '--'".into())]);
+    }
+
+    fn meaning(program: &str, typed: &str) -> Result<&'static str, String> {
+        let definition = crate::ALL.iter().find(|definition| definition.program == program).unwrap();
+        Getopt::new(definition, []).find_long(typed).map(|(name, _)| name)
+    }
+
+    #[test]
+    fn abbreviation_survives_a_later_option_with_the_same_beginning() {
+        assert_eq!(meaning("ccs", "import"), Ok("import-heartbeat"));
+        assert_eq!(meaning("ccs", "addr"), Ok("addresource"));
+        assert_eq!(meaning("ccs", "setd"), Ok("setdlm"));
+        assert_eq!(meaning("clustat", "d"), Ok("detection"));
+        assert_eq!(meaning("ccs", "import-p"), Ok("import-pacemaker"));
+        assert!(meaning("ccs", "add").unwrap_err().contains("ambiguous"));
+    }
+
+    /// Fails if an option is removed, or if the full name of a new option is an abbreviation of a released one.
+    #[test]
+    fn every_abbreviation_of_every_release_keeps_its_meaning() {
+        let mut checked = 0;
+        for program in crate::ALL.iter().map(|definition| definition.program) {
+            let all: Vec<(&str, &str)> = released_options(program).collect();
+            let mut offered: Vec<&str> = Vec::new();
+            for added in all.chunk_by(|one, other| one.0 == other.0) {
+                offered.extend(added.iter().map(|(_, option)| option));
+                for option in &offered {
+                    let is_unique = |typed: &str| offered.iter().filter(|other| other.starts_with(typed)).count() == 1;
+                    let beginnings = (1..=option.len()).map(|length| &option[..length]);
+                    for typed in beginnings.filter(|typed| typed == option || is_unique(typed)) {
+                        assert_eq!(meaning(program, typed), Ok(*option), "{program} --{typed} of {}", added[0].0);
+                        checked += 1;
+                    }
+                }
+            }
+        }
+        assert!(checked > 1000, "{checked}");
     }
 }
