@@ -395,7 +395,9 @@ pub(super) fn refused(error: EditError) -> AppError {
     let text = Text::from(error.sentence());
     match error {
         EditError::NotFound { what, name } => AppError::NoSuch { what, name },
-        EditError::InUse { .. } | EditError::NotEditable | EditError::NotChangeable { .. } => AppError::Conflict(text),
+        EditError::InUse { .. } | EditError::NotEditable | EditError::TooLarge | EditError::NotChangeable { .. } => {
+            AppError::Conflict(text)
+        }
         EditError::Exists { .. } => AppError::field("name", text),
         EditError::AttributeMissing { attribute, .. } => AppError::field(attribute, text),
         EditError::NameInvalid { .. } => AppError::field("form", text),

@@ -74,11 +74,10 @@ impl Document {
     /// Appends a new element to `parent`.
     pub(super) fn append(&mut self, parent: ElementId, new: &NewElement) -> ElementId {
         let indent = self.child_indent(parent);
-        let own_indent = self.indent(parent).unwrap_or_default();
         let line_end = self.line_end();
         self.open(parent);
         let id = self.create(new, parent, &indent);
-        let children = &mut self.element_mut(parent).children;
+        let children = &self.element(parent).children;
         let last = children.iter().rposition(|child| !matches!(child, Child::Text(text) if text.trim().is_empty()));
         let at = last.map_or(0, |index| index + 1);
         // White space up to the next line end belongs to the preceding content.
@@ -89,7 +88,9 @@ impl Document {
                 _ => String::new(),
             })
             .unwrap_or_default();
-        if !rest.contains('\n') {
+        let own_indent = (!rest.contains('\n')).then(|| self.indent(parent).unwrap_or_default());
+        let children = &mut self.element_mut(parent).children;
+        if let Some(own_indent) = own_indent {
             children.truncate(at);
             children.push(Child::Text(format!("{line_end}{own_indent}")));
         }
@@ -116,6 +117,19 @@ impl Document {
         {
             let keep = before[..line_start].strip_suffix('\r').unwrap_or(&before[..line_start]).len();
             before.truncate(keep);
+        }
+    }
+
+    /// Joins the texts that removals have left side by side, as the parser would.
+    pub(super) fn join_texts(&mut self) {
+        for element in &mut self.elements {
+            element.children.dedup_by(|next, before| match (before, next) {
+                (Child::Text(before), Child::Text(next)) => {
+                    before.push_str(next);
+                    true
+                }
+                _ => false,
+            });
         }
     }
 
@@ -230,14 +244,13 @@ impl Document {
             Some(parent) => &self.element(parent).children,
             None => &self.top,
         };
-        let at = siblings.iter().position(|child| *child == Child::Element(id))?;
-        let Some(Child::Text(before)) = at.checked_sub(1).and_then(|before| siblings.get(before)) else { return None };
-        let line = &before[before.rfind('\n')? + 1..];
-        line.trim().is_empty().then(|| line.to_owned())
+        indent_at(siblings, siblings.iter().position(|child| *child == Child::Element(id))?)
     }
 
     fn child_indent(&self, parent: ElementId) -> String {
-        let neighbour = self.children(parent).filter_map(|child| self.indent(child)).last();
+        let children = &self.element(parent).children;
+        let mut elements = (0..children.len()).rev().filter(|at| matches!(children[*at], Child::Element(_)));
+        let neighbour = elements.find_map(|at| indent_at(children, at));
         neighbour.unwrap_or_else(|| format!("{}{}", self.indent(parent).unwrap_or_default(), self.indent_unit()))
     }
 
@@ -253,6 +266,12 @@ impl Document {
             || self.root().is_some_and(|root| self.element(root).children.iter().any(windows));
         if found { "\r\n" } else { "\n" }
     }
+}
+
+fn indent_at(siblings: &[Child], at: usize) -> Option<String> {
+    let Some(Child::Text(before)) = at.checked_sub(1).and_then(|before| siblings.get(before)) else { return None };
+    let line = &before[before.rfind('\n')? + 1..];
+    line.trim().is_empty().then(|| line.to_owned())
 }
 
 fn check_values(attributes: &[(String, String)]) -> Result<(), EditError> {

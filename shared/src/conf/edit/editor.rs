@@ -1,5 +1,6 @@
 //! Applies one edit to a document.
 
+use super::names::Names;
 use super::{
     AttributeChanges, Attributes, DomainSpec, Edit, EditError, InstanceSpec, MethodSpec, ResourceSpec, ServiceSpec,
     find, find_service, ordered, primary_of,
@@ -17,10 +18,32 @@ use crate::sentence::Text;
 
 pub(super) struct Editor {
     pub(super) document: Document,
+    names: Option<Names>,
 }
 
 impl Editor {
+    pub(super) fn new(document: Document) -> Self {
+        Self { document, names: None }
+    }
+
+    pub(super) fn names(&mut self) -> &mut Names {
+        self.names.get_or_insert_with(|| Names::read(&self.document))
+    }
+
     pub(super) fn apply(&mut self, edit: &Edit) -> Result<(), EditError> {
+        self.perform(edit)?;
+        let only_adds = matches!(
+            edit,
+            Edit::AddFenceDevice { .. } | Edit::AddDomain { .. } | Edit::AddService { .. } | Edit::AddRule { .. }
+        );
+        if !only_adds {
+            self.names = None;
+            self.document.join_texts();
+        }
+        Ok(())
+    }
+
+    fn perform(&mut self, edit: &Edit) -> Result<(), EditError> {
         match edit {
             Edit::SetClusterName { name } => self.set_root("name", name),
             Edit::SetVersion { version } => self.set_root("config_version", &version.to_string()),
@@ -277,7 +300,7 @@ impl Editor {
     }
 
     fn add_fence_device(&mut self, name: &str, agent: &str, attributes: &Attributes) -> Result<(), EditError> {
-        if self.fence_device(name).is_ok() {
+        if !self.names().devices.insert(name.to_owned()) {
             return Err(EditError::Exists { what: "fence device", name: name.to_owned() });
         }
         let mut all = vec![("name".to_owned(), name.to_owned()), ("agent".to_owned(), agent.to_owned())];
@@ -323,8 +346,9 @@ impl Editor {
         self.reconcile_below(node, "unfence", &wanted)
     }
 
-    fn check_devices_exist(&self, devices: &[InstanceSpec]) -> Result<(), EditError> {
-        devices.iter().try_for_each(|instance| self.fence_device(&instance.device).map(drop))
+    fn check_devices_exist(&mut self, devices: &[InstanceSpec]) -> Result<(), EditError> {
+        let missing = devices.iter().find(|instance| !self.names().devices.contains(&instance.device));
+        missing.map_or(Ok(()), |it| Err(EditError::NotFound { what: "fence device", name: it.device.clone() }))
     }
 
     /// Sets the children of `<fence>` or `<unfence>`; does not create an empty section.
@@ -362,7 +386,7 @@ impl Editor {
     }
 
     fn add_domain(&mut self, spec: &DomainSpec) -> Result<(), EditError> {
-        if self.domain(&spec.name).is_ok() {
+        if !self.names().domains.insert(spec.name.0.to_ascii_lowercase()) {
             return Err(EditError::Exists { what: "failover domain", name: spec.name.0.clone() });
         }
         let parent = self.ensure(&["rm", "failoverdomains"])?;
@@ -486,7 +510,7 @@ impl Editor {
 
     fn add_service(&mut self, spec: &ServiceSpec) -> Result<(), EditError> {
         let name = ServiceName::parse(spec.name.as_str());
-        if self.service(&name).is_ok() {
+        if self.names().services.contains_key(&name) {
             return Err(EditError::Exists { what: "service", name: name.bare().to_owned() });
         }
         let kind = name.as_str().split(':').next().unwrap_or("service").to_owned();
@@ -495,24 +519,25 @@ impl Editor {
         }
         let mut attributes = vec![("name".to_owned(), name.bare().to_owned())];
         attributes.extend(ordered(&spec.attributes, "").into_iter().filter(|(key, _)| key != "name"));
-        if kind == "service" && !spec.attributes.contains_key("instance") {
-            attributes.extend(self.own_instance(name.bare()).map(|instance| ("instance".to_owned(), instance)));
+        if kind == "service" {
+            let given = spec.attributes.get("instance").cloned();
+            let own = if given.is_none() { self.own_instance(name.bare()) } else { None };
+            attributes.extend(own.clone().map(|instance| ("instance".to_owned(), instance)));
+            let instance = given.or(own).filter(|instance| !instance.is_empty());
+            self.names().instances.insert(instance.unwrap_or_else(|| name.bare().to_owned()));
         }
         let children = spec.resources.iter().map(ResourceSpec::to_element).collect();
         let parent = self.ensure(&["rm"])?;
-        self.append(parent, &NewElement { name: kind, attributes, children })?;
+        let element = self.append(parent, &NewElement { name: kind, attributes, children })?;
+        self.names().services.insert(name, element);
         Ok(())
     }
 
     /// An unused instance for a new service, if a renamed service still runs under its name.
-    fn own_instance(&self, name: &str) -> Option<String> {
-        let services = self.document.select("/cluster/rm/service");
-        let is_taken = |name: &str| {
-            let instance = |id| self.document.attribute(id, "instance").or(self.document.attribute(id, "name"));
-            services.iter().any(|id| instance(*id) == Some(name))
-        };
-        let mut numbered = (2..=services.len() + 2).map(|number| format!("{name}-{number}"));
-        is_taken(name).then(|| numbered.find(|instance| !is_taken(instance))).flatten()
+    fn own_instance(&mut self, name: &str) -> Option<String> {
+        let taken = &self.names().instances;
+        let mut numbered = (2..=taken.len() + 2).map(|number| format!("{name}-{number}"));
+        taken.contains(name).then(|| numbered.find(|instance| !taken.contains(instance))).flatten()
     }
 
     fn rename_service(&mut self, name: &ServiceName, to: &str) -> Result<(), EditError> {

@@ -5,6 +5,7 @@
 //! `SetVersion` changes the version.
 
 mod editor;
+mod names;
 mod placement;
 mod stack;
 
@@ -17,6 +18,7 @@ use thiserror::Error;
 use super::document::{Document, ElementId};
 use super::duration::atoi;
 use super::encoding::declared_as_utf8;
+use super::parse::{BYTES_MAX, ELEMENTS_MAX};
 use super::placement::{PlacementRule, is_condition};
 use super::splice::NewElement;
 use crate::agents::mapping;
@@ -214,7 +216,7 @@ pub struct HeuristicSpec {
 }
 
 /// A connectivity target.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TargetSpec {
     pub name: String,
@@ -226,6 +228,15 @@ pub struct TargetSpec {
     /// Send ARP requests instead of pings.
     #[serde(default)]
     pub arp: bool,
+    /// A shell command instead of an address. Absent: an existing target without an address keeps its command and user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+    /// Runs the command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Absent: an existing target keeps its weight. 0 removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u16>,
 }
 
 /// A fence method of a node.
@@ -307,6 +318,7 @@ pub struct ResourceSpec {
 #[error("{}", self.sentence())]
 pub enum EditError {
     NotEditable,
+    TooLarge,
     NotFound { what: &'static str, name: String },
     Exists { what: &'static str, name: String },
     InUse { what: &'static str, name: String, users: Vec<Text> },
@@ -321,6 +333,11 @@ impl EditError {
     pub fn sentence(&self) -> Sentence {
         match self {
             Self::NotEditable => sentence!("cannot edit cluster.conf: correct its errors in a text editor first"),
+            Self::TooLarge => sentence!(
+                "cluster.conf would be larger than {limit} KiB or {elements} elements",
+                limit = BYTES_MAX / 1024,
+                elements = ELEMENTS_MAX
+            ),
             Self::NotFound { what, name } => sentence!("{what} {name} does not exist", what, name),
             Self::Exists { what, name } => sentence!("{what} {name} already exists", what, name),
             Self::InUse { what, name, users } => sentence!(
@@ -343,34 +360,41 @@ impl EditError {
 
 /// Applies one edit. A rejected edit leaves the document unchanged.
 pub fn apply(document: &mut Document, edit: &Edit) -> Result<(), EditError> {
+    apply_all(document, std::slice::from_ref(edit)).map_err(|(_, error)| error)
+}
+
+/// Applies all edits in order, or none. The error has the index and reason of the first rejected edit.
+pub fn apply_all(document: &mut Document, edits: &[Edit]) -> Result<(), (usize, EditError)> {
+    let Some(last) = edits.len().checked_sub(1) else { return Ok(()) };
     let editable = document.is_well_formed() && document.root().is_some_and(|root| document.name(root) == "cluster");
     if !editable {
-        return Err(EditError::NotEditable);
+        return Err((0, EditError::NotEditable));
     }
-    let mut editor = Editor { document: document.clone() };
-    editor.apply(edit)?;
-    // Reparsing assigns locations to the new elements and verifies that the text is still well-formed.
-    let mut text = editor.document.print();
+    let mut editor = Editor::new(document.clone());
+    for (index, edit) in edits.iter().enumerate() {
+        editor.apply(edit).map_err(|error| (index, error))?;
+        // Removed elements count until the text is parsed again.
+        if editor.document.elements.len() > ELEMENTS_MAX {
+            editor = Editor::new(reparse(&editor.document).map_err(|error| (index, error))?);
+        }
+    }
+    *document = reparse(&editor.document).map_err(|error| (last, error))?;
+    Ok(())
+}
+
+/// Assigns locations to the new elements, and verifies that the text is still well-formed and within the limits.
+fn reparse(document: &Document) -> Result<Document, EditError> {
+    let mut text = document.print();
     if !text.is_ascii() {
         // The output is UTF-8, regardless of the declared encoding.
         text = declared_as_utf8(&text);
     }
     let (edited, findings) = Document::parse(&text);
-    if !findings.is_empty() {
-        return Err(EditError::NotEditable);
+    match findings.as_slice() {
+        [] => Ok(edited),
+        _ if text.len() > BYTES_MAX || edited.elements.len() >= ELEMENTS_MAX => Err(EditError::TooLarge),
+        _ => Err(EditError::NotEditable),
     }
-    *document = edited;
-    Ok(())
-}
-
-/// Applies all edits in order, or none. The error has the index and reason of the first rejected edit.
-pub fn apply_all(document: &mut Document, edits: &[Edit]) -> Result<(), (usize, EditError)> {
-    let mut edited = document.clone();
-    for (index, edit) in edits.iter().enumerate() {
-        apply(&mut edited, edit).map_err(|error| (index, error))?;
-    }
-    *document = edited;
-    Ok(())
 }
 
 /// A cluster.conf for a new cluster: version 1, corosync's own default token timeout, the nodes numbered from 1, no
@@ -379,10 +403,10 @@ pub fn new_document(cluster_name: &str, nodes: &[NodeName]) -> Result<Document, 
     let text = "<?xml version=\"1.0\"?>\n<cluster config_version=\"1\" name=\"\">\n  <totem token=\"3000\"/>\n  <clusternodes/>\n  <fencedevices/>\n  <rm>\n    \
                 <failoverdomains/>\n    <resources/>\n  </rm>\n</cluster>\n";
     let (mut document, _) = Document::parse(text);
-    apply(&mut document, &Edit::SetClusterName { name: cluster_name.to_owned() })?;
-    for name in nodes {
-        apply(&mut document, &Edit::AddNode { name: name.clone(), id: None, votes: None, altname: None })?;
-    }
+    let add = |name: &NodeName| Edit::AddNode { name: name.clone(), id: None, votes: None, altname: None };
+    let name = Edit::SetClusterName { name: cluster_name.to_owned() };
+    let edits: Vec<Edit> = std::iter::once(name).chain(nodes.iter().map(add)).collect();
+    apply_all(&mut document, &edits).map_err(|(_, error)| error)?;
     Ok(document)
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::names::List;
 use super::{AttributeChanges, EditError, Editor};
 use crate::conf::document::ElementId;
 use crate::conf::placement::{
-    APART, ATTRIBUTE, Condition, PlacementRule, TOGETHER, lists, read_names, service_elements, write_names,
+    APART, ATTRIBUTE, Condition, PlacementRule, TOGETHER, read_names, service_elements, write_names,
 };
 use crate::conf::splice::NewElement;
 use crate::ids::{NodeName, ServiceName};
@@ -15,24 +16,19 @@ impl Editor {
         service_elements(&self.document).into_iter().map(|(_, name)| name).collect()
     }
 
-    fn service_element(&self, name: &ServiceName) -> Result<ElementId, EditError> {
+    fn service_element(&mut self, name: &ServiceName) -> Result<ElementId, EditError> {
         let name = ServiceName::parse(name.as_str());
-        let found = service_elements(&self.document).into_iter().find(|(_, other)| *other == name);
-        found.map(|(element, _)| element).ok_or(EditError::NotFound { what: "service", name: name.bare().to_owned() })
+        let found = self.names().services.get(&name).copied();
+        found.ok_or(EditError::NotFound { what: "service", name: name.bare().to_owned() })
     }
 
-    fn find_rule(&self, rule: &PlacementRule) -> Result<Option<ElementId>, EditError> {
-        let (services, always) = match rule {
-            PlacementRule::Apart { services, always } => (services, *always),
-            PlacementRule::Together { services } => (services, false),
-            PlacementRule::Require { service, condition } | PlacementRule::Prefer { service, condition } => {
-                let mut elements = self.document.children_named(self.service_element(service)?, rule.element());
-                return Ok(elements.find(|element| Condition::read(&self.document, *element) == *condition));
-            }
-        };
-        let services: Vec<ServiceName> = services.iter().map(|name| ServiceName::parse(name.as_str())).collect();
-        let mut known = lists(&self.document, rule.element(), &self.service_names()).into_iter();
-        Ok(known.find(|(_, it)| it.services == services && it.always == always).map(|(element, _)| element))
+    fn find_rule(&mut self, rule: &PlacementRule) -> Result<Option<ElementId>, EditError> {
+        if let PlacementRule::Require { service, condition } | PlacementRule::Prefer { service, condition } = rule {
+            let service = self.service_element(service)?;
+            let mut elements = self.document.children_named(service, rule.element());
+            return Ok(elements.find(|element| Condition::read(&self.document, *element) == *condition));
+        }
+        Ok(as_list(rule).and_then(|list| self.names().lists.get(&list).copied()))
     }
 
     pub(super) fn add_rule(&mut self, rule: &PlacementRule) -> Result<(), EditError> {
@@ -54,7 +50,10 @@ impl Editor {
             }
         };
         let attributes = attributes.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
-        self.append(parent, &NewElement { name: rule.element().to_owned(), attributes, children: Vec::new() }).map(drop)
+        let element = NewElement { name: rule.element().to_owned(), attributes, children: Vec::new() };
+        let element = self.append(parent, &element)?;
+        self.names().lists.extend(as_list(rule).map(|list| (list, element)));
+        Ok(())
     }
 
     pub(super) fn remove_rule(&mut self, rule: &PlacementRule) -> Result<(), EditError> {
@@ -111,6 +110,15 @@ impl Editor {
         }
         Ok(())
     }
+}
+
+fn as_list(rule: &PlacementRule) -> Option<List> {
+    let (services, always) = match rule {
+        PlacementRule::Apart { services, always } => (services, *always),
+        PlacementRule::Together { services } => (services, false),
+        PlacementRule::Require { .. } | PlacementRule::Prefer { .. } => return None,
+    };
+    Some((rule.element(), services.iter().map(|name| ServiceName::parse(name.as_str())).collect(), always))
 }
 
 /// Names a rule in an error.

@@ -53,7 +53,7 @@ impl Editor {
         let section = self.ensure(&["rm", "connectivity"])?;
         self.change(section, changes)?;
         if let Some(targets) = targets {
-            let wanted: Vec<NewElement> = targets.iter().map(new_target).collect();
+            let wanted: Vec<NewElement> = targets.iter().map(|spec| self.new_target(section, spec)).collect();
             wanted.iter().try_for_each(check_element)?;
             self.document.reconcile(section, &wanted, |name| name == "target", key_by_name);
         }
@@ -61,6 +61,28 @@ impl Editor {
             self.document.remove(section);
         }
         Ok(())
+    }
+
+    fn new_target(&self, section: ElementId, spec: &TargetSpec) -> NewElement {
+        let mut targets = self.document.children_named(section, "target");
+        let present = targets.find(|id| self.document.attribute(*id, "name") == Some(spec.name.as_str()));
+        let kept = |name: &str| Some(self.document.attribute(present?, name)?.to_owned());
+        let (command, user) = match &spec.command {
+            None if spec.address.is_empty() => (kept("command"), kept("user")),
+            command => (command.clone(), spec.user.clone()),
+        };
+        let weight = spec.weight.map_or_else(|| kept("weight"), |weight| (weight > 0).then(|| weight.to_string()));
+        let attributes = [
+            ("name", Some(spec.name.clone())),
+            ("address", Some(spec.address.clone()).filter(|address| !address.is_empty() || command.is_none())),
+            ("port", spec.port.map(|port| port.to_string())),
+            ("probe", spec.arp.then(|| "arp".to_owned())),
+            ("command", command),
+            ("user", user),
+            ("weight", weight),
+        ];
+        let attributes = attributes.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+        NewElement { name: "target".to_owned(), attributes, children: Vec::new() }
     }
 
     pub(super) fn set_logging(
@@ -119,11 +141,4 @@ impl Editor {
 fn new_heuristic(spec: &HeuristicSpec) -> NewElement {
     let attributes = vec![("name".to_owned(), spec.name.clone()), ("program".to_owned(), spec.program.clone())];
     NewElement { name: "heuristic".to_owned(), attributes, children: Vec::new() }
-}
-
-fn new_target(spec: &TargetSpec) -> NewElement {
-    let mut attributes = vec![("name".to_owned(), spec.name.clone()), ("address".to_owned(), spec.address.clone())];
-    attributes.extend(spec.port.map(|port| ("port".to_owned(), port.to_string())));
-    attributes.extend(spec.arp.then(|| ("probe".to_owned(), "arp".to_owned())));
-    NewElement { name: "target".to_owned(), attributes, children: Vec::new() }
 }
