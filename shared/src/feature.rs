@@ -61,6 +61,8 @@ pub enum Feature {
     PlacementRules,
     /// `<replicated>`, and the attributes that agents set.
     Promotion,
+    /// Connectivity targets with a command or a weight.
+    WeightedTargets,
 }
 
 impl Feature {
@@ -86,7 +88,7 @@ impl Feature {
             | Self::PlacementRules
             | Self::Promotion
             | Self::UpgradeRequired => 8,
-            Self::StrayCopies | Self::FenceDoubts | Self::RecoveryMoves => 9,
+            Self::StrayCopies | Self::FenceDoubts | Self::RecoveryMoves | Self::WeightedTargets => 9,
         }
     }
 
@@ -118,6 +120,9 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     }
     if !Feature::Watchdog.is_in(protocol) && crate::conf::watchdog::is_used(conf) {
         return Some(Requirement { attribute: crate::conf::watchdog::AGENT, feature: Feature::Watchdog });
+    }
+    if !Feature::WeightedTargets.is_in(protocol) && conf.connectivity.targets.iter().any(|it| it.weight.is_some()) {
+        return Some(Requirement { attribute: "weight", feature: Feature::WeightedTargets });
     }
     if !Feature::Promotion.is_in(protocol) && conf.replicas().next().is_some() {
         return Some(Requirement { attribute: crate::conf::replicated::ELEMENT, feature: Feature::Promotion });

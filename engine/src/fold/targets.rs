@@ -26,10 +26,14 @@ impl Replicated {
         }
         let name = node_name(conf, from);
         for target in changed {
-            let (severity, text) = if target.reached {
-                (FactSeverity::Info, sentence!("{node} reaches {target} again", node = name, target = target.name))
-            } else {
-                (FactSeverity::Warning, sentence!("{node} does not reach {target}", node = name, target = target.name))
+            let (node, check) = (&name, &target.name);
+            let (severity, text) = match (target.reached, target.weight) {
+                (true, None) => (FactSeverity::Info, sentence!("{node} reaches {target} again", node, target = check)),
+                (false, None) => {
+                    (FactSeverity::Warning, sentence!("{node} does not reach {target}", node, target = check))
+                }
+                (true, Some(_)) => (FactSeverity::Info, sentence!("{check} passes on {node}", check, node)),
+                (false, Some(_)) => (FactSeverity::Info, sentence!("{check} fails on {node}", check, node)),
             };
             folded.fact(at, Subject::Node(name.clone()), severity, FactKind::ResourceFailed, text, None);
         }

@@ -84,6 +84,7 @@ impl<'a> Load<'a> {
             other: node_name(self.conf, other),
             other_reaches,
             targets: u32::try_from(targets.len()).unwrap_or(u32::MAX),
+            weighted: reachability.of(node).iter().any(|it| it.weight.is_some() && targets.contains(&it.name.as_str())),
         })
     }
 

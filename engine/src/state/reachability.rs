@@ -29,14 +29,14 @@ struct NodeReachability {
 #[derive(Debug, Clone)]
 struct Change {
     from: Time,
-    reached: BTreeMap<String, bool>,
+    /// See `TargetStatus::worth`.
+    reached: BTreeMap<String, u32>,
 }
 
 impl Change {
-    /// Number of these targets that are reached; `None` if one is unknown.
+    /// Number of these targets that are reached, each counted by its weight; `None` if one is unknown.
     fn count(&self, targets: &[&str]) -> Option<u32> {
-        let known = targets.iter().map(|target| self.reached.get(*target).copied());
-        known.map(|reached| reached.map(u32::from)).sum()
+        targets.iter().map(|target| self.reached.get(*target).copied()).sum()
     }
 }
 
@@ -45,7 +45,7 @@ impl Reachability {
     pub(crate) fn note(&mut self, now: Time, node: NodeId, reported: &[TargetStatus]) {
         let history = self.nodes.entry(node).or_default();
         history.reported = reported.to_vec();
-        let reached: BTreeMap<String, bool> = reported.iter().map(|one| (one.name.clone(), one.reached)).collect();
+        let reached: BTreeMap<String, u32> = reported.iter().map(|one| (one.name.clone(), one.worth())).collect();
         if history.changes.last().is_some_and(|last| last.reached == reached) {
             return;
         }
@@ -105,7 +105,13 @@ mod tests {
         let reported: Vec<TargetStatus> = TARGETS
             .iter()
             .zip(reached)
-            .map(|(name, reached)| TargetStatus { name: (*name).into(), reached, since: Time(0), response_us: None })
+            .map(|(name, reached)| TargetStatus {
+                name: (*name).into(),
+                reached,
+                since: Time(0),
+                response_us: None,
+                weight: None,
+            })
             .collect();
         reachability.note(Time(at), NodeId(node), &reported);
     }
@@ -142,5 +148,22 @@ mod tests {
         assert_eq!(reachability.nodes[&NodeId(1)].changes.len(), CHANGES_MAX);
         reachability.forget(NodeId(1));
         assert_eq!(reachability.reaches(NodeId(1), TARGETS), None);
+    }
+
+    #[test]
+    fn one_heavy_target_outweighs_two_others() {
+        let mut reachability = Reachability::default();
+        for (node, has_heavy) in [(1, false), (2, true)] {
+            let targets = [("a", None, !has_heavy), ("b", Some(2), !has_heavy), ("c", Some(10), has_heavy)];
+            let status = |(name, weight, reached): (&str, _, _)| TargetStatus {
+                name: name.into(),
+                reached,
+                since: Time(0),
+                response_us: None,
+                weight,
+            };
+            reachability.note(Time(1), NodeId(node), &targets.map(status));
+        }
+        assert_eq!([1, 2].map(|node| reachability.reaches(NodeId(node), &["a", "b", "c"])), [Some(3), Some(10)]);
     }
 }

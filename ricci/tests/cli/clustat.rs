@@ -191,7 +191,8 @@ fn full_status() -> ClusterStatus {
     node.last_fenced = Some(FenceOutcome { at, how, witnessed_gone: true, witnessed_reboot: Some(true) });
     let proof = FenceProof { method: "power".into(), verdict: FenceVerdict::Proven, at: Some(at), by: None };
     node.fence_proofs = vec![proof];
-    node.targets = vec![TargetStatus { name: "gateway".into(), reached: false, since: at, response_us: Some(900) }];
+    node.targets =
+        vec![TargetStatus { name: "gateway".into(), reached: false, since: at, response_us: Some(900), weight: None }];
     node.watches = vec![Watch { source: Source::Processes, missing: None }];
     let service = &mut status.services[1];
     service.request = Some(RequestStatus {

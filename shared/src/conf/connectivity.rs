@@ -1,5 +1,5 @@
 //! `<connectivity>`: addresses outside the cluster that every node should reach. Services move to a node that reaches
-//! more of them. It replaces Heartbeat's ping nodes and ipfail.
+//! more of them. It replaces Heartbeat's ping nodes and ipfail, and the weighted checks of keepalived.
 //!
 //! Read by `view` and validated by `check::connectivity`. rgmanager probes the addresses; the engine decides.
 
@@ -45,6 +45,15 @@ pub struct Target {
     /// Send ARP requests instead of pings.
     #[serde(default)]
     pub arp: bool,
+    /// A shell command that must succeed, instead of addresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+    /// Runs the command; `None`: root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// How many targets it counts for. A target with a weight is only a preference; a command always has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u16>,
 }
 
 impl Default for Connectivity {
@@ -86,8 +95,13 @@ impl Reader<'_> {
         let elements: Vec<_> = self.document.children_named(element, "target").collect();
         let mut targets = Vec::new();
         for target in elements {
+            let command = self.text(target, "command").map(str::to_owned);
+            let weight = self.number(target, "weight").or(command.as_ref().map(|_| 1));
             let addresses = self.text(target, "address").unwrap_or_default();
             targets.push(Target {
+                weight,
+                user: self.text(target, "user").map(str::to_owned),
+                command,
                 name: self.text(target, "name").unwrap_or_default().to_owned(),
                 addresses: words(addresses).filter_map(|address| address.parse().ok()).collect(),
                 port: self.number(target, "port"),

@@ -81,6 +81,9 @@ fn diff_connectivity(changes: &mut Changes, old: &Connectivity, new: &Connectivi
             |target: &Target| target.addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         changes.compare(subject, "address", &addresses(old), &addresses(new));
         compare(changes, subject, "port", old.port, new.port);
+        compare(changes, subject, "command", old.command.as_ref(), new.command.as_ref());
+        compare(changes, subject, "user", old.user.as_ref(), new.user.as_ref());
+        compare(changes, subject, "weight", old.weight, new.weight);
     });
 }
 

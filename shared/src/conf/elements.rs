@@ -752,13 +752,19 @@ pub const ELEMENTS: &[Element] = &[
         &[
             text("name", "A name that no other target has.").required(),
             text("address", "IP addresses, separated by commas. One that responds is enough.")
-                .required()
                 .example("192.0.2.254"),
             attribute("port", PORT, "Open a TCP connection to this port. Default: ping."),
             attribute(
                 "probe",
                 Values::Words(&["ping", "arp"]),
                 "arp: for a router in the same network that drops pings.",
+            ),
+            text("command", "Instead of address: a shell command that must exit with 0 within the interval."),
+            text("user", "Runs the command. Default: root."),
+            attribute(
+                "weight",
+                Values::Number { least: 1, most: u16::MAX as i64 },
+                "Makes the target a preference that counts this many times. Default for a command: 1.",
             ),
         ],
     )

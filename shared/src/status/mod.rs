@@ -149,6 +149,16 @@ pub struct TargetStatus {
     pub since: Time,
     /// Response time of the last check.
     pub response_us: Option<u32>,
+    /// The weight of a target that is only a preference.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u16>,
+}
+
+impl TargetStatus {
+    /// What the target adds to the rank of its node.
+    pub fn worth(&self) -> u32 {
+        if self.reached { self.weight.map_or(1, u32::from) } else { 0 }
+    }
 }
 
 /// A node that reaches more connectivity targets of a service than another one.
@@ -160,11 +170,23 @@ pub struct MoreTargets {
     pub other_reaches: u32,
     /// Number of targets that the service follows.
     pub targets: u32,
+    /// `reaches` and `other_reaches` are sums of weights.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub weighted: bool,
 }
 
 impl MoreTargets {
     fn sentence(&self) -> Sentence {
-        let Self { node, reaches, other, other_reaches, targets } = self;
+        let Self { node, reaches, other, other_reaches, targets, weighted } = self;
+        if *weighted {
+            return sentence!(
+                "the checks that pass on {node} weigh {reaches}, those on {other} only {other_reaches}",
+                node,
+                reaches,
+                other,
+                other_reaches
+            );
+        }
         sentence!(
             "{node} reaches {reaches} of {targets} connectivity targets, {other} only {other_reaches}",
             node,

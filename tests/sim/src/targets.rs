@@ -118,7 +118,7 @@ impl Sim {
         let silent = names.iter().all(|name| is_silent(node.view.reaches(name)));
         node.view.said.push((now, said.clone()));
         let targets = said.into_iter();
-        let status = |(name, reached)| TargetStatus { name, reached, since: Time(0), response_us: None };
+        let status = |(name, reached)| TargetStatus { name, reached, since: Time(0), response_us: None, weight: None };
         self.happen(id, Event::TargetsSeen { targets: targets.map(status).collect(), silent });
     }
 

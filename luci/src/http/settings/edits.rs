@@ -111,7 +111,7 @@ fn connectivity_edits(fields: &Fields) -> Result<Vec<Edit>, AppError> {
             port.map_err(|_| AppError::field(&field, "enter a port from 1 to 65535, or leave the field empty"))?;
         // A target without a name is named after its address.
         let name = if target.name.is_empty() { target.address.replace([',', ' '], "-") } else { target.name };
-        targets.push(TargetSpec { name, address: target.address, port, arp });
+        targets.push(TargetSpec { name, address: target.address, port, arp, ..TargetSpec::default() });
     }
     if targets.is_empty() {
         return Err(AppError::field("target-0-address", "enter the address of a router or server"));

@@ -327,8 +327,12 @@ fn render_connectivity(out: &mut String, page: &Page<'_>) {
         if index == 0 {
             out.push('\n');
         }
-        let head = tinted(page, &format!("Connectivity of {node}"), Some(RED));
         let since = page.zone.ctime(target.since);
+        if let Some(weight) = target.weight {
+            line(out, &format!("Weighted check {} ({weight}) fails on {node}, since {since}", target.name));
+            continue;
+        }
+        let head = tinted(page, &format!("Connectivity of {node}"), Some(RED));
         line(out, &format!("{head}: does not reach {}, since {since}", target.name));
     }
 }

@@ -2,6 +2,7 @@
 //! how to react.
 
 mod arp;
+mod command;
 mod ping;
 mod tracker;
 
@@ -93,11 +94,13 @@ async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<Seen>) {
                 Err(error) => tracker.warn_once(&target.name, &error),
             }
         }
-        let silent = !trackers.is_empty() && trackers.iter().all(Tracker::is_silent);
+        // A command says nothing about the network.
+        let mut probed = trackers.iter().zip(&conf.targets).filter(|(_, target)| target.command.is_none()).peekable();
+        let silent = probed.peek().is_some() && probed.all(|(tracker, _)| tracker.is_silent());
         let due = reported.is_none_or(|(at, said)| said != silent || now.duration_since(at) >= REPORT_EVERY);
         if changed || due {
             reported = Some((now, silent));
-            let known = conf.targets.iter().zip(&trackers).filter_map(|(target, tracker)| tracker.status(&target.name));
+            let known = conf.targets.iter().zip(&trackers).filter_map(|(target, tracker)| tracker.status(target));
             if reports.send(Seen { targets: known.collect(), silent }).await.is_err() {
                 return;
             }
@@ -110,6 +113,9 @@ async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<Seen>) {
 
 /// The response time of the first address that responds; `None` if none does. Fails if this node cannot send probes.
 async fn ask(target: &Target, patience: Duration) -> io::Result<Option<Duration>> {
+    if let Some(line) = &target.command {
+        return command::run(line, target.user.as_deref(), patience).await;
+    }
     let begun = Instant::now();
     let questions = target.addresses.iter().map(|address| {
         Box::pin(async move {

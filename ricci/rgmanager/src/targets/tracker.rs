@@ -3,6 +3,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use shared::conf::connectivity::Target;
 use shared::ids::Time;
 use shared::status::TargetStatus;
 
@@ -51,9 +52,10 @@ impl Tracker {
         self.misses >= MISSES_SILENT
     }
 
-    pub(super) fn status(&self, name: &str) -> Option<TargetStatus> {
+    pub(super) fn status(&self, target: &Target) -> Option<TargetStatus> {
         let response = self.response.map(|time| u32::try_from(time.as_micros()).unwrap_or(u32::MAX));
-        Some(TargetStatus { name: name.to_owned(), reached: self.reached?, since: self.since, response_us: response })
+        let (name, weight) = (target.name.clone(), target.weight);
+        Some(TargetStatus { name, reached: self.reached?, since: self.since, response_us: response, weight })
     }
 
     /// This node cannot send probes, which does not mean that the target is down.

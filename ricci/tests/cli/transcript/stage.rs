@@ -83,6 +83,7 @@ impl Stage {
                     reached,
                     since: Time(0),
                     response_us: None,
+                    weight: None,
                 };
                 status.nodes[0].targets = vec![target("gateway", true), target("dns", false)];
                 playing(status)

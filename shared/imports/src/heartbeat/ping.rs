@@ -19,7 +19,7 @@ const INTERVAL_MS_MIN: u64 = 1_000;
 
 /// The targets on a line of `ha.cf`: one per address, or a group in which any one address must respond.
 fn targets_of(entry: &Entry) -> Vec<TargetSpec> {
-    let target = |name: &str, address: String| TargetSpec { name: name.to_owned(), address, port: None, arp: false };
+    let target = |name: &str, address: String| TargetSpec { name: name.to_owned(), address, ..TargetSpec::default() };
     let usable = |words: &[String]| words.iter().filter(|word| is_address(word)).cloned().collect::<Vec<_>>();
     match (entry.name, entry.words()) {
         ("ping_group", [name, addresses @ ..]) => {

@@ -62,7 +62,7 @@ impl Connectivity {
                 Effect::Scores(_) | Effect::Condition { .. } => false,
             });
             let addresses = addresses(ping, answers, ledger);
-            let target = |name: String, address: String| TargetSpec { name, address, port: None, arp: false };
+            let target = |name: String, address: String| TargetSpec { name, address, ..TargetSpec::default() };
             let targets: Vec<TargetSpec> = match addresses.len() {
                 2.. if is_counted => {
                     let numbered = addresses.into_iter().zip(1..);
@@ -92,7 +92,7 @@ impl Connectivity {
         if let Some(rule) = rule.filter(|_| !cib.primitives.iter().any(is_ping)) {
             let address = hosts_of_heartbeat(ledger.place(rule.item), answers, ledger).join(",");
             if !address.is_empty() {
-                read.targets.push(TargetSpec { name: PINGD.to_owned(), address, port: None, arp: false });
+                read.targets.push(TargetSpec { name: PINGD.to_owned(), address, ..TargetSpec::default() });
                 read.by_attribute.insert(PINGD.to_owned(), vec![PINGD.to_owned()]);
             }
         }

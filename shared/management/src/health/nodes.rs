@@ -18,7 +18,7 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Vec<Prob
         problems.push(no_quorum(status, riccis));
     }
     for node in status.nodes.iter().filter(|node| node.member == Membership::Member) {
-        problems.extend(connectivity(node));
+        problems.extend(connectivity(node).or_else(|| weighted_checks(node)));
         problems.extend(ricci(&node.name, riccis));
     }
     problems.extend(status.nodes.iter().flat_map(|node| node.alarms.iter().map(|one| alarm(&node.name, one))));
@@ -118,12 +118,21 @@ fn quorum_device(status: &ClusterStatus) -> Option<Problem> {
 }
 
 fn connectivity(node: &NodeStatus) -> Option<Problem> {
-    let lost = || node.targets.iter().filter(|target| !target.reached);
+    let lost = || node.targets.iter().filter(|target| !target.reached && target.weight.is_none());
     let since = lost().map(|target| target.since).min()?;
     let target = lost().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", ");
     let node = &node.name;
     let problem = Problem::of_node(Kind::Connectivity, node, sentence!("{node} does not reach {target}", node, target));
     Some(problem.since(since).advice(sentence!("Check the network of {node}.", node)))
+}
+
+/// Weighted checks can exclude each other, so a node has a problem only if it passes none.
+fn weighted_checks(node: &NodeStatus) -> Option<Problem> {
+    let weighted = || node.targets.iter().filter(|target| target.weight.is_some());
+    let since = weighted().map(|target| target.since).max().filter(|_| weighted().all(|target| !target.reached))?;
+    let (check, node) = (weighted().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", "), &node.name);
+    let problem = Problem::of_node(Kind::Connectivity, node, sentence!("{check} fails on {node}", check, node));
+    Some(problem.since(since).advice(sentence!("Run its command on {node}, and repair what it checks.", node)))
 }
 
 fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {

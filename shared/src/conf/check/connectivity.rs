@@ -44,7 +44,11 @@ fn check_targets(ctx: &mut Context<'_>) {
             ctx.error("target-name", ctx.document.attribute_place(target, "name"), text, "choose another name");
         }
         let addresses = ctx.text(target, "address").unwrap_or_default();
-        if addresses.is_empty() {
+        let has_command = ctx.text(target, "command").is_some();
+        if has_command && ["address", "port", "probe"].iter().any(|name| ctx.text(target, name).is_some()) {
+            let text = sentence!("connectivity target {name} has both a command and an address or port", name);
+            ctx.error("target-probe", ctx.document.place(target), text, "set exactly one of them");
+        } else if !has_command && addresses.is_empty() {
             let text = sentence!("connectivity target {name} has no address", name);
             ctx.error("target-address", ctx.document.place(target), text, "enter the address of a router or server");
         }
@@ -146,6 +150,11 @@ mod tests {
         assert_eq!(of("127.0.0.1"), ["every node reaches 127.0.0.1 by itself"]);
         assert_eq!(of("10.0.0.1"), ["10.0.0.1 is the address of 10.0.0.1, a node of this cluster"]);
         assert_eq!(of(""), ["connectivity target gw has no address"]);
+    }
+
+    #[test]
+    fn a_command_replaces_the_address() {
+        assert_eq!(said("<connectivity><target name='a' command='true' weight='5'/></connectivity>", ""), [""; 0]);
     }
 
     #[test]
