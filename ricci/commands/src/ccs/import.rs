@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use imports::heartbeat::{self, Folder};
+use imports::keepalived::NodeFiles;
 use imports::pacemaker::{self, CIB_BYTES_MAX, Input, PacemakerFiles};
 use imports::report::Outcome;
 use imports::{Answers, BYTES_MAX, Import, Report, decode, keepalived};
@@ -21,6 +22,9 @@ use crate::console::print;
 
 /// Maximum number of ldirectord files to read per folder.
 const DIRECTORS_MAX: usize = 20;
+
+/// Maximum number of files and folders in a copy of `/etc/keepalived`.
+const ENTRIES_MAX: usize = 500;
 
 /// Imports the files that the arguments name. The first argument is separate because it always exists.
 type Format = fn(&str, &[String]) -> Result<Import, Fault>;
@@ -94,18 +98,45 @@ fn from_pacemaker(cib: &str, rest: &[String]) -> Result<Import, Fault> {
 
 fn from_keepalived(first: &str, rest: &[String]) -> Result<Import, Fault> {
     let (answers, words) = split_answers([first.to_owned()].iter().chain(rest));
-    let mut files: Vec<(NodeName, String)> = Vec::new();
+    let mut files: Vec<NodeFiles> = Vec::new();
     for word in &words {
         let Some((node, file)) = word.split_once('=').filter(|(node, file)| !node.is_empty() && !file.is_empty())
         else {
             return Err(Fault::usage(format!("invalid argument '{word}'; name the file of each node as NODE=FILE")));
         };
-        if files.iter().any(|(known, _)| known.as_str().eq_ignore_ascii_case(node)) {
+        if files.iter().any(|known| known.node.as_str().eq_ignore_ascii_case(node)) {
             return Err(Fault::usage(format!("{node} is named twice; give one file per node")));
         }
-        files.push((NodeName::from(node), read_required(file, 4 * BYTES_MAX)?));
+        files.push(read_keepalived(NodeName::from(node), file)?);
     }
     Ok(keepalived::import(&files, &answers))
+}
+
+/// `path` is a `keepalived.conf`, or a copy of `/etc/keepalived`.
+fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, Fault> {
+    let folder = Path::new(path);
+    if !folder.is_dir() {
+        return Ok(NodeFiles { node, main: read_required(path, 4 * BYTES_MAX)?, others: None });
+    }
+    let main = read_required(&format!("{path}/keepalived.conf"), 4 * BYTES_MAX)?;
+    let (mut others, mut names, mut next) = (BTreeMap::new(), names_in(folder), 0);
+    while let Some(name) = names.get(next).cloned() {
+        if names.len() > ENTRIES_MAX {
+            return Err(Fault::new(format!(
+                "{path} has more than {ENTRIES_MAX} files; name a copy of /etc/keepalived"
+            )));
+        }
+        let entry = folder.join(&name);
+        if entry.is_dir() {
+            names.extend(names_in(&entry).into_iter().map(|inner| format!("{name}/{inner}")));
+        } else if entry.is_file() {
+            others.extend(read(&entry)?.map(|text| (name, text)));
+        } else if entry.is_symlink() && !entry.exists() {
+            return Err(Fault::new(format!("the link {} has no target; copy the folder with cp -rL", entry.display())));
+        }
+        next += 1;
+    }
+    Ok(NodeFiles { node, main, others: Some(others) })
 }
 
 /// Separates `KEY=ANSWER` from the other words.

@@ -51,6 +51,9 @@ pub(super) fn read(file: &[Statement], groups: &mut [Group], ledger: &mut Ledger
 
 fn section(server: &Statement, ledger: &mut Ledger) -> Result<Vec<String>, &'static str> {
     const NO_PORT: &str = "a server needs an address and a port";
+    if server.has_unread() {
+        return Err("it stands for text that is not available");
+    }
     let own = endpoint(server).ok_or(NO_PORT)?;
     let method = match server.value(&METHOD).unwrap_or("NAT").to_ascii_uppercase().as_str() {
         "NAT" => "masq",

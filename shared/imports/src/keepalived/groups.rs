@@ -1,13 +1,13 @@
 //! The VRRP instances in the file of one node. The instances of a sync group become one group.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use shared::agents::mapping::split_address;
 use shared::sentence;
 
 use super::syntax::Statement;
-use super::tracking::{self, Tracked};
+use super::tracking::{self, Preference, Script, Timing, Tracked};
 use crate::ledger::{Item, Ledger};
 use crate::report::{Outcome, short};
 
@@ -44,6 +44,8 @@ pub(super) struct Hook {
     pub(super) start: String,
     pub(super) stop: String,
     pub(super) user: String,
+    /// The keyword and the command as written, for the comparison with other nodes.
+    pub(super) source: String,
 }
 
 /// Addresses that move together, as one node defines them.
@@ -56,7 +58,12 @@ pub(super) struct Group {
     /// The node does not take the addresses from a node with a lower priority.
     pub(super) is_patient: bool,
     pub(super) addresses: Vec<Address>,
-    pub(super) tracked: BTreeSet<Tracked>,
+    /// The position of each in `addresses`.
+    positions: BTreeMap<IpAddr, usize>,
+    /// What must work on the node.
+    pub(super) tracked: BTreeMap<Tracked, Timing>,
+    /// The checks with a weight.
+    pub(super) preferences: BTreeMap<Script, Preference>,
     pub(super) hooks: Vec<Hook>,
     /// The text of ldirectord.cf.
     pub(super) balancer: String,
@@ -66,7 +73,11 @@ pub(super) struct Group {
 
 impl Group {
     pub(super) fn has(&self, address: IpAddr) -> bool {
-        self.addresses.iter().any(|own| own.address == address)
+        self.positions.contains_key(&address)
+    }
+
+    pub(super) fn address(&self, address: IpAddr) -> Option<&Address> {
+        self.addresses.get(*self.positions.get(&address)?)
     }
 
     pub(super) fn refuse(&mut self, statement: &Statement, reason: &str, ledger: &mut Ledger) {
@@ -86,6 +97,7 @@ impl Group {
         }
         for statement in &holder.block {
             match statement.word(0) {
+                _ if statement.block.is_empty() && statement.has_unread() => self.gaps.push(statement.item),
                 "priority" | "state" | "nopreempt" | "preempt" => {
                     ledger.translated(statement.item, "part of the failover domain")
                 }
@@ -96,7 +108,7 @@ impl Group {
                     statement.block.iter().for_each(|line| self.read_address(line, interface, ledger));
                 }
                 "track_script" | "track_interface" | "track_process" => tracking::read(statement, file, self, ledger),
-                "notify" | "notify_master" | "notify_backup" => self.read_hook(statement, holder, ledger),
+                "notify" | "notify_master" | "notify_backup" => self.read_hook(statement, holder, file, ledger),
                 "notify_fault" | "notify_stop" => {
                     ledger.changed(statement.item, "not run; notify_backup runs at every stop")
                 }
@@ -129,21 +141,22 @@ impl Group {
         }
         ledger.translated(line.item, "IP address");
         if !self.has(address) {
+            self.positions.insert(address, self.addresses.len());
             self.addresses.push(read);
         }
     }
 
-    fn read_hook(&mut self, statement: &Statement, holder: &Statement, ledger: &mut Ledger) {
-        let (command, user) = (statement.word(1), statement.word(2).to_owned());
+    fn read_hook(&mut self, statement: &Statement, holder: &Statement, file: &[Statement], ledger: &mut Ledger) {
+        let Script { command, user } = Script::new(statement.word(1), statement.word(2), file, statement.item, ledger);
         let kind = if holder.word(0) == "vrrp_instance" { "INSTANCE" } else { "GROUP" };
         let with_state = |state: &str| format!("{command} {kind} '{}' {state}", holder.word(1).replace('\'', ""));
         let (start, stop) = match statement.word(0) {
             "notify" => (with_state("MASTER"), with_state("BACKUP")),
-            "notify_master" => (command.to_owned(), String::new()),
-            _ => (String::new(), command.to_owned()),
+            "notify_master" => (command.clone(), String::new()),
+            _ => (String::new(), command.clone()),
         };
         ledger.changed(statement.item, "runs only when the service starts or stops on the node");
-        self.hooks.push(Hook { start, stop, user });
+        self.hooks.push(Hook { start, stop, user, source: format!("{} {command}", statement.word(0)) });
     }
 }
 

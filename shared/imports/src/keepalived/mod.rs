@@ -2,32 +2,35 @@
 //! line. `ccs` passes in the text of the files. The import changes nothing and never fails.
 
 mod balancer;
+mod differences;
+mod files;
 mod groups;
 mod services;
 mod syntax;
+mod targets;
 mod tracking;
 
 use shared::ids::NodeName;
 use shared::sentence;
 
+pub use files::NodeFiles;
 pub use services::SERVICES_MAX;
 
 use crate::ledger::Ledger;
 use crate::report::Outcome;
 use crate::safety::Fencing;
-use crate::{Answers, File, Import, result, source};
+use crate::{Answers, File, Import, result};
 use syntax::Statement;
 
 const CLUSTER_NAME: &str = "keepalived";
 
-/// Translates the files, each with the name of its node.
-pub fn import(files: &[(NodeName, String)], answers: &Answers) -> Import {
+/// Translates the files of all nodes.
+pub fn import(files: &[NodeFiles], answers: &Answers) -> Import {
     let (mut ledger, mut all_groups) = (Ledger::default(), Vec::new());
     let whole = File::Keepalived.whole();
-    for (node, text) in files {
-        let errors = ledger.report.mistakes.len();
-        let text = source::usable(Some(text), File::Keepalived, "", &mut ledger.report);
-        let file = syntax::parse(node.as_str(), text, &mut ledger);
+    for own in files {
+        let (node, errors) = (&own.node, ledger.report.mistakes.len());
+        let file = syntax::parse(own, &mut ledger);
         let mut groups = groups::read(&file, &mut ledger);
         if groups.is_empty() && ledger.report.mistakes.len() == errors {
             let text = sentence!("the file of {node} has no vrrp_instance", node);
@@ -39,7 +42,7 @@ pub fn import(files: &[(NodeName, String)], answers: &Answers) -> Import {
             .for_each(|own| report_globals(own, &mut ledger));
         all_groups.extend(groups.into_iter().map(|group| (node.clone(), group)));
     }
-    let nodes: Vec<NodeName> = files.iter().map(|(node, _)| node.clone()).collect();
+    let nodes: Vec<NodeName> = files.iter().map(|own| own.node.clone()).collect();
     let methods = nodes.iter().map(|node| (node.clone(), Vec::new())).collect();
     let fencing = Fencing { methods, has_watchdog: false, has_quorum_device: false };
     let mut edits = fencing.edits(answers, whole, &mut ledger.report);
@@ -59,7 +62,12 @@ fn report_globals(globals: &Statement, ledger: &mut Ledger) {
             word if word.starts_with("notification_") || word.starts_with("smtp_") => {
                 "not run; set up notifications in luci"
             }
-            "script_user" | "enable_script_security" => "scripts run as root unless they name a user",
+            "script_user" if statement.word(2).is_empty() => {
+                ledger.translated(statement.item, "the user of each script that names none");
+                continue;
+            }
+            "script_user" => "the user of each script that names none; scripts run in the user's own group",
+            "enable_script_security" => "the permissions of scripts are not checked",
             _ => "not needed; corosync replaces VRRP",
         };
         statement.note_all(Outcome::Changed, reason, ledger);

@@ -2,17 +2,18 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use shared::conf::Edit;
-use shared::conf::connectivity::NO_TARGETS;
-use shared::conf::edit::{AttributeChanges, ResourceSpec, ServiceSpec, TargetSpec};
+use shared::conf::connectivity::{NO_TARGETS, TARGETS_MAX};
+use shared::conf::edit::{ResourceSpec, ServiceSpec};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Sentence;
 
+use super::differences::{self, Difference};
 use super::groups::{Address, Group};
-use super::tracking::{Check, Tracked};
+use super::targets::Targets;
+use super::tracking::{Script, Timing, Tracked};
 use crate::ImportedGroup;
 use crate::ledger::Ledger;
 use crate::specs::{self, attributes, chain, label, resource};
@@ -53,43 +54,28 @@ fn join<'g>(groups: &'g [(NodeName, Group)], ledger: &mut Ledger) -> Vec<Peers<'
 /// The edits, and a summary of each service.
 pub(super) fn edits(groups: &[(NodeName, Group)], ledger: &mut Ledger) -> (Vec<Edit>, Vec<ImportedGroup>) {
     let services = join(groups, ledger);
-    let tracked: BTreeSet<&Tracked> = services.iter().flat_map(|peers| &peers[0].1.tracked).collect();
     let (mut edits, mut imported, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
-    let mut targets = Vec::new();
-    for one in tracked {
-        match one {
-            Tracked::Unit(unit) => {
-                names.insert(unit.to_lowercase());
-                let resources = vec![resource("systemd", attributes([("unit", unit.as_str())]))];
-                let name = ServiceName::from(format!("service:{unit}"));
-                edits.push(Edit::AddService {
-                    service: ServiceSpec { name, attributes: attributes([("copies", "all")]), resources },
-                });
-            }
-            Tracked::Ping(address) => {
-                targets.push(TargetSpec {
-                    name: target_name(*address),
-                    address: address.to_string(),
-                    port: None,
-                    arp: false,
-                });
-            }
-            Tracked::Command(_) => {}
-        }
+    for unit in services.iter().flat_map(|peers| units(peers[0].1)).collect::<BTreeSet<&str>>() {
+        names.insert(unit.to_lowercase());
+        let resources = vec![resource("systemd", attributes([("unit", unit)]))];
+        let (name, attributes) = (ServiceName::from(format!("service:{unit}")), attributes([("copies", "all")]));
+        edits.push(Edit::AddService { service: ServiceSpec { name, attributes, resources } });
     }
-    let has_targets = !targets.is_empty();
-    edits.extend(
-        has_targets.then(|| Edit::SetConnectivity { attributes: AttributeChanges::new(), targets: Some(targets) }),
-    );
-    for peers in &services {
+    let mut all_targets = Targets::default();
+    let targets = Vec::from_iter(services.iter().map(|peers| all_targets.add(peers.iter().map(|(_, group)| *group))));
+    let connectivity = all_targets.edit();
+    let if_none = if connectivity.is_some() { NO_TARGETS } else { "" };
+    edits.extend(connectivity);
+    for (peers, targets) in services.iter().zip(targets) {
         let first = peers[0].1;
         let name = unique_name(&first.name, &mut names);
         let scores: Vec<(&NodeName, i64)> =
             peers.iter().map(|(node, group)| (*node, group.priority.unwrap_or(0))).collect();
         let domain = specs::domain(&name, &scores, first.is_patient);
-        let autostart = report(&name, peers, ledger);
+        let autostart = report(&name, peers, targets.is_some(), ledger);
+        let targets = targets.filter(|names| !names.is_empty()).map_or(if_none.to_owned(), |names| names.join(","));
         let (resources, labels) = resources(&name, peers);
-        let service = service(&name, first, (autostart, has_targets), resources);
+        let service = service(&name, first, (autostart, &targets), resources);
         let (home, failback) = (specs::home(&domain), domain.ordered && !domain.nofailback);
         imported.push(ImportedGroup { service: name, home, resources: labels, failback, autostart });
         edits.extend([Edit::AddDomain { domain }, Edit::AddService { service }]);
@@ -97,66 +83,59 @@ pub(super) fn edits(groups: &[(NodeName, Group)], ledger: &mut Ledger) -> (Vec<E
     (edits, imported)
 }
 
-fn target_name(address: IpAddr) -> String {
-    format!("ping-{address}").replace(':', "-")
+fn units(group: &Group) -> impl Iterator<Item = &str> {
+    group
+        .tracked
+        .keys()
+        .filter_map(|tracked| if let Tracked::Unit(unit) = tracked { Some(unit.as_str()) } else { None })
 }
 
 /// `taken` has the other names in lower case.
-fn unique_name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
-    let is_plain = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+pub(super) fn unique_name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
+    let is_plain = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let plain: String = wanted.chars().filter(is_plain).take(60).collect();
-    let plain = if plain.is_empty() { "vrrp".to_owned() } else { plain };
+    let plain = if plain.trim_matches('.').is_empty() { "vrrp".to_owned() } else { plain };
     let mut names = std::iter::once(plain.clone()).chain((2..u32::MAX).map(|number| format!("{plain}-{number}")));
     names.find(|name| taken.insert(name.to_lowercase())).unwrap_or_default()
 }
 
-fn service(
-    name: &str,
-    group: &Group,
-    (autostart, has_targets): (bool, bool),
-    resources: Vec<ResourceSpec>,
-) -> ServiceSpec {
-    let (mut needs, mut targets) = (Vec::new(), Vec::new());
-    for tracked in &group.tracked {
-        match tracked {
-            Tracked::Unit(unit) => needs.push(unit.as_str()),
-            Tracked::Ping(address) => targets.push(target_name(*address)),
-            Tracked::Command(_) => {}
-        }
-    }
-    let (needs, targets) = (needs.join(","), targets.join(","));
+fn service(name: &str, group: &Group, (autostart, targets): (bool, &str), resources: Vec<ResourceSpec>) -> ServiceSpec {
+    let needs = Vec::from_iter(units(group)).join(",");
     let attributes = attributes([
         ("autostart", if autostart { "1" } else { "0" }),
         ("domain", name),
         ("recovery", "relocate"),
         ("needs", needs.as_str()),
-        ("targets", if targets.is_empty() && has_targets { NO_TARGETS } else { targets.as_str() }),
+        ("targets", targets),
     ]);
     ServiceSpec { name: ServiceName::from(format!("service:{name}")), attributes, resources }
 }
 
 /// Reports the service, and returns whether it is complete.
-fn report(name: &str, peers: &Peers<'_>, ledger: &mut Ledger) -> bool {
+fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger) -> bool {
     let (home, first) = peers[0];
-    let addresses = |group: &Group| -> BTreeSet<(IpAddr, u8)> {
-        group.addresses.iter().map(|own| (own.address, own.prefix)).collect()
-    };
-    let is_same = |group: &Group| {
-        addresses(group) == addresses(first)
-            && (&group.tracked, &group.hooks, &group.balancer) == (&first.tracked, &first.hooks, &first.balancer)
-    };
-    let mut obstacle: Option<Sentence> = None;
+    let mut obstacle: Option<Sentence> =
+        (!has_targets).then(|| sentence!("a cluster has at most {limit} connectivity targets", limit = TARGETS_MAX));
     for (node, group) in peers {
         group.items.iter().for_each(|item| ledger.translated(*item, sentence!("service {name}", name)));
-        if !is_same(group) {
-            let reason =
-                sentence!("{node} has other addresses, checks, scripts or virtual servers than {home}", node, home);
-            group.items.iter().for_each(|item| ledger.refused(*item, &reason));
-            obstacle.get_or_insert(reason);
+        match differences::between(first, group) {
+            Difference::None => {}
+            Difference::Details => ledger.changed(
+                group.items[0],
+                sentence!(
+                    "the times, weights and prefix lengths of {home} apply, and every check runs on every node",
+                    home
+                ),
+            ),
+            Difference::Substance => {
+                let reason =
+                    sentence!("{node} has other addresses, checks, scripts or virtual servers than {home}", node, home);
+                group.items.iter().for_each(|item| ledger.refused(*item, &reason));
+                obstacle.get_or_insert(reason);
+            }
         }
-        let has_other_interface = |own: &Address| {
-            first.addresses.iter().any(|other| other.address == own.address && other.interface != own.interface)
-        };
+        let has_other_interface =
+            |own: &Address| first.address(own.address).is_some_and(|other| other.interface != own.interface);
         if let Some(item) = group.items.first().filter(|_| group.addresses.iter().any(has_other_interface)) {
             ledger.changed(*item, "the nodes name different interfaces, so the routing table chooses one");
         }
@@ -181,12 +160,13 @@ fn report(name: &str, peers: &Peers<'_>, ledger: &mut Ledger) -> bool {
 /// The tree, and the names in start order. Checks come first, so that a node that fails one never gets the addresses.
 fn resources(name: &str, peers: &Peers<'_>) -> (Vec<ResourceSpec>, Vec<String>) {
     let first = peers[0].1;
-    let checks = first.tracked.iter().filter_map(|tracked| match tracked {
-        Tracked::Command(check) => Some(check),
+    let checks = first.tracked.iter().filter_map(|(tracked, timing)| match tracked {
+        Tracked::Command(script) => Some((script, *timing)),
         Tracked::Unit(_) | Tracked::Ping(_) => None,
     });
-    let checks =
-        checks.zip(1..).map(|(check, number): (&Check, u32)| check_resource(&format!("{name}-check{number}"), check));
+    let checks = checks
+        .zip(1_u32..)
+        .map(|((script, timing), number)| check_resource(&format!("{name}-check{number}"), script, timing));
     let mut all: Vec<ResourceSpec> = checks.take(CHAIN_MAX).collect();
     if !first.balancer.is_empty() {
         all.push(resource("lvs", attributes([("name", name), ("config", first.balancer.as_str())])));
@@ -210,8 +190,8 @@ fn command<'a>(name: &'a str, parameters: impl IntoIterator<Item = (&'a str, &'a
     )
 }
 
-fn check_resource(name: &str, check: &Check) -> ResourceSpec {
-    let mut spec = command(name, [("check", check.command.as_str()), ("user", check.user.as_str())]);
+fn check_resource(name: &str, script: &Script, check: Timing) -> ResourceSpec {
+    let mut spec = command(name, [("check", script.command.as_str()), ("user", script.user.as_str())]);
     if check.fall > 1 {
         let (failures, window) =
             ((check.fall - 1).to_string(), (check.fall.saturating_mul(check.interval_s)).to_string());
@@ -230,7 +210,7 @@ fn check_resource(name: &str, check: &Check) -> ResourceSpec {
 
 /// If the nodes name different interfaces, each finds its own by the network of the address.
 fn address_resource(own: &Address, peers: &Peers<'_>) -> ResourceSpec {
-    let mut others = peers.iter().flat_map(|(_, group)| &group.addresses).filter(|other| other.address == own.address);
+    let mut others = peers.iter().filter_map(|(_, group)| group.address(own.address));
     let interface = if others.all(|other| other.interface == own.interface) { own.interface.as_str() } else { "" };
     let is_alone = own.prefix == if own.address.is_ipv4() { 32 } else { 128 };
     let prefix = if interface.is_empty() && is_alone { String::new() } else { own.prefix.to_string() };

@@ -3,13 +3,17 @@
 use shared::conf::secret;
 use shared::sentence;
 
-use crate::File;
+use super::files::NodeFiles;
 use crate::ledger::{Item, Ledger};
-use crate::report::Outcome;
-use crate::source::with_plain_characters;
+use crate::report::{Outcome, Place, short};
+use crate::source::{usable, with_plain_characters};
+use crate::{BYTES_MAX, File};
 
 /// keepalived's own blocks are four deep.
 const DEPTH_MAX: usize = 16;
+
+/// A file can be included many times.
+const INCLUDED_BYTES_MAX: usize = 4 * BYTES_MAX;
 
 /// A line, with its block.
 #[derive(Debug)]
@@ -18,6 +22,8 @@ pub(super) struct Statement {
     /// At least one.
     pub(super) words: Vec<String>,
     pub(super) block: Vec<Statement>,
+    /// It stands for text that is not available.
+    is_unread: bool,
 }
 
 impl Statement {
@@ -29,6 +35,11 @@ impl Statement {
     /// The word after the last statement of the block with one of these keywords.
     pub(super) fn value(&self, keywords: &[&str]) -> Option<&str> {
         self.block.iter().rev().find(|inner| keywords.contains(&inner.word(0))).map(|inner| inner.word(1))
+    }
+
+    /// Whether a part of the statement or of its block is not available.
+    pub(super) fn has_unread(&self) -> bool {
+        self.is_unread || self.block.iter().any(Self::has_unread)
     }
 
     /// Gives the statement and everything in its block one outcome.
@@ -68,41 +79,108 @@ fn tokens(line: &str) -> Option<Vec<Token>> {
     Some(tokens)
 }
 
-/// Reads the file of one node. After an error, it returns nothing.
-pub(super) fn parse(node: &str, text: &str, ledger: &mut Ledger) -> Vec<Statement> {
-    // The blocks that are open, beginning with the file itself.
-    let mut open: Vec<Vec<Statement>> = vec![Vec::new()];
-    let mut last = 0;
-    for (number, line) in (1..).zip(with_plain_characters(text).lines()) {
-        let place = File::Keepalived.line(number);
-        last = number;
-        let is_computed = |word: &str| word.starts_with(['@', '$', '~']) || word.starts_with("include");
-        if is_computed(line.trim_start()) {
-            let text = sentence!("the file of {node} uses include, a parameter or a condition", node);
-            ledger.report.error(place, "not-expanded", text, "replace the line with the text that it stands for");
-            return Vec::new();
+/// Reads the files of one node. After an error of syntax, it returns nothing.
+pub(super) fn parse(files: &NodeFiles, ledger: &mut Ledger) -> Vec<Statement> {
+    let last = File::Keepalived.whole();
+    let mut parser = Parser { files, ledger, open: vec![Vec::new()], last, bytes_left: INCLUDED_BYTES_MAX };
+    let node = &files.node;
+    let text = match parser.read_file("", &files.main, 0) {
+        Ok(()) if parser.open.len() == 1 => return parser.open.pop().unwrap_or_default(),
+        Ok(()) | Err(Stop::Syntax) => sentence!("the braces or quotes in the file of {node} do not match", node),
+        Err(Stop::Endless) => sentence!("the included files of {node} are too large, or include each other", node),
+    };
+    parser.ledger.report.error(parser.last, "syntax", text, "check the file with keepalived --config-test");
+    Vec::new()
+}
+
+enum Stop {
+    Syntax,
+    Endless,
+}
+
+struct Parser<'a> {
+    files: &'a NodeFiles,
+    ledger: &'a mut Ledger,
+    /// The blocks that are open, beginning with the file itself.
+    open: Vec<Vec<Statement>>,
+    last: Place,
+    bytes_left: usize,
+}
+
+impl Parser<'_> {
+    /// `path` is empty for `keepalived.conf`.
+    fn read_file(&mut self, path: &str, text: &str, depth: usize) -> Result<(), Stop> {
+        let text = with_plain_characters(usable(Some(text), File::Keepalived, "", &mut self.ledger.report));
+        self.bytes_left =
+            self.bytes_left.checked_sub(text.len() + 1).filter(|_| depth < DEPTH_MAX).ok_or(Stop::Endless)?;
+        let (files, node) = (self.files, self.files.node.as_str());
+        let label = if path.is_empty() { node.to_owned() } else { format!("{node}, {path}") };
+        for (number, line) in (1..).zip(text.lines()) {
+            self.last = File::Keepalived.line(number);
+            let Some(line) = for_node(line.trim(), node) else {
+                let condition = line.split_whitespace().next().unwrap_or_default();
+                let item = self.ledger.add(self.last, format!("{label}: {condition}"));
+                self.ledger.translated(item, "applies only to other nodes");
+                continue;
+            };
+            let tokens = tokens(line).ok_or(Stop::Syntax)?;
+            let included = match tokens.as_slice() {
+                [Token::Word(word), Token::Word(pattern)] if is_include(word) => files.included(pattern, path),
+                _ => None,
+            };
+            let Some(included) = included else {
+                let (ledger, place) = (&mut *self.ledger, self.last);
+                read_line(tokens, &mut self.open, |words| statement(words, &label, place, ledger))
+                    .ok_or(Stop::Syntax)?;
+                continue;
+            };
+            let item = self.ledger.add(self.last, format!("{label}: {line}"));
+            self.ledger.translated(item, sentence!("files that match: {count}", count = included.len()));
+            included.into_iter().try_for_each(|(path, text)| self.read_file(path, text, depth + 1))?;
         }
-        let add = |words: Vec<String>| {
-            let is_secret = words[0] == "auth_pass" || secret::is_secret(&words[0]);
-            let shown = if is_secret { format!("{} {}", words[0], secret::MASK) } else { words.join(" ") };
-            Statement { item: ledger.add(place, format!("{node}: {shown}")), words, block: Vec::new() }
-        };
-        if tokens(line).and_then(|tokens| read_line(tokens, &mut open, add)).is_none() {
-            open.clear();
-            break;
+        Ok(())
+    }
+}
+
+/// The line without its condition; `None` if the condition excludes the node. keepalived compares the short host name.
+fn for_node<'l>(line: &'l str, node: &str) -> Option<&'l str> {
+    let Some((condition, rest)) = line.strip_prefix('@').and_then(|line| line.split_once(char::is_whitespace)) else {
+        return Some(line);
+    };
+    let (name, wanted) = condition.strip_prefix('^').map_or((condition, true), |name| (name, false));
+    ((node.split('.').next() == Some(name)) == wanted).then_some(rest)
+}
+
+fn is_include(word: &str) -> bool {
+    matches!(word.strip_prefix("include"), Some("" | "r" | "m" | "w" | "b" | "a"))
+}
+
+/// Adds the line to the report. One that stands for other text is an error, because that text can define anything.
+fn statement(words: Vec<String>, label: &str, place: Place, ledger: &mut Ledger) -> Statement {
+    let keyword = words[0].as_str();
+    let shown = match keyword.split_once('=').filter(|_| keyword.starts_with('$')) {
+        Some((parameter, _)) => parameter.to_owned(),
+        None if keyword == "auth_pass" || secret::is_secret(keyword) => format!("{keyword} {}", secret::MASK),
+        None => words.join(" "),
+    };
+    let text = format!("{label}: {shown}");
+    let is_command = keyword == "script" || keyword.starts_with("notify");
+    let has_parameter = words.iter().any(|word| word.starts_with('$')) && !is_command;
+    let hint = match keyword {
+        _ if is_include(keyword) => {
+            Some("give a copy of /etc/keepalived as NODE=DIRECTORY, or replace the line with the text of the files")
         }
+        _ if has_parameter || keyword.starts_with(['@', '~']) => {
+            Some("replace the line with the text that it stands for")
+        }
+        _ => None,
+    };
+    let item = ledger.add(place, text.as_str());
+    if let Some(hint) = hint {
+        ledger.refused(item, "it stands for text that is not available");
+        ledger.report.error(place, "not-expanded", sentence!("{part} is not translated", part = short(&text)), hint);
     }
-    if open.len() != 1 {
-        let text = sentence!("the braces or quotes in the file of {node} do not match", node);
-        ledger.report.error(
-            File::Keepalived.line(last),
-            "syntax",
-            text,
-            "check the file with keepalived --config-test",
-        );
-        return Vec::new();
-    }
-    open.pop().unwrap_or_default()
+    Statement { item, words, block: Vec::new(), is_unread: hint.is_some() }
 }
 
 /// `None` for a brace that belongs to no statement.
