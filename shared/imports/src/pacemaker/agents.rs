@@ -229,11 +229,6 @@ fn clustered_group(cib: &Cib, primitive: &Primitive) -> Option<ResourceSpec> {
     is_shared.then(|| resource("ocf", attributes(own.into_iter().chain(modes))))
 }
 
-/// Parameters become environment variables.
-fn is_variable(name: &str) -> bool {
-    name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
-}
-
 fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
     let agent = primitive.agent.as_str();
     let reason = match cib.units[primitive.unit].shape {
@@ -243,9 +238,6 @@ fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
         }
         _ if primitive.has_rules => "the value depends on a rule",
         _ if !mapping::is_instance(&primitive.id) => "the ID is missing or invalid",
-        _ if primitive.class == "ocf" && !primitive.parameters.keys().all(|name| is_variable(name)) => {
-            "a parameter has an invalid name"
-        }
         _ if primitive.parameters.values().any(|value| value == "lrm://") => {
             "a parameter is stored with cibsecret; put its value into the CIB and import again"
         }

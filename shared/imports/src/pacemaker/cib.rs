@@ -7,7 +7,7 @@ use shared::conf::{ElementId, secret};
 use shared::sentence;
 
 use super::values::{Values, get, switch};
-use super::xml::{Xml, current_name};
+use super::xml::{Xml, current_name, is_old_name};
 use crate::ledger::{Item, Ledger};
 use crate::report::short;
 
@@ -176,16 +176,18 @@ impl Cib {
         ];
         for (section, kind) in kinds {
             let holders = xml.sections().filter(|element| xml.document.name(*element) == section);
-            for set in holders.flat_map(|holder| xml.sets(holder, kind)) {
-                for (pair, name, value) in xml.pairs(set) {
-                    let word = if section == "crm_config" { "property" } else { section };
-                    let item = xml.item_as(pair, format!("{word} {name}={}", secret::shown(name, value)), ledger);
-                    if xml.has_rule(set) {
-                        ledger.refused(item, "the value depends on a rule");
-                    } else {
-                        let (name, value) = (current_name(name), value.trim().to_owned());
-                        self.properties.push(Property { item, section, name, value });
-                    }
+            let sets = holders.flat_map(|holder| xml.sets(holder, kind));
+            let mut pairs =
+                Vec::from_iter(sets.flat_map(|set| xml.pairs(set).into_iter().map(move |pair| (set, pair))));
+            pairs.sort_by_key(|(_, (_, name, _))| is_old_name(name));
+            for (set, (pair, name, value)) in pairs {
+                let word = if section == "crm_config" { "property" } else { section };
+                let item = xml.item_as(pair, format!("{word} {name}={}", secret::shown(name, value)), ledger);
+                if xml.has_rule(set) {
+                    ledger.refused(item, "the value depends on a rule");
+                } else {
+                    let (name, value) = (current_name(name), value.trim().to_owned());
+                    self.properties.push(Property { item, section, name, value });
                 }
             }
         }
@@ -258,6 +260,15 @@ impl Cib {
         if xml.document.name(element) == "primitive" {
             let text = |name: &str| xml.text(template.unwrap_or(element), name).to_owned();
             let holders = template.into_iter().chain([element]);
+            let is_passed = |(name, _): &(String, String)| text("class") != "ocf" || is_variable(name);
+            let (parameters, others): (Values, Values) = own.parameters.into_iter().partition(is_passed);
+            if !others.is_empty() {
+                let names = Vec::from_iter(others.keys().take(10).map(|name| short(name))).join(", ");
+                ledger.changed(
+                    item,
+                    sentence!("left out, because shell scripts cannot read such a name: {names}", names),
+                );
+            }
             self.primitives.push(Primitive {
                 item,
                 id: xml.text(element, "id").to_owned(),
@@ -266,7 +277,7 @@ impl Cib {
                 provider: text("provider"),
                 agent: text("type"),
                 operations: holders.flat_map(|holder| operations(xml, holder)).collect(),
-                parameters: own.parameters,
+                parameters,
                 meta: own.meta,
                 load: own.load,
                 has_rules: own.has_rules,
@@ -287,6 +298,11 @@ impl Cib {
     }
 }
 
+/// The parameters of OCF agents become environment variables.
+fn is_variable(name: &str) -> bool {
+    name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+}
+
 /// The values of a resource, over those of its parent.
 fn inherit(xml: &Xml, element: ElementId, above: &Heritage) -> Heritage {
     let mut own = above.clone();
@@ -304,8 +320,9 @@ fn inherit(xml: &Xml, element: ElementId, above: &Heritage) -> Heritage {
             own.parameters.insert(name, value);
         }
     }
-    own.meta
-        .extend(xml.values(element, "meta_attributes").into_iter().map(|(name, value)| (current_name(&name), value)));
+    let mut meta = Vec::from_iter(xml.values(element, "meta_attributes"));
+    meta.sort_by_key(|(name, _)| !is_old_name(name));
+    own.meta.extend(meta.into_iter().map(|(name, value)| (current_name(&name), value)));
     own.load.extend(xml.values(element, "utilization"));
     let mut sets = ["instance_attributes", "meta_attributes"].into_iter().flat_map(|kind| xml.sets(element, kind));
     own.has_rules |= sets.any(|set| xml.has_rule(set));

@@ -1,5 +1,7 @@
 //! Reads the constraints of a CIB. Sets, tags, templates and patterns become one entry per resource or pair.
 
+use std::collections::BTreeSet;
+
 use shared::conf::ElementId;
 use shared::sentence;
 use shared::sentence::Text;
@@ -67,9 +69,9 @@ pub(super) struct Constraints {
 }
 
 /// Some resources of a constraint, with their role or action.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 struct Side<'x> {
-    ends: Vec<End>,
+    ends: &'x [End],
     verb: &'x str,
 }
 
@@ -80,12 +82,14 @@ struct Reader<'a> {
     ledger: &'a mut Ledger,
     read: Constraints,
     /// Pairs of units: a promotable resource, and addresses that stop after its demotion.
-    late_addresses: Vec<(usize, usize)>,
+    late_addresses: BTreeSet<(usize, usize)>,
+    has_overflowed: bool,
 }
 
-/// `pings` are the attributes that ping resources set.
-pub(super) fn read(xml: &Xml, cib: &Cib, pings: &[&str], ledger: &mut Ledger) -> Constraints {
-    let mut reader = Reader { xml, cib, pings, ledger, read: Constraints::default(), late_addresses: Vec::new() };
+/// `pings` are the attributes that ping resources set. `None`, and reported: the constraints are too many.
+pub(super) fn read(xml: &Xml, cib: &Cib, pings: &[&str], ledger: &mut Ledger) -> Option<Constraints> {
+    let (read, late_addresses) = (Constraints::default(), BTreeSet::new());
+    let mut reader = Reader { xml, cib, pings, ledger, read, late_addresses, has_overflowed: false };
     for element in xml.section("constraints") {
         let item = xml.item(element, reader.ledger);
         match xml.document.name(element) {
@@ -98,9 +102,14 @@ pub(super) fn read(xml: &Xml, cib: &Cib, pings: &[&str], ledger: &mut Ledger) ->
             }
             _ => {}
         }
+        if reader.has_overflowed {
+            let (place, text) = (reader.ledger.place(item), "the CIB has too many constraints");
+            reader.ledger.report.error(place, "too-many-constraints", text, "remove unused resources");
+            return None;
+        }
     }
     reader.start_late_addresses_first();
-    reader.read
+    Some(reader.read)
 }
 
 fn role(word: &str) -> Role {
@@ -114,20 +123,23 @@ fn role(word: &str) -> Role {
 impl<'a> Reader<'a> {
     fn refuse(&mut self, item: Item, ends: &[End], reason: impl Into<Text>) {
         self.ledger.refused(item, reason);
-        self.read.refused.extend(ends.iter().map(|end| (item, end.unit)));
+        self.block(item, ends);
     }
 
-    fn overflow(&mut self, item: Item, ends: &[End]) {
-        let (text, place) = ("the CIB has too many constraints", self.ledger.place(item));
-        self.refuse(item, ends, text);
-        if self.ledger.report.mistakes.iter().all(|mistake| mistake.rule != "too-many-constraints") {
-            self.ledger.report.error(place, "too-many-constraints", text, "remove unused resources");
+    fn block(&mut self, item: Item, ends: &[End]) {
+        if self.fits(self.read.refused.len() + ends.len()) {
+            self.read.refused.extend(ends.iter().map(|end| (item, end.unit)));
         }
     }
 
+    fn fits(&mut self, entries: usize) -> bool {
+        self.has_overflowed |= entries > ENTRIES_MAX;
+        !self.has_overflowed
+    }
+
     /// Empty, and reported, for an unknown ID.
-    fn ends(&mut self, id: &str, item: Item) -> Vec<End> {
-        let ends = self.cib.ends.get(id).cloned().unwrap_or_default();
+    fn ends(&mut self, id: &str, item: Item) -> &'a [End] {
+        let ends = self.cib.ends.get(id).map(Vec::as_slice).unwrap_or_default();
         if ends.is_empty() {
             self.ledger.refused(item, sentence!("the resource {name} is not imported", name = short(id)));
         }
@@ -152,14 +164,11 @@ impl<'a> Reader<'a> {
         let (xml, cib) = (self.xml, self.cib);
         let (pattern, sets) = (xml.text(element, "rsc-pattern"), self.sets(element));
         if !sets.is_empty() {
-            return sets
-                .into_iter()
-                .flat_map(|set| self.members(set, "role", item))
-                .flat_map(|side| side.ends)
-                .collect();
+            let sides = sets.into_iter().flat_map(|set| self.members(set, "role", item));
+            return sides.flat_map(|side| side.ends).take(ENTRIES_MAX + 1).cloned().collect();
         }
         if pattern.is_empty() {
-            return self.ends(xml.text(element, "rsc"), item);
+            return self.ends(xml.text(element, "rsc"), item).to_vec();
         }
         let (pattern, wanted) = pattern.strip_prefix('!').map_or((pattern, true), |rest| (rest, false));
         let tops = xml.section("resources").into_iter().filter(|top| xml.document.name(*top) != "template");
@@ -205,9 +214,7 @@ impl<'a> Reader<'a> {
         }
         for (role, effect) in effects {
             match effect {
-                Ok(_) if self.read.locations.len() + ends.len() > ENTRIES_MAX => {
-                    self.overflow(item, &ends);
-                }
+                Ok(_) if !self.fits(self.read.locations.len() + ends.len()) => {}
                 Ok(effect) => {
                     let location = |end: &End| Location { item, unit: end.unit, role, effect: effect.clone() };
                     self.read.locations.extend(ends.iter().map(location));
@@ -224,14 +231,14 @@ impl<'a> Reader<'a> {
     }
 
     fn link(&mut self, item: Item, bond: Bond, dependent: &Side<'_>, base: &Side<'_>) {
-        if self.read.links.len() + dependent.ends.len() * base.ends.len() > ENTRIES_MAX {
-            return self.overflow(item, &dependent.ends);
+        if !self.fits(self.read.links.len() + dependent.ends.len() * base.ends.len()) {
+            return;
         }
         if base.ends.is_empty() {
-            self.read.refused.extend(dependent.ends.iter().map(|end| (item, end.unit)));
+            self.block(item, dependent.ends);
         }
         let roles = [role(dependent.verb), role(base.verb)];
-        for end in &dependent.ends {
+        for end in dependent.ends {
             let link = |base: &End| Link { item, bond, dependent: end.clone(), base: base.clone(), roles };
             self.read.links.extend(base.ends.iter().map(link));
         }
@@ -251,9 +258,11 @@ impl<'a> Reader<'a> {
                 // Members that avoid each other avoid all earlier ones.
                 let from = if set_score.is_some_and(|score| score < 0) { 0 } else { index.saturating_sub(1) };
                 let earlier = members[from..index].iter().filter(|_| is_sequential);
-                pairs.extend(earlier.map(|base| (member.clone(), base.clone(), set_score)));
-                pairs.extend(previous.iter().map(|dependent| (dependent.clone(), member.clone(), own_score)));
-                pairs.truncate(ENTRIES_MAX + 1);
+                pairs.extend(earlier.map(|base| (*member, *base, set_score)));
+                pairs.extend(previous.iter().map(|dependent| (*dependent, *member, own_score)));
+                if !self.fits(pairs.len()) {
+                    return;
+                }
             }
             previous = members;
         }
@@ -272,10 +281,10 @@ impl<'a> Reader<'a> {
         for (dependent, base, score) in pairs {
             match score {
                 _ if !is_by_name => {
-                    self.refuse(item, &dependent.ends, "colocation by a node attribute is not supported")
+                    self.refuse(item, dependent.ends, "colocation by a node attribute is not supported")
                 }
                 Some(score) => self.link(item, Bond::Colocation { score }, &dependent, &base),
-                None => self.refuse(item, &dependent.ends, "the score is invalid"),
+                None => self.refuse(item, dependent.ends, "the score is invalid"),
             }
         }
     }
@@ -301,11 +310,13 @@ impl<'a> Reader<'a> {
                 self.ledger.changed(item, "waits for all resources of the set, not only for one");
             }
             for then in members.iter().take(if is_sequential { 1 } else { usize::MAX }) {
-                pairs.extend(previous.iter().map(|first| (first.clone(), then.clone())));
-                pairs.truncate(ENTRIES_MAX + 1);
+                pairs.extend(previous.iter().map(|first| (*first, *then)));
+                if !self.fits(pairs.len()) {
+                    return Vec::new();
+                }
             }
             if is_sequential {
-                pairs.extend(members.windows(2).map(|pair| (pair[0].clone(), pair[1].clone())));
+                pairs.extend(members.windows(2).map(|pair| (pair[0], pair[1])));
                 members = Vec::from_iter(members.pop());
             }
             previous = members;
@@ -344,6 +355,7 @@ impl<'a> Reader<'a> {
         }
         for (first, then) in pairs {
             match (is_stop(&first), is_stop(&then)) {
+                _ if self.has_overflowed => return,
                 _ if kind == "serialize" => {
                     self.refuse(item, &[first.ends, then.ends].concat(), "serialized starts are not supported");
                 }
@@ -365,7 +377,7 @@ impl<'a> Reader<'a> {
                     self.link(item, Bond::GivesWay { is_mandatory }, &then, &first);
                 }
                 _ if is_mandatory => {
-                    self.refuse(item, &then.ends, "an order between a start and a stop is not supported")
+                    self.refuse(item, then.ends, "an order between a start and a stop is not supported")
                 }
                 _ => self.ledger.changed(item, "no effect; this preference has no equivalent"),
             }

@@ -8,6 +8,7 @@ mod cib;
 mod connectivity;
 mod constraints;
 mod corosync;
+mod expansion;
 mod expressions;
 mod fencing;
 mod placement;
@@ -33,7 +34,7 @@ pub use xml::without_status;
 use crate::ledger::Ledger;
 use crate::report::short;
 use crate::specs::label;
-use crate::{Answers, File, Import, ImportedGroup, result, source};
+use crate::{Answers, File, Import, ImportedGroup, Report, result, source};
 use agents::Part;
 use cib::{Cib, Node};
 use connectivity::Connectivity;
@@ -91,13 +92,17 @@ pub fn successors(files: &PacemakerFiles) -> BTreeMap<String, Option<ResourceNam
     parts.filter_map(successor).collect()
 }
 
+/// The IDs of the ping resources that are meant to run.
+pub fn ping_resources(files: &PacemakerFiles) -> Vec<String> {
+    let primitives = read(files, &mut Ledger::default()).map(|(_, cib, _)| cib.primitives).unwrap_or_default();
+    let is_stopped = |ping: &cib::Primitive| values::get(&ping.meta, "target-role").eq_ignore_ascii_case("stopped");
+    primitives.into_iter().filter(|it| agents::is_ping(it) && !is_stopped(it)).map(|ping| ping.id).collect()
+}
+
 /// Translates the files.
 pub fn import(input: &Input) -> Import {
     let mut ledger = Ledger::default();
-    let Some((xml, mut cib, corosync)) = read(&input.files, &mut ledger) else {
-        let report = ledger.close();
-        return Import { report, document: None, edits: Vec::new(), nodes: Vec::new(), groups: Vec::new() };
-    };
+    let Some((xml, mut cib, corosync)) = read(&input.files, &mut ledger) else { return refusal(ledger) };
     cib.nodes.extend(input.added.iter().map(|name| Node { name: name.to_string(), ..Node::default() }));
     let nodes = node_names(&cib, &input.renamed, &mut ledger);
     properties::report(&cib, &mut ledger);
@@ -107,7 +112,9 @@ pub fn import(input: &Input) -> Import {
     fencing.has_quorum_device = corosync.has_quorum_device();
     edits.extend(devices);
     edits.extend(fencing.edits(&input.answers, File::Cib.whole(), &mut ledger.report));
-    let (services, groups) = services(&xml, &cib, &nodes, &input.answers, &mut ledger);
+    let Some((services, groups)) = services(&xml, &cib, &nodes, &input.answers, &mut ledger) else {
+        return refusal(ledger);
+    };
     edits.extend(services);
     let mut report = ledger.close();
     input.answers.report_unused(File::Cib.whole(), &mut report);
@@ -121,6 +128,12 @@ pub fn import(input: &Input) -> Import {
     };
     report.sort();
     Import { report, document, edits, nodes, groups }
+}
+
+/// An import that has only its errors.
+fn refusal(ledger: Ledger) -> Import {
+    let report = Report { mistakes: ledger.report.mistakes, ..Report::default() };
+    Import { report, document: None, edits: Vec::new(), nodes: Vec::new(), groups: Vec::new() }
 }
 
 fn read(files: &PacemakerFiles, ledger: &mut Ledger) -> Option<(Xml, Cib, Corosync)> {
@@ -148,9 +161,9 @@ fn services(
     nodes: &[NodeName],
     answers: &Answers,
     ledger: &mut Ledger,
-) -> (Vec<Edit>, Vec<ImportedGroup>) {
+) -> Option<(Vec<Edit>, Vec<ImportedGroup>)> {
     let parts = agents::translate(cib, ledger);
-    let mut constraints = constraints::read(xml, cib, &connectivity::attributes(cib), ledger);
+    let mut constraints = constraints::read(xml, cib, &connectivity::attributes(cib), ledger)?;
     let connectivity = Connectivity::read(cib, &constraints.locations, answers, ledger);
     let placements = placement::of_units(cib, &parts, &mut constraints, &connectivity, ledger);
     let mut plan = Plan::new(cib, &parts, &constraints, &placements);
@@ -158,5 +171,5 @@ fn services(
     plan.report_containers(cib, ledger);
     let builder = Builder { cib, parts: &parts, plan: &plan, nodes, has_targets: connectivity.has_targets() };
     let (services, groups) = builder.edits(ledger);
-    (connectivity.edit().into_iter().chain(services).collect(), groups)
+    Some((connectivity.edit().into_iter().chain(services).collect(), groups))
 }

@@ -27,22 +27,44 @@ const RECORDS: [&str; 6] = [
     "probe-complete",
 ];
 
-/// Timers, queues and files of Pacemaker's daemons. They say nothing about resources.
-const INTERNALS: [&str; 16] = [
+/// Timers, queues, limits and files of Pacemaker's daemons. They say nothing about where a resource runs.
+const INTERNALS: &[&str] = &[
+    "batch-limit",
     "cluster-delay",
     "cluster-ipc-limit",
     "cluster-recheck-interval",
+    "concurrent-fencing",
     "crmd-finalization-timeout",
     "crmd-integration-timeout",
     "crmd-transition-delay",
     "dc-deadtime",
     "election-timeout",
+    "enable-startup-probes",
+    "fence-reaction",
+    "fencing-max-attempts",
+    "fencing-reaction",
+    "fencing-timeout",
     "join-finalization-timeout",
     "join-integration-timeout",
+    "load-threshold",
+    "migration-limit",
+    "node-action-limit",
+    "node-health-base",
+    "node-health-green",
+    "node-health-red",
+    "node-health-yellow",
+    "node-pending-timeout",
     "pe-error-series-max",
     "pe-input-series-max",
     "pe-warn-series-max",
+    "remove-after-stop",
+    "short-resource-names",
     "shutdown-escalation",
+    "shutdown-lock-limit",
+    "stop-orphan-actions",
+    "stop-orphan-resources",
+    "stop-removed-actions",
+    "stop-removed-resources",
     "transition-delay",
     "transition-idle-timeout",
 ];
@@ -134,7 +156,8 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
             "fencing-enabled" | "no-quorum-policy" | "maintenance-mode" | "startup-fencing" | "placement-strategy" => {
                 SAME
             }
-            "enable-acl" if is_on == Some(false) => SAME,
+            "enable-acl" | "shutdown-lock" if is_on == Some(false) => SAME,
+            "priority-fencing-delay" => (Outcome::Changed, "of two equal halves, the one with fewer services waits"),
             "node-health-strategy" if value == "none" => SAME,
             _ if INTERNALS.contains(&name) => (Outcome::Changed, "no effect; it tunes the daemons of Pacemaker"),
             _ if RECORDS.contains(&name) => (Outcome::Translated, "not needed; Pacemaker writes this value itself"),

@@ -21,19 +21,24 @@ const CIRCLE: &str = "the order forms a circle";
 
 /// What must start before each primitive or service.
 #[derive(Debug, Default)]
-struct Precedence(BTreeMap<usize, BTreeSet<usize>>);
+struct Precedence {
+    earlier: BTreeMap<usize, BTreeSet<usize>>,
+    /// Those that something must start after.
+    awaited: BTreeSet<usize>,
+}
 
 impl Precedence {
     /// Returns false, and changes nothing, if the order would form a circle.
     fn add(&mut self, first: usize, then: usize) -> bool {
         let (mut seen, mut waiting) = (BTreeSet::from([first]), vec![first]);
-        while let Some(next) = waiting.pop() {
+        while let Some(next) = waiting.pop().filter(|_| first == then || self.awaited.contains(&then)) {
             if next == then {
                 return false;
             }
-            waiting.extend(self.0.get(&next).into_iter().flatten().filter(|earlier| seen.insert(**earlier)));
+            waiting.extend(self.earlier.get(&next).into_iter().flatten().filter(|earlier| seen.insert(**earlier)));
         }
-        self.0.entry(then).or_default().insert(first);
+        self.earlier.entry(then).or_default().insert(first);
+        self.awaited.insert(first);
         true
     }
 
@@ -41,7 +46,7 @@ impl Precedence {
     fn sort(&self, mut open: Vec<usize>) -> Vec<usize> {
         let (mut sorted, mut done) = (Vec::new(), BTreeSet::new());
         while !open.is_empty() {
-            let is_ready = |one: &usize| self.0.get(one).is_none_or(|earlier| earlier.is_subset(&done));
+            let is_ready = |one: &usize| self.earlier.get(one).is_none_or(|earlier| earlier.is_subset(&done));
             let next = open.remove(open.iter().position(is_ready).unwrap_or(0));
             done.insert(next);
             sorted.push(next);
@@ -223,8 +228,8 @@ impl Relations<'_> {
             false => sentence!("{name} avoids the node of {base} if possible", name, base),
         };
         // The mandatory rules come first.
-        let is_same = |(one, two, _): &(usize, usize, bool)| [(own, other), (other, own)].contains(&(*one, *two));
-        if !self.plan.apart.iter().any(is_same) {
+        let mut same = [true, false].into_iter().flat_map(|always| [(own, other, always), (other, own, always)]);
+        if !same.any(|rule| self.plan.apart.contains(&rule)) {
             self.plan.apart.insert((other, own, is_always));
         }
         Ok((Outcome::Translated, text.into()))

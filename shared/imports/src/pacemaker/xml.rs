@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use shared::conf::{BYTES_MAX, Document, ElementId};
+use shared::conf::{BYTES_MAX, Document, EditError, ElementId};
 use shared::sentence;
 
+use super::expansion;
 use super::values::{INFINITY, Values, score};
 use crate::ledger::{Item, Ledger};
 use crate::report::short;
@@ -40,6 +41,11 @@ pub(super) fn current_name(name: &str) -> String {
     }
 }
 
+/// Pacemaker reads an old name only if the current one is not set.
+pub(super) fn is_old_name(name: &str) -> bool {
+    current_name(name) != name.trim()
+}
+
 impl Xml {
     /// Accepts a whole CIB or only its `<configuration>`.
     pub(super) fn parse(text: &str, report: &mut Report) -> Option<Self> {
@@ -71,8 +77,16 @@ impl Xml {
             report.warning(File::Cib.line(line.0), "encoding", text, hint);
         }
         let with_id = |element: ElementId| Some((document.attribute(element, "id")?.to_owned(), element));
-        let ids = document.descendants(configuration).into_iter().filter_map(with_id).collect();
-        Some(Self { document, configuration, ids })
+        // Their `id` is that of another element.
+        let is_own = |element: &ElementId| !matches!(document.name(*element), "resource_ref" | "obj_ref");
+        let ids = document.descendants(configuration).into_iter().filter(is_own).filter_map(with_id).collect();
+        let xml = Self { document, configuration, ids };
+        if expansion::is_too_large(&xml, configuration) {
+            let hint = "shorten the templates, defaults and shared values, or use them less often";
+            report.error(File::Cib.whole(), "too-large", EditError::TooLarge.sentence(), hint);
+            return None;
+        }
+        Some(xml)
     }
 
     pub(super) fn sections(&self) -> impl Iterator<Item = ElementId> {

@@ -66,7 +66,10 @@ fn only_properties_that_affect_resources_or_access_count_as_not_translated() {
         ("enable-acl", "true", NotTranslated),
         ("node-health-strategy", "none", Translated),
         ("node-health-strategy", "only-green", NotTranslated),
-        ("migration-limit", "1", NotTranslated),
+        ("migration-limit", "1", Changed),
+        ("batch-limit", "30", Changed),
+        ("stonith-timeout", "150s", Changed),
+        ("shutdown-lock", "true", NotTranslated),
     ] {
         let set = format!("<cluster_property_set><nvpair name='{name}' value='{value}'/></cluster_property_set>");
         let cib = small_with("", "").replace("<nodes>", &format!("<crm_config>{set}</crm_config><nodes>"));
@@ -460,4 +463,86 @@ fn disks_and_ping_hosts_that_the_cib_lacks_are_asked_for() {
             ("rm/service", "targets", &["pingd", "none", "none", ""]),
         ],
     );
+}
+
+#[test]
+fn current_name_of_an_option_wins_over_the_old_one_in_any_order() {
+    let pair = |name: &str, value: &str| format!("<nvpair name='{name}' value='{value}'/>");
+    let (old, new) = (pair("stonith-enabled", "false"), pair("fencing-enabled", "true"));
+    let roles = pair("target-role", "Started") + &pair("target_role", "Stopped");
+    let last = dummy("d").replace("/>", &format!("><meta_attributes>{roles}</meta_attributes></primitive>"));
+    for pairs in [format!("{old}{new}"), format!("{new}{old}")] {
+        let set = format!("<crm_config><cluster_property_set>{pairs}</cluster_property_set></crm_config><nodes>");
+        let import = import(&small_with(&last, "").replace("<nodes>", &set));
+        assert_values(&import, &[("rm/service[@name='a']", "hardrecovery", &["1"])]);
+        assert_line(&import, "property stonith-enabled", Translated, "no effect in Pacemaker either");
+        assert_whole(&import);
+    }
+}
+
+#[test]
+fn parameter_with_a_hyphen_is_left_out_and_its_resource_stays() {
+    let address = primitive("vip", "IPaddr2", &[("ip", "192.0.2.80"), ("migration-threshold", "2")]);
+    let import = import(&small_with(&address, ""));
+    assert_values(&import, &[("rm/service/ip", "address", &["192.0.2.80"])]);
+    assert_line(&import, "primitive vip", Changed, "cannot read such a name: migration-threshold");
+    assert_whole(&import);
+}
+
+#[test]
+fn template_that_a_set_names_still_gives_its_values() {
+    let more = "<template id='t' class='ocf' provider='heartbeat' type='Dummy'/><primitive id='d' template='t'/>";
+    let set =
+        "<rsc_location id='l' node='n1' score='5'><resource_set><resource_ref id='t'/></resource_set></rsc_location>";
+    assert_whole(&import(&small_with(more, set)));
+}
+
+/// `count` resources from a template with a parameter of this size.
+fn from_template(count: usize, bytes: usize, constraints: &str) -> String {
+    let template = primitive("t", "Dummy", &[("fake", &"x".repeat(bytes))]).replace("primitive", "template");
+    let users = String::from_iter((0..count).map(|number| format!("<primitive id='r{number}' template='t'/>")));
+    small_with(&(template + &users), constraints)
+}
+
+#[test]
+fn what_would_expand_beyond_cluster_conf_is_refused() {
+    let large =
+        format!("<meta_attributes><nvpair name='description' value='{}'/></meta_attributes>", "x".repeat(50_000));
+    let defaults = format!("<rsc_defaults>{large}</rsc_defaults><nodes>");
+    let apart = "<rsc_colocation id='x' rsc='t' with-rsc='t' score='-INFINITY'/>";
+    for (cib, rule, text) in [
+        (from_template(490, 900_000, ""), "too-large", "larger than 1024 KiB"),
+        (from_template(490, 1, "").replace("<nodes>", &defaults), "too-large", "larger than 1024 KiB"),
+        (from_template(490, 3_000, ""), "not-created", "larger than 1024 KiB"),
+        (from_template(490, 1, apart), "too-many-constraints", "too many constraints"),
+    ] {
+        let import = import(&cib);
+        assert!(import.blocker().is_some_and(|it| it.rule == rule && it.text.contains(text)), "{:?}", rules(&import));
+        assert!(import.document.is_none());
+    }
+}
+
+/// Quadratic growth would give 100. The best of several runs is compared, because other tests run beside it.
+#[test]
+fn time_grows_with_the_number_of_resources() {
+    let time = |count: usize| {
+        let rules = (1..count).map(|number| {
+            let (own, other) = (format!("r{number}"), format!("r{}", number - 1));
+            format!(
+                "<rsc_location id='l{own}' rsc='{own}' node='n1' score='5'/>\
+                 <rsc_order id='o{own}' first='{other}' then='{own}' kind='Optional'/>\
+                 <rsc_colocation id='c{own}' rsc='{own}' with-rsc='{other}' score='-5'/>"
+            )
+        });
+        let cib = from_template(count, 10, &String::from_iter(rules));
+        // Both sizes run equally long, so that a busy machine slows them alike.
+        let run = |_| {
+            let begun = std::time::Instant::now();
+            (0..490 / count).for_each(|_| assert_eq!(import(&cib).groups.len(), count + 4));
+            begun.elapsed().as_secs_f64()
+        };
+        (0..3).map(run).fold(f64::MAX, f64::min)
+    };
+    let growth = 10.0 * time(490) / time(49);
+    assert!(growth < 40.0, "{growth}");
 }
