@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use imports::pacemaker::{PacemakerFiles, ping_resources};
 use imports::take_over::{PacemakerForecast, PacemakerStatus, agent_attributes};
 use node::files;
 use shared::attributes::{Attributes, Change};
@@ -77,7 +78,25 @@ pub(super) async fn start(at_boot: bool) -> Result<(), ApiError> {
     if at_boot {
         run("systemctl", &["enable", "pacemaker"]).await?;
     }
-    run("systemctl", &["start", "pacemaker"]).await
+    run("systemctl", &["start", "pacemaker"]).await?;
+    start_pings().await
+}
+
+/// A reboot has ended the ping resources and their attributes, and Pacemaker starts nothing in maintenance mode. When
+/// that ends, it would stop every resource with a rule on these attributes until they are set again.
+async fn start_pings() -> Result<(), ApiError> {
+    let deadline = Instant::now() + START_LIMIT;
+    let cib_xml = loop {
+        match output("cibadmin", &["--query", "--scope", "configuration"]).await {
+            Err(_) if Instant::now() < deadline => sleep(POLL).await,
+            result => break result?,
+        }
+    };
+    for id in ping_resources(&PacemakerFiles { cib_xml, ..PacemakerFiles::default() }) {
+        // If it fails, the comparison before the end of maintenance mode shows the consequences.
+        query("crm_resource", &["--resource", &id, "--force-start", "--force"]).await?;
+    }
+    Ok(())
 }
 
 /// What the agents have set on this node and for the cluster.

@@ -81,6 +81,12 @@ impl Site {
 fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
     let site = Site::boot(LabOptions::hosts(3).with_pacemaker().unwrap());
     lab::pacemaker::set_up(&site.lab).unwrap();
+    site.run(1, "pcs resource create router ocf:pacemaker:ping host_list=10.77.0.200 clone --wait=120");
+    site.wait(1, "test $(cibadmin --query --scope status | grep -c 'name=\"pingd\"') = 3");
+    site.run(
+        1,
+        "pcs constraint location web rule score=-INFINITY pingd lt 1 or not_defined pingd; crm_resource --wait",
+    );
     let watch = site.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     let corosync_conf = site.on_all("cat /etc/corosync/corosync.conf");
     let take_over = format!("ccs -h node1 -p {PASSWORD} --take-over pacemaker");
@@ -121,8 +127,10 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
     site.wait(2, "pidof redis-server && ! pidof pacemakerd");
     site.wait(2, "crm_resource --locate -r role | xargs | grep -v 'Master.*Master' | grep Master | grep -q node2");
     let fencings = site.fencings();
+    // The reboot has ended the ping resource on this node.
+    site.wait(1, "clusvcadm -r web -m node2");
 
-    site.unnoticed("node3", || {
+    site.unnoticed("node2", || {
         site.run(1, "ccs --addservice extra; ccs --addsubservice extra ip address=10.77.0.101/24");
         site.refusal("ccs -h node1 --hand-back", "the resources of service:extra differ");
         site.run(1, "ccs --rmservice extra");
@@ -132,12 +140,12 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
         site.on_all("! pidof rgmanager && systemctl is-enabled pacemaker && ! systemctl is-enabled rgmanager");
     });
     assert_eq!((site.on_all("cat /etc/corosync/corosync.conf"), site.fencings()), (corosync_conf, fencings));
-    site.run(1, "pcs node standby node3 --wait=60");
-    site.client("node2");
+    site.run(1, "pcs node standby node2 --wait=60");
+    site.client("node3");
 
     // A hand-back that ends in maintenance mode leaves its record. The next take-over must read the CIB again.
     site.on_all("cp -a record /var/lib/ricci/take-over");
-    site.run(1, "pcs node unstandby node3 --wait=60; pcs resource create later ocf:heartbeat:Dummy --wait=60");
+    site.run(1, "pcs node unstandby node2 --wait=60; pcs resource create later ocf:heartbeat:Dummy --wait=60");
     site.run(1, &take_over);
     site.on_all("grep -q later /etc/cluster/cluster.conf");
     watch.finish().unwrap();
@@ -192,5 +200,65 @@ fn keepalived_pair_is_taken_over_after_its_fencing_answers() {
 
     let client = site.client("node2");
     client.wait_page(site.lab.power_off(2).unwrap(), SOON, |page| page == "node1").unwrap();
+    site.wait(1, "clustat -m node2 | grep -q 'Online.*rgmanager'");
+    watch.finish().unwrap();
+
+    // The way back, as in the manual.
+    site.run(1, "ccs -h node1 --stopall");
+    site.on_all("systemctl enable --now nginx keepalived");
+    site.client("node2");
+}
+
+/// The web server runs only on the master. One check asks the shared address, and two exclude each other.
+fn weighted_conf(priority: u32, interval: u32) -> String {
+    let script =
+        |name: &str, command: &str| format!("vrrp_script {name} {{\n script \"{command}\"\n interval {interval}\n}}\n");
+    format!(
+        "global_defs {{\n script_user nobody\n}}\n{}{}{}\
+         vrrp_instance site {{\n interface eth0\n virtual_router_id 51\n priority {priority}\n\
+         virtual_ipaddress {{\n {SERVICE_ADDRESS}\n }}\n\
+         track_script {{\n answers weight 20\n is_primary weight 5\n is_replica weight 10\n }}\n\
+         notify_master \"/usr/bin/systemctl start nginx\" root\n notify_backup \"/usr/bin/systemctl stop nginx\" root\n}}\n",
+        script("answers", &format!("/usr/bin/curl -sf http://{SERVICE_ADDRESS}/")),
+        script("is_primary", "/usr/local/bin/role primary"),
+        script("is_replica", "/usr/local/bin/role replica"),
+    )
+}
+
+#[test]
+fn weighted_checks_of_keepalived_move_the_address_and_never_keep_it_down() {
+    let site = Site::boot(LabOptions::hosts(2));
+    let role = "#!/bin/sh\ntest \"$(id -un) $1\" = \"nobody $(cat /etc/role)\"\n";
+    for (host, priority, interval, own) in [(1, 101, 2, "primary"), (2, 100, 1, "replica")] {
+        let conf = weighted_conf(priority, interval);
+        site.lab.put(host, "/usr/local/bin/role", role, 0o755).unwrap();
+        site.lab.put(host, "/etc/role", own, 0o644).unwrap();
+        site.lab.put(host, "/etc/keepalived/keepalived.conf", conf.as_str(), 0o644).unwrap();
+        site.run(
+            1,
+            &format!("mkdir -p {host}/conf.d; echo 'include /etc/keepalived/conf.d/*' >{host}/keepalived.conf"),
+        );
+        site.lab.put(1, format!("/root/{host}/conf.d/site"), conf, 0o644).unwrap();
+    }
+    site.on_all("systemctl enable --now keepalived");
+    site.client("node2");
+    site.wait(1, &format!("! ip address | grep -q {SERVICE_ADDRESS}/"));
+    let watch = site.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    site.run(1, "ccs --import-keepalived node1=1 node2=2 -f new.conf");
+    for host in 1..=2 {
+        site.run(1, &format!("ccs -f new.conf --addfencedev bmc{host} agent=fence_ipmilan {}", device(host)));
+        site.run(1, &format!("ccs -f new.conf --addmethod power node{host}; ccs -f new.conf --addfenceinst bmc{host} node{host} power"));
+    }
+    site.run(1, &format!("ccs -h node1 -p {PASSWORD} -f new.conf --take-over keepalived"));
+    site.wait(1, "test $(clustat | grep -c 'Weighted check is_') = 2");
+    site.client("node2");
+    assert_eq!(watch.history().len(), 1, "{:?}", watch.history());
+
+    site.run(1, "echo replica >/etc/role");
+    site.run(2, "echo primary >/etc/role");
+    let client = site.client("node1");
+    assert_eq!(site.fencings(), 0);
+    // On node2, the shared address does not answer now, and is_replica fails.
+    client.wait_page(site.lab.power_off(1).unwrap(), SOON, |page| page == "node2").unwrap();
     watch.finish().unwrap();
 }
