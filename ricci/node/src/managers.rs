@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+/// The folder with the stand-ins for Pacemaker's tools. One of them is called `pacemakerd`.
+pub const STAND_INS: &str = "/usr/libexec/ricci/pacemaker";
+
 /// Another cluster manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Manager {
@@ -26,6 +29,11 @@ pub fn running() -> Option<Manager> {
     std::fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path()).find_map(|process| {
         let name = std::fs::read_to_string(process.join("comm")).ok()?;
         let manager = MANAGERS.into_iter().find(|manager| manager.process == name.trim_end())?;
+        // The arguments are empty while a process starts or ends.
+        let arguments = std::fs::read(process.join("cmdline")).ok()?;
+        if arguments.is_empty() || String::from_utf8_lossy(&arguments).contains(STAND_INS) {
+            return None;
+        }
         // A container can belong to another cluster. A process that has exited has no namespace.
         (network_of(&process) == own).then_some(manager)
     })

@@ -1,18 +1,17 @@
 //! The environment of agents that expect Pacemaker. It leads them to the stand-ins for its tools, also if Pacemaker is
 //! installed.
 
-use super::agents::SEARCH_PATH;
+use node::managers::STAND_INS;
 
-/// Links to the commands' program, under the names of the tools.
-const FOLDER: &str = "/usr/libexec/ricci/pacemaker";
+use super::agents::SEARCH_PATH;
 
 /// With a later one, resource-agents 4.15 and 4.16 build a broken `crm_mon` call. `pgsqlms` needs more than 3.0.9.
 const FEATURE_SET: &str = "3.0.14";
 
 pub(crate) fn variables() -> Vec<(String, String)> {
     vec![
-        ("HA_SBIN_DIR".to_owned(), FOLDER.to_owned()),
-        ("PATH".to_owned(), format!("{FOLDER}:{SEARCH_PATH}")),
+        ("HA_SBIN_DIR".to_owned(), STAND_INS.to_owned()),
+        ("PATH".to_owned(), format!("{STAND_INS}:{SEARCH_PATH}")),
         // The agents' library gives this shell a command with process substitution.
         ("SHELL".to_owned(), "/bin/bash".to_owned()),
         ("OCF_RESKEY_crm_feature_set".to_owned(), FEATURE_SET.to_owned()),

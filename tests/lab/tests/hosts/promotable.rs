@@ -96,6 +96,8 @@ fn pgsql_agent_switches_over_and_survives_a_power_cut() -> Result<()> {
     let as_postgres = |host, script: &str| db.sh(host, &format!("cd /; su postgres -c \"set -e; {script}\""));
     for host in [1, 2] {
         db.sh(host, "ln -s /usr/lib/postgresql/*/bin/pg_ctl /usr/local/bin")?;
+        // The agent must use the name of the node, which is not the host name.
+        db.sh(host, &format!("hostname node{host}.example.com"))?;
     }
     let copy = |host, from| as_postgres(host, &format!("rm -rf {DATA}; pg_basebackup -c fast -h node{from} -D {DATA}"));
     as_postgres(
