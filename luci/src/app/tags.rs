@@ -20,10 +20,20 @@ pub fn matches(filter: &str, tags: &BTreeSet<String>) -> bool {
     tags::read(filter).is_subset(tags)
 }
 
-/// The edit that gives a service exactly these tags.
-pub fn set(service: &ServiceName, tags: &BTreeSet<String>) -> Edit {
-    let attributes = [("tags".to_owned(), Some(tags::write(tags)))].into();
-    Edit::SetService { name: service.clone(), attributes, resources: None }
+fn stored<'a>(current: &'a Current, name: &ServiceName) -> Result<&'a BTreeSet<String>, AppError> {
+    let service = current.loaded.conf.as_ref().and_then(|conf| conf.service(name));
+    service.map(|service| &service.tags).ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })
+}
+
+fn edit(current: &Current, service: &ServiceName, field: &str, all: &BTreeSet<String>) -> Result<Edit, AppError> {
+    tags::check(all, stored(current, service)?).map_err(|why| AppError::field(field, why))?;
+    let attributes = [("tags".to_owned(), Some(tags::write(all)))].into();
+    Ok(Edit::SetService { name: service.clone(), attributes, resources: None })
+}
+
+/// The edits that give a service exactly the tags of the field `tags`.
+pub fn set(current: &Current, service: &ServiceName, text: &str) -> Result<Vec<Edit>, AppError> {
+    Ok(vec![edit(current, service, "tags", &tags::read(text))?])
 }
 
 /// The edits that add tags to several services, and remove others from them.
@@ -33,13 +43,11 @@ pub fn change(
     add: &BTreeSet<String>,
     remove: &BTreeSet<String>,
 ) -> Result<Vec<Edit>, AppError> {
-    let edit = |name: &ServiceName| {
-        let service = current.loaded.conf.as_ref().and_then(|conf| conf.service(name));
-        let service = service.ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })?;
-        let all = service.tags.union(add).filter(|tag| !remove.contains(*tag)).cloned().collect();
-        Ok(set(name, &parse("add", &tags::write(&all))?))
+    let of_one = |name: &ServiceName| {
+        let all = stored(current, name)?.union(add).filter(|tag| !remove.contains(*tag)).cloned().collect();
+        edit(current, name, "add", &all)
     };
-    services.iter().map(edit).collect()
+    services.iter().map(of_one).collect()
 }
 
 impl App {

@@ -19,9 +19,14 @@ pub fn read(text: &str) -> BTreeSet<String> {
 /// Like `read`, for a list that a user has entered.
 pub fn parse(text: &str) -> Result<BTreeSet<String>, Sentence> {
     let tags = read(text);
+    check(&tags, &BTreeSet::new()).map(|()| tags)
+}
+
+/// Checks the limits. The `stored` tags may be beyond them, because earlier releases did not always check.
+pub fn check(tags: &BTreeSet<String>, stored: &BTreeSet<String>) -> Result<(), Sentence> {
     let is_valid =
         |tag: &str| tag.chars().count() <= LENGTH_MAX && tag.chars().all(|c| c.is_alphanumeric() || "-_.:".contains(c));
-    if let Some(tag) = tags.iter().find(|tag| !is_valid(tag)) {
+    if let Some(tag) = tags.difference(stored).find(|tag| !is_valid(tag)) {
         let tag: String = tag.chars().take(LENGTH_MAX + 1).collect();
         return Err(sentence!(
             "invalid tag {tag}: use at most {max} letters, digits and - _ . :",
@@ -29,10 +34,10 @@ pub fn parse(text: &str) -> Result<BTreeSet<String>, Sentence> {
             max = LENGTH_MAX
         ));
     }
-    if tags.len() > COUNT_MAX {
+    if tags.len() > COUNT_MAX.max(stored.len()) {
         return Err(sentence!("too many tags: at most {max}", max = COUNT_MAX));
     }
-    Ok(tags)
+    Ok(())
 }
 
 /// The tags as the value of an attribute or a field.

@@ -868,3 +868,25 @@ fn obsolete_service_attributes_are_reported() {
         "#]],
     );
 }
+
+#[test]
+fn new_tags_must_be_within_the_limits_and_stored_ones_block_nothing() {
+    let with = |name: &str, tags: &str| {
+        conf::load(&format!(
+            "<cluster name='a' config_version='1'><rm><service name='{name}' tags='{tags}'/></rm></cluster>"
+        ))
+    };
+    let many = |count: usize| String::from_iter((0..count).map(|number| format!("t{number} ")));
+    for (stored, name, next, is_refused) in [
+        ("", "web", "a/b", true),
+        ("", "web", &*many(21), true),
+        ("a/b", "web", "a/b c/d", true),
+        (&*many(22), "web", &*many(23), true),
+        ("a/b", "web", "a/b prod", false),
+        ("a/b", "renamed", "a/b", false),
+        (&*many(22), "web", &*(many(21) + "other"), false),
+    ] {
+        let findings = check_successor(&with("web", stored).conf.unwrap(), &with(name, next));
+        assert_eq!(findings.iter().any(|finding| finding.rule == "tags-invalid"), is_refused, "{stored} to {next}");
+    }
+}

@@ -106,10 +106,10 @@ async fn set_tags(
     Body(body): Body<ServiceTags>,
 ) -> Answer<Response> {
     let name = ServiceName::parse(&service);
-    let edit = tags::set(&name, &tags::parse("tags", &body.tags.join(","))?);
-    let message = sentence!("tags of {name} changed", name = name.bare());
-    let done = app.edit_conf(&who, &cluster, ConfVersion(body.base), message, |_| Ok(vec![edit])).await?;
-    Ok(changed(&cluster, &done))
+    let (text, message) = (body.tags.join(","), sentence!("tags of {name} changed", name = name.bare()));
+    let done =
+        app.edit_conf(&who, &cluster, ConfVersion(body.base), message, |current| tags::set(current, &name, &text));
+    Ok(changed(&cluster, &done.await?))
 }
 
 /// The named services, and those with the tag.

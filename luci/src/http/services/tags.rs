@@ -53,8 +53,8 @@ pub(crate) async fn set(
     let name = ServiceName::parse(&service);
     let message = sentence!("tags of {name} changed", name = name.bare());
     let result = async {
-        let edit = tags::set(&name, &tags::parse("tags", fields.text("tags"))?);
-        app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await
+        let edits = |current: &Current| tags::set(current, &name, fields.text("tags"));
+        app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
     };
     let next = result.await.map(|done| Next::version(service_address(&cluster, name.as_str()), &message, done));
     let form = async |who, errors| {

@@ -380,8 +380,10 @@ pub(super) fn origin() -> String {
 
 /// The errors of `text` that `before` does not have.
 fn new_errors(text: &str, before: &str) -> Vec<Finding> {
-    let mut findings = load(text).findings;
-    drop_known_errors(&load(before).findings, &mut findings);
+    let (next, before) = (load(text), load(before));
+    let mut findings = shared::conf::check::check_new_tags(before.conf.as_ref(), &next);
+    findings.extend(next.findings);
+    drop_known_errors(&before.findings, &mut findings);
     findings.retain(|finding| finding.severity == Severity::Error);
     findings
 }

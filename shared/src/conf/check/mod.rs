@@ -25,13 +25,14 @@ mod services;
 mod spelling;
 mod watchdog;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::Loaded;
 use super::document::{Document, ElementId};
 use super::finding::{Finding, Place, Severity};
 use super::model::Conf;
+use super::placement::service_elements;
 use super::view::Reading;
+use super::{Loaded, tags};
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
 
@@ -104,7 +105,23 @@ pub fn check_successor(old: &Conf, new: &Loaded) -> Vec<Finding> {
         let text = sentence!("the cluster name is {active}, not {name}", active = old.name, name = conf.name);
         refuse("cluster-name-changed", "name", text, sentence!("an existing cluster cannot be renamed"));
     }
+    findings.extend(check_new_tags(Some(old), new));
     findings
+}
+
+/// Refuses tags beyond the limits, unless `old` has them. This is no rule of `load`, so that a stored file stays valid.
+pub fn check_new_tags(old: Option<&Conf>, new: &Loaded) -> Vec<Finding> {
+    let (Some(conf), none) = (&new.conf, BTreeSet::new()) else { return Vec::new() };
+    let refusal = |(element, name)| {
+        let own = &conf.service(&name)?.tags;
+        let why = tags::check(own, old.and_then(|old| old.service(&name)).map_or(&none, |it| &it.tags)).err()?;
+        // A renamed or copied service brings its tags along.
+        let is_stored = old.is_some_and(|old| old.services.iter().any(|other| own.is_subset(&other.tags)));
+        let place = new.document.attribute_place(element, "tags");
+        let hint = sentence!("correct the tags of {name}", name);
+        (!is_stored).then(|| Finding::new("tags-invalid", Severity::Error, place, why, hint))
+    };
+    service_elements(&new.document).into_iter().filter_map(refusal).collect()
 }
 
 /// Downgrades errors that the active configuration also has to warnings, so that they do not block other changes. A
