@@ -1,11 +1,12 @@
 //! Which requests a user may send. An operator who is limited to tags counts as a viewer everywhere else, so this is
 //! the only place that allows such an operator anything.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use shared::conf::model::Conf;
 use shared::ids::ServiceName;
-use shared::status::Command;
+use shared::status::{Command, FactKind, Subject};
+use shared::text::ServiceState;
+use shared::why::{Assumption, Prediction};
 
 use super::access::check_role;
 use super::{App, AppError, Who};
@@ -15,7 +16,14 @@ use crate::repo::users::Role;
 impl App {
     /// Fails unless the user can operate the service.
     pub async fn check_service(&self, who: &Who, cluster: &Cluster, service: &ServiceName) -> Result<(), AppError> {
-        self.check_services(who, cluster, service, false).await
+        let Some(tags) = who.access.operator_tags(cluster.id) else {
+            return check_role(who.access.on(cluster.id), Role::Operator);
+        };
+        let conf = self.known_conf(cluster.id).await?;
+        match conf.as_deref().and_then(|conf| conf.service(service)) {
+            Some(configured) if !configured.tags.is_disjoint(tags) => Ok(()),
+            _ => Err(AppError::NotTagged { service: service.clone(), tags: shared::conf::tags::write(tags) }),
+        }
     }
 
     /// Fails unless the user can send the request. `App::request` calls it for every request.
@@ -23,59 +31,54 @@ impl App {
         if matches!(command, Command::AcceptLoss { .. } | Command::DiscardData { .. }) {
             return check_role(who.access.on(cluster.id), Role::Administrator);
         }
-        let stops = matches!(
-            command,
-            Command::Disable { .. } | Command::Stop { .. } | Command::Restart { .. } | Command::Relocate { .. }
-        );
-        if let Command::Relocate { service, .. } | Command::Migrate { service, .. } = command
-            && who.access.operator_tags(cluster.id).is_some()
-            && let Some(conf) = self.known_conf(cluster.id).await?
-        {
-            // The services of a `<together>` move with it.
-            let partners: Vec<ServiceName> = conf.partners(service).map(|other| other.name.clone()).collect();
-            for partner in &partners {
-                self.check_services(who, cluster, partner, stops).await?;
+        let Some(service) = command.service() else { return check_role(who.access.on(cluster.id), Role::Operator) };
+        self.check_service(who, cluster, service).await?;
+        if who.access.operator_tags(cluster.id).is_some() {
+            for other in Box::pin(self.interrupted_by(cluster, service, command)).await? {
+                self.check_service(who, cluster, &other).await?;
             }
         }
-        match command.service() {
-            Some(service) => self.check_services(who, cluster, service, stops).await,
-            None => check_role(who.access.on(cluster.id), Role::Operator),
-        }
+        Ok(())
     }
 
-    /// `stops`: the services that stop with this one need a tag, too.
-    async fn check_services(
+    /// The other services that the engine would stop or move because of a request for `service`.
+    async fn interrupted_by(
         &self,
-        who: &Who,
         cluster: &Cluster,
         service: &ServiceName,
-        stops: bool,
-    ) -> Result<(), AppError> {
-        let Some(tags) = who.access.operator_tags(cluster.id) else {
-            return check_role(who.access.on(cluster.id), Role::Operator);
-        };
-        let conf = self.known_conf(cluster.id).await?;
-        let conf = conf.as_deref();
-        let is_tagged = |name: &ServiceName| {
-            conf.and_then(|conf| conf.service(name)).is_some_and(|service| !service.tags.is_disjoint(tags))
-        };
-        let others = conf.filter(|_| stops).map(|conf| stopping_with(conf, service)).unwrap_or_default();
-        match std::iter::once(service).chain(others).find(|name| !is_tagged(name)) {
-            None => Ok(()),
-            Some(name) => Err(AppError::NotTagged { service: name.clone(), tags: shared::conf::tags::write(tags) }),
+        command: &Command,
+    ) -> Result<Vec<ServiceName>, AppError> {
+        let (request, nothing) = (command.clone(), Command::Freeze { service: service.clone() });
+        let prediction = self.predict(cluster, &Assumption::Request { command: request }).await?.what;
+        // Without a predicted effect, the request must not be sent: a moment later, the cluster might accept it.
+        if let Some(refusal) = &prediction.refused {
+            let text = if refusal.text.is_empty() { refusal.code.text().into() } else { refusal.text.clone() };
+            return Err(AppError::Conflict(text));
         }
+        let mut interrupted = interruptions(&prediction);
+        interrupted.remove(service);
+        if !interrupted.is_empty() {
+            // A freeze moves nothing, so its prediction shows what is under way in any case.
+            let anyway = interruptions(&self.predict(cluster, &Assumption::Request { command: nothing }).await?.what);
+            interrupted.retain(|name, count| anyway.get(name).is_none_or(|known| *count > *known));
+        }
+        Ok(interrupted.into_keys().collect())
     }
 }
 
-/// The services that cannot run without this one.
-fn stopping_with<'a>(conf: &'a Conf, service: &'a ServiceName) -> BTreeSet<&'a ServiceName> {
-    let (mut found, mut left) = (BTreeSet::new(), vec![service]);
-    while let Some(name) = left.pop() {
-        for dependent in conf.dependents(name).iter().filter_map(|dependent| conf.service(dependent)) {
-            if (dependent.depend_hard || dependent.needs.contains(name)) && found.insert(&dependent.name) {
-                left.push(&dependent.name);
-            }
+/// How often each service stops or migrates. The steps also show a service that ends where it began.
+fn interruptions(prediction: &Prediction) -> BTreeMap<ServiceName, usize> {
+    let mut counts = BTreeMap::new();
+    for step in &prediction.steps {
+        if let (Subject::Service(name), FactKind::ServiceStopping | FactKind::ServiceMigrating) =
+            (&step.subject, step.kind)
+        {
+            *counts.entry(name.clone()).or_default() += 1;
         }
     }
-    found
+    // A service with copies has no owner that would report its stop.
+    for change in prediction.changes.iter().filter(|change| change.from.0 == ServiceState::Started) {
+        counts.entry(change.service.clone()).or_insert(1);
+    }
+    counts
 }

@@ -163,6 +163,8 @@ pub struct World {
     pub server_steps: Vec<(String, ServerStep)>,
     /// Relocations are refused with this text.
     pub refused_moves: Option<String>,
+    /// Every prediction for a service stops this other service; with `false`, that of a freeze does not.
+    pub also_stopped: Option<(&'static str, bool)>,
     pub nodes: BTreeMap<String, NodeState>,
     pub services: BTreeMap<String, FakeService>,
     /// The state of all client checks of started services, if they do not pass.
@@ -580,6 +582,11 @@ impl World {
                 if let Some(service) = command.service().filter(|name| status.service(name).is_none()) {
                     return refused(&format!("{service} does not exist"));
                 }
+                let other =
+                    self.also_stopped.filter(|(_, anyway)| *anyway || !matches!(command, Command::Freeze { .. }));
+                steps.extend(
+                    other.map(|(name, _)| fact_of(Subject::Service(name.into()), FactKind::ServiceStopping, "")),
+                );
             }
         }
         Prediction { refused: None, steps, changes }

@@ -88,19 +88,22 @@ async fn every_other_route_of_operators_and_administrators_is_closed() {
 }
 
 #[tokio::test]
-async fn service_cannot_be_stopped_if_one_without_the_tag_stops_with_it() {
+async fn request_is_refused_if_its_prediction_stops_a_service_without_the_tag() {
     let (mut stage, mut olga) = stage().await;
-    let edit = json!({ "edit": "set-service", "name": "service:db", "attributes": { "depend": "service:web" } });
-    change(&mut stage, "POST", "/config/edits", json!({ "message": "db needs web", "edits": [edit] })).await;
+    stage.fake.change(|world| world.also_stopped = Some(("service:db", false)));
     let request = format!("{LIST}/service:web/request");
     sent(&stage);
-    for verb in ["disable", "stop", "restart", "relocate"] {
+    for verb in ["disable", "stop", "restart", "relocate", "unfreeze"] {
         let refused = olga.submit(LIST, &request, &[("verb", verb)]).await;
         assert!(refused.text().contains("this affects db"), "{verb}: {}", refused.text());
     }
+    // db would stop without the request, too.
+    stage.fake.change(|world| world.also_stopped = Some(("service:db", true)));
+    olga.submit(LIST, &request, &[("verb", "restart")]).await;
+    stage.fake.change(|world| world.also_stopped = Some(("service:db", false)));
     change(&mut stage, "PUT", "/services/db/tags", json!({ "tags": ["shop"] })).await;
     olga.submit(LIST, &request, &[("verb", "stop")]).await;
-    assert_eq!(sent(&stage), ["clusvcadm -s web"]);
+    assert_eq!(sent(&stage), ["clusvcadm -R web", "clusvcadm -s web"]);
 }
 
 #[tokio::test]
