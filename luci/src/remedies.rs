@@ -41,6 +41,7 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
         Remedy::TestFencing { node } => of_node(Role::Operator, node, "/fence-test"),
         Remedy::ConfirmOff { node } => of_node(Role::Operator, node, "/acknowledge-fence"),
         Remedy::Join { node } => Destination { form: Some(Vec::new()), ..of_node(Role::Operator, node, "/join") },
+        Remedy::Pair { node } => of_node(Role::Administrator, node, "/pair"),
         Remedy::Disable { service } => request(service, "disable"),
         Remedy::Start { service } => request(service, "enable"),
         Remedy::ShowChecks => page(Role::Viewer, "/checks".into()),

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use management::health::{Acceptance, FailingChannel, Health, Problem, Records, UnprovenMethod};
 use shared::conf::model::Conf;
+use shared::ids::NodeName;
 
 use super::fence_tests::{MethodStanding, Standing};
 use super::{App, AppError, FieldError, Who};
 use crate::clock;
-use crate::repo::clusters::Cluster;
+use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::fence_tests::RungVerdict;
 
 /// An acceptance must be renewed at least once a year.
@@ -20,6 +21,10 @@ impl App {
     /// change.
     pub(crate) async fn refresh_health(&self, cluster: &Cluster) -> Result<(), AppError> {
         let conf = self.known_conf(cluster.id).await?;
+        let nodes = self.repo.nodes_of(cluster.id).await?;
+        let is_paired = |name: &NodeName| nodes.iter().any(|node| node.name == *name && node.paired_at.is_some());
+        let configured = conf.iter().flat_map(|conf| &conf.nodes).filter(|_| cluster.state == ClusterState::Managed);
+        let unpaired = configured.map(|node| node.name.clone()).filter(|name| !is_paired(name)).collect();
         // A single node has no peer to fence it.
         let conf = conf.as_deref().filter(|conf| conf.nodes.len() > 1);
         let unprotected = conf.into_iter().flat_map(|conf| &conf.nodes).filter(|node| node.methods.is_empty());
@@ -34,10 +39,13 @@ impl App {
             findings: findings.map(|one| (one.finding, clock::time(one.since_at))).collect(),
             unprotected,
             unproven,
+            unpaired,
             channels: channels
                 .filter_map(|channel| {
                     let since = clock::time(channel.failing_since?);
-                    Some(FailingChannel { name: channel.name, error: channel.error, since })
+                    // Viewers see the problems.
+                    let error = crate::notify::without_reply(&channel.error).to_owned();
+                    Some(FailingChannel { name: channel.name, error, since })
                 })
                 .collect(),
             acceptances: self.repo.acceptances(cluster.id, clock::now_ms()).await?,

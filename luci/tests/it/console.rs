@@ -533,9 +533,20 @@ async fn an_existing_cluster_is_added_through_one_node_and_the_others_wait_for_p
     browser.wait_for(&task, "confirm-pairing").await;
     press(&mut browser, &task, "confirm").await;
     browser.wait_for(&task, "task-done").await;
-    browser.wait_for("/clusters/alpha", "Quorate").await;
+    let overview = browser.wait_for("/clusters/alpha", "luci is not paired with node1, node3").await;
+    assert!(overview.body.contains("/clusters/alpha/nodes/node1/pair"), "{}", overview.body);
     let page = browser.get("/clusters/alpha/nodes").await;
     assert_eq!(page.body.matches("data-state=\"not paired\"").count(), 2, "{}", page.text());
+    for node in [&nodes[0], &nodes[2]] {
+        let (pair, port) = (format!("/clusters/alpha/nodes/{}/pair", node.name), node.address.port().to_string());
+        let fields = [("node-0-host", "127.0.0.1"), ("node-0-port", port.as_str()), ("node-0-secret", PASSWORD)];
+        let task = browser.submit(&pair, &pair, &fields).await.location.expect("task");
+        browser.wait_for(&task, "confirm-pairing").await;
+        press(&mut browser, &task, "confirm").await;
+        browser.wait_for(&task, "task-done").await;
+    }
+    let health = luci.app.health(&luci.app.cluster("alpha").await.expect("cluster")).await.expect("health");
+    assert!(health.problems.iter().all(|problem| problem.key != "ricci/unpaired"), "{health:?}");
 }
 
 #[tokio::test]

@@ -17,6 +17,8 @@ pub struct Records {
     /// Nodes that have no fence method although other nodes would have to fence them.
     pub unprotected: Vec<NodeName>,
     pub unproven: Vec<UnprovenMethod>,
+    /// Nodes that luci is not paired with.
+    pub unpaired: Vec<NodeName>,
     pub channels: Vec<FailingChannel>,
     /// By the key of the problem.
     pub acceptances: BTreeMap<String, Acceptance>,
@@ -72,6 +74,7 @@ pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
             .remedies([Remedy::TestFencing { node: first.clone() }]);
         problems.push(Problem { nodes: untested, ..problem });
     }
+    problems.extend(unpaired(&records.unpaired));
     problems.extend(records.channels.iter().map(channel));
     problems
 }
@@ -102,6 +105,15 @@ fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> boo
         problems.push(Problem { nodes: finding.node.iter().cloned().collect(), ..problem });
     }
     problems
+}
+
+fn unpaired(all: &[NodeName]) -> Option<Problem> {
+    let (first, nodes) = (all.first()?, list(all));
+    let problem = Problem::new(Kind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
+        .next(sentence!("If the paired nodes fail, luci loses the cluster and records no incident."))
+        .advice(sentence!("Pair each node on its page."))
+        .remedies([Remedy::Pair { node: first.clone() }]);
+    Some(Problem { nodes: all.to_vec(), ..problem })
 }
 
 fn method_failed(node: &NodeName, method: &str, at: Time) -> Problem {

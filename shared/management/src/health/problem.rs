@@ -54,7 +54,7 @@ pub enum Kind {
     Locked,
     /// rgmanager on a node has found something that needs repair.
     Alarm,
-    /// ricci on a member does not respond.
+    /// ricci on a member does not respond, or is not paired with luci.
     Ricci,
     /// A finding of the scheduled checks.
     Check,
@@ -149,6 +149,7 @@ pub enum Remedy {
     TestFencing { node: NodeName },
     ConfirmOff { node: NodeName },
     Join { node: NodeName },
+    Pair { node: NodeName },
     Disable { service: ServiceName },
     Start { service: ServiceName },
     AcceptLoss { service: ServiceName },
@@ -167,6 +168,7 @@ impl Remedy {
             Self::TestFencing { node } => sentence!("Test fencing of {node}", node),
             Self::ConfirmOff { node } => sentence!("Confirm {name} is off…", name = node),
             Self::Join { node } => sentence!("Join {name}", name = node),
+            Self::Pair { node } => sentence!("Pair {node}…", node),
             Self::Disable { service } => sentence!("Disable {name}", name = service.bare()),
             Self::Start { .. } => sentence!("Retry now"),
             Self::AcceptLoss { .. } => sentence!("Accept a loss…"),

@@ -114,6 +114,7 @@ fn faults_beside_running_services_are_warnings() {
         findings: vec![device_finding("node1"), device_finding("node2")],
         unprotected: vec!["node3".into()],
         unproven: vec![UnprovenMethod { node: "node1".into(), method: "power".into(), failed_at: None }],
+        unpaired: Vec::new(),
         channels: vec![FailingChannel { name: "ops".into(), error: "refused".into(), since: Time(1) }],
         ..Records::default()
     };
