@@ -235,9 +235,11 @@ async fn api_creates_a_service_and_a_rehearsal_resumes_at_the_node_that_failed()
 #[tokio::test]
 async fn address_in_a_cloud_gets_its_agent() {
     let aws = [("a-ip-cloud", "aws"), ("a-ip-route-table", "rtb-1"), ("a-ip-interface", "ens5")];
+    let role = [("a-ip-cloud", "aws-role"), aws[1], aws[2]];
     let azure = [("a-ip-cloud", "azure"), ("a-ip-probe-port", "61000")];
     let cases = [
         (&aws[..], &["fs:shop", "ocf:shop", "systemd:shop"][..]),
+        (&role, &["fs:shop", "ocf:shop", "systemd:shop"]),
         (&azure, &["fs:shop", "ip:10.0.0.6/24", "systemd:shop", "ocf:shop"]),
     ];
     for (entries, order) in cases {
@@ -253,5 +255,6 @@ async fn address_in_a_cloud_gets_its_agent() {
         let resources = shared::tree::start_order(conf.service(&"service:shop".into()).unwrap());
         assert_eq!(Vec::from_iter(resources.iter().map(|it| it.name.0.as_str())), order);
         assert_eq!(resources.into_iter().filter_map(shared::agents::footprint::cloud_address).count(), 1);
+        assert_eq!(stage.conf("node1").contains("auth_type=\"role\""), entries == role);
     }
 }

@@ -35,7 +35,13 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
 
 /// Under *Advanced* in every template with an address.
 const CLOUD_ENTRIES: [&str; 4] = ["cloud", "interface", "route_table", "probe_port"];
-const CLOUDS: &[(&str, &str)] = &[("", "none"), ("aws", "AWS"), ("azure", "Azure"), ("google", "Google Cloud")];
+const CLOUDS: &[(&str, &str)] = &[
+    ("", "none"),
+    ("aws", "AWS"),
+    ("aws-role", "AWS with an instance role"),
+    ("azure", "Azure"),
+    ("google", "Google Cloud"),
+];
 
 /// The entries that a template shows at once, and those under *Advanced*.
 fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
@@ -80,8 +86,12 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "port" => ("The TCP port that clients use. The client check connects to it.", ""),
         "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),
         "interface" => ("Required in AWS and Google Cloud.", "eth0"),
-        "route_table" => ("AWS only: the route table of the overlay address.", "rtb-0123456789abcdef0"),
-        "probe_port" => ("Azure and Google Cloud only: the port of the load balancer's health probe.", "61000"),
+        "route_table" => {
+            ("AWS only: the route table of the overlay address. The nodes need /usr/bin/aws.", "rtb-0123456789abcdef0")
+        }
+        "probe_port" => {
+            ("Azure and Google Cloud only: the port of the load balancer's health probe. The nodes need nc.", "61000")
+        }
         "target" => ("Default: all machines in the network of the address.", "10.0.0.0/24"),
         _ => return Field { name: name.into(), hides_name: true, value, ..field },
     };

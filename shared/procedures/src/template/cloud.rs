@@ -13,8 +13,10 @@ use crate::entries::FieldError;
 #[serde(rename_all = "kebab-case")]
 #[schemars(inline)]
 pub enum Cloud {
-    /// A route to an overlay address.
+    /// A route to an overlay address. The nodes log in with the profile `default` of `aws`.
     Aws,
+    /// The same with the instance role of the nodes.
+    AwsRole,
     /// The health probe of a load balancer.
     Azure,
     /// The health probe of an internal load balancer.
@@ -23,14 +25,18 @@ pub enum Cloud {
 
 impl Cloud {
     pub fn parse(id: &str) -> Option<Self> {
-        let all = [("aws", Self::Aws), ("azure", Self::Azure), ("google", Self::Google)];
+        let all = [("aws", Self::Aws), ("aws-role", Self::AwsRole), ("azure", Self::Azure), ("google", Self::Google)];
         all.into_iter().find(|(own, _)| *own == id).map(|(_, cloud)| cloud)
+    }
+
+    fn is_aws(self) -> bool {
+        matches!(self, Self::Aws | Self::AwsRole)
     }
 }
 
 /// The entries that are missing for the cloud, or that it would ignore.
 pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
-    let (is_cloud, is_aws) = (wanted.cloud.is_some(), wanted.cloud == Some(Cloud::Aws));
+    let (is_cloud, is_aws) = (wanted.cloud.is_some(), wanted.cloud.is_some_and(Cloud::is_aws));
     let entries = [
         ("address", wanted.address.is_some(), is_cloud || wanted.interface.is_some(), true),
         ("interface", wanted.interface.is_some(), is_aws || wanted.cloud == Some(Cloud::Google), true),
@@ -54,13 +60,14 @@ pub(super) fn faults(wanted: &Wanted) -> Vec<FieldError> {
 /// The resources for the address, with the program that starts after it.
 pub(super) fn with_address(wanted: &Wanted, program: Option<ResourceSpec>) -> Vec<ResourceSpec> {
     let (name, interface) = (("name", wanted.name.as_str()), wanted.interface.as_deref().unwrap_or_default());
-    if wanted.cloud == Some(Cloud::Aws) {
+    if wanted.cloud.is_some_and(Cloud::is_aws) {
         // This agent also adds the address to the interface.
         let (ip, table) = (wanted.ip().map(|ip| ip.to_string()), wanted.route_table.as_deref().unwrap_or_default());
         let route = [("ip", ip.as_deref().unwrap_or_default()), ("routing_table", table), ("interface", interface)];
+        let login = (wanted.cloud == Some(Cloud::AwsRole)).then_some(("auth_type", "role"));
         return vec![resource(
             "ocf",
-            &[&[name, ("type", "aws-vpc-move-ip")], &route[..]].concat(),
+            &[&[name, ("type", "aws-vpc-move-ip")], &route[..], login.as_slice()].concat(),
             Vec::from_iter(program),
         )];
     }
