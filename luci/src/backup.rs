@@ -34,6 +34,12 @@ pub fn make_folder(folder: &Path) -> anyhow::Result<()> {
     made.with_context(|| format!("creating the directory {}", folder.display()))
 }
 
+/// Creates an empty file that only its owner can read, unless it exists. SQLite would create one that everybody can
+/// read; it keeps the mode of an existing file, and gives it to its auxiliary files.
+pub fn create_private(path: &Path) -> std::io::Result<()> {
+    OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path).map(drop)
+}
+
 /// Restricts the state folder to one server or restore at a time; released on drop.
 #[derive(Debug)]
 pub struct StateLock(#[expect(dead_code, reason = "held for its lock")] File);
@@ -93,10 +99,14 @@ pub async fn backup(store: impl Into<Store>, target: &Path) -> anyhow::Result<Ve
     if inside.next().is_some() {
         bail!("{} is not empty; use a new directory for each backup", target.display());
     }
-    let repo = open_repo(&store).await?;
-    let copied = repo.copy_to(&target.join(DATABASE)).await;
+    let (repo, database) = (open_repo(&store).await?, target.join(DATABASE));
+    let copied = async {
+        create_private(&database)?;
+        Ok::<_, anyhow::Error>(repo.copy_to(&database).await?)
+    };
+    let copied = copied.await;
     repo.close().await;
-    copied.with_context(|| format!("writing {}", target.join(DATABASE).display()))?;
+    copied.with_context(|| format!("writing {}", database.display()))?;
     let mut names = vec![DATABASE.to_owned()];
     for name in KEYS {
         let from = state_dir.join(name);

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use shared::conf::secret;
-pub use shared::conf::secret::{MASK, is_secret};
+pub use shared::conf::secret::{MASK, holds_secret, is_secret, is_secret_setting};
 use shared::sentence;
 use shared::sentence::Sentence;
 

@@ -43,6 +43,10 @@ pub async fn open_repo(store: &Store) -> anyhow::Result<Repo> {
     }
     backup::make_folder(&store.state_dir)?;
     let path = store.state_dir.join(backup::DATABASE);
+    // Closing a file would release the locks of connections that this process already has.
+    if !path.exists() {
+        backup::create_private(&path).with_context(|| format!("creating {}", path.display()))?;
+    }
     Repo::open(&path).await.with_context(|| format!("opening {}", path.display()))
 }
 

@@ -17,7 +17,7 @@ use crate::repo::notifications::{Notice, Target};
 
 pub use incident::severity;
 pub use problems::{of_failing_channel, severity_of};
-pub(crate) use webhook::call_heartbeat;
+pub(crate) use webhook::{call_heartbeat, without_reply};
 
 /// Time limit of one request to a web server, and of the conversation with a mail server about one recipient.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -1,5 +1,6 @@
 //! Delivers messages over HTTP, and calls heartbeat URLs.
 
+use management::masking::Mask;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Method, Proxy, Response, Url};
 use serde_json::Value;
@@ -10,6 +11,8 @@ use crate::{clock, tls};
 
 /// Maximum length of the response excerpt shown as the reason.
 const REASON_MAX: usize = 200;
+/// A shorter part of a URL is masked only together with the rest.
+const PART_BYTES_MIN: usize = 8;
 /// Only this much of a response is read.
 const REPLY_BYTES_MAX: usize = 64 * 1024;
 
@@ -35,6 +38,7 @@ async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>)
     for (name, value) in formats::query(webhook.format, &webhook.secret, clock::now_ms()) {
         url.query_pairs_mut().append_pair(name, &value);
     }
+    let mask = secrets(webhook, &url);
     let mut request = client.request(method, url);
     if let Some(body) = &body {
         request = request.json(body);
@@ -49,8 +53,24 @@ async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>)
     if status.is_success() && formats::is_confirmed(webhook.format, &text) {
         return Ok(());
     }
+    let text = mask.hide(&text);
     let reason: String = text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(REASON_MAX).collect();
     Err(if reason.is_empty() { format!("HTTP {status}") } else { format!("HTTP {status}: {reason}") })
+}
+
+/// What a server may repeat in its error. Short parts of the URL are ordinary words.
+fn secrets(webhook: &Webhook, url: &Url) -> Mask {
+    let values: Vec<_> = url.query_pairs().map(|(_, value)| value).collect();
+    let parts =
+        url.path().split('/').chain(values.iter().map(AsRef::as_ref)).filter(|part| part.len() >= PART_BYTES_MIN);
+    let whole =
+        [url.path().trim_start_matches('/'), url.query().unwrap_or_default(), url.password().unwrap_or_default()];
+    Mask::of(parts.chain(whole).chain([webhook.token.as_str(), webhook.secret.as_str()]))
+}
+
+/// An error without the text of the server, which can repeat the secret URL in any encoding.
+pub(crate) fn without_reply(error: &str) -> &str {
+    error.split_once(": ").filter(|(status, _)| status.starts_with("HTTP ")).map_or(error, |(status, _)| status)
 }
 
 /// The innermost error. The outer ones only name the layers of the HTTP client.
@@ -74,6 +94,8 @@ type AnyError = Box<dyn std::error::Error + Send + Sync>;
 fn client(webhook: &Webhook) -> Result<Client, AnyError> {
     let mut client = Client::builder()
         .tls_backend_preconfigured(tls::public_config(&webhook.authority)?)
+        // Discord may block a request without it.
+        .user_agent(concat!("luci/", env!("CARGO_PKG_VERSION")))
         .no_proxy()
         .redirect(Policy::none())
         .timeout(TIMEOUT);

@@ -1,6 +1,6 @@
 //! A backup restored on another machine yields a console that manages the same clusters.
 
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use crate::fake::{Fake, PASSWORD};
 use crate::support::TestApp;
@@ -97,4 +97,19 @@ async fn restored_files_belong_to_the_owner_of_the_state_folder() {
         }
     }
     assert!(seen > 4, "{seen}");
+}
+
+#[tokio::test]
+async fn database_is_private_in_a_folder_that_everybody_can_read() {
+    let open = || tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o755)).tempdir().expect("folder");
+    let (state, saved) = (open(), open());
+    let app = server::open(state.path(), "luci.example.org").await.expect("a new console");
+    backup::backup(state.path(), saved.path()).await.expect("backup");
+    for folder in [&state, &saved] {
+        let files = std::fs::read_dir(folder.path()).expect("files").flatten();
+        let databases = files.filter(|file| file.file_name().to_string_lossy().starts_with("luci.db"));
+        let modes: Vec<u32> = databases.map(|file| file.metadata().expect("mode").mode() & 0o777).collect();
+        assert!(!modes.is_empty() && modes.iter().all(|mode| *mode == 0o600), "{modes:?}");
+    }
+    app.repo.close().await;
 }

@@ -338,3 +338,22 @@ async fn failing_client_check_is_reported_once_although_its_service_restarts() {
         assert_eq!(app.repo.recent_notices(9).await.expect("messages").len(), count, "{shown}");
     }
 }
+
+#[tokio::test]
+async fn url_that_a_server_repeats_in_its_error_is_not_shown() {
+    let mut stage = healthy().await;
+    let repeat = |uri: Uri, headers: HeaderMap| async move {
+        let agent = headers.get("user-agent").and_then(|agent| agent.to_str().ok()).unwrap_or_default().to_owned();
+        (StatusCode::NOT_FOUND, format!("{agent} cannot POST {uri} or {}", uri.path().replace('/', "\\/")))
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}/hooks/canary-path?key=canary-key", listener.local_addr().expect("address"));
+    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(repeat)).await });
+    add(&mut stage, &[("kind", "webhook"), ("name", "chat"), ("url", &url)]).await;
+    send_test(&mut stage, 2).await;
+    let found = problems(&mut stage, "Notifications do not reach chat").await;
+    let chat = found.iter().find(|problem| problem["key"] == "channel/chat").expect("a problem");
+    assert_eq!(chat["cause"]["text"], "HTTP 404 Not Found");
+    let page = stage.browser.wait_for("/notifications", "cannot POST").await.text();
+    assert!(page.contains(concat!("luci/", env!("CARGO_PKG_VERSION"))) && !page.contains("canary"), "{page}");
+}

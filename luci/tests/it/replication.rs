@@ -274,3 +274,38 @@ async fn form_adds_a_mariadb_with_its_client_check() {
     let conf = stage.conf("node1");
     assert!(conf.contains("type=\"mariadb\"") && conf.contains("type=\"mysql\""), "{conf}");
 }
+
+#[tokio::test]
+async fn viewer_sees_no_password_inside_a_setting_on_any_page_and_the_editor_keeps_it() {
+    let mut stage = cluster().await;
+    stage.add_database(&[]).await;
+    let form = format!("{DB}/database");
+    for round in 1..=2 {
+        let text = format!(
+            "work_mem = 64MB\narchive_command = 'PGPASSWORD=canary{round} ship %p'\nmasterauth = canary{round}"
+        );
+        stage.done(&form, &form, &[("a-clients", "10.0.0.0/24"), ("a-mode", "sync"), ("a-settings", &text)]).await;
+    }
+    let conf = stage.conf("node1");
+    let newest = shared::conf::load_view(&conf).expect("conf").version.0;
+    let (mut viewer, mut shown) = (stage.luci.login("vera", Role::Viewer).await, String::new());
+    let is_endless = |path: &str| ["live", "stream", "events"].iter().any(|end| path.ends_with(end));
+    for route in luci::http::routes().iter().filter(|route| route.method == "GET" && !is_endless(&route.path)) {
+        let path = route.path.replace("{cluster}", "alpha").replace("{service}", "service:db");
+        for version in newest - 2..=newest {
+            let path = path.replace("{version}", &version.to_string()).replace(['{', '}'], "");
+            let body = viewer.get(&path).await.body;
+            assert!(!body.contains("canary"), "{path}");
+            shown += &body;
+            if !route.path.contains("{version}") {
+                break;
+            }
+        }
+    }
+    for part in [r#""archive_command":"(secret)""#, r#""work_mem":"64MB""#, "masterauth changed (secret)"] {
+        assert!(shown.contains(part), "{part}");
+    }
+    assert!(stage.browser.get("/api/v1/clusters/alpha/services/db/database").await.body.contains("canary2"));
+    let marked = luci::secrets::mark(&conf);
+    assert!(!marked.contains("canary") && luci::secrets::put_back(&marked, &conf) == Ok(conf), "{marked}");
+}

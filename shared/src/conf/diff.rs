@@ -15,6 +15,7 @@ use super::model::{
     Conf, Domain, FenceDevice, FenceInstance, FenceMethod, GlobalResource, Node, Resource, Rm, Service,
 };
 use super::placement::{Dimension, PlacementRule, Size, write_names};
+use super::sealed::referred;
 use super::secret;
 use crate::ids::ServiceName;
 use crate::sentence;
@@ -133,28 +134,33 @@ impl Changes {
 
     /// Attributes by name, secrets masked.
     fn compare_attributes(&mut self, subject: &Value, old: &BTreeMap<&str, &str>, new: &BTreeMap<&str, &str>) {
+        self.compare_values(subject, old, new, |name, _| secret::is_secret(name));
+    }
+
+    fn compare_values(
+        &mut self,
+        subject: &Value,
+        old: &BTreeMap<&str, &str>,
+        new: &BTreeMap<&str, &str>,
+        is_secret: fn(&str, &str) -> bool,
+    ) {
+        let shown = |name: &str, value: &str| {
+            if is_secret(name, value) && referred(value).is_none() { secret::MASK } else { value }.to_owned()
+        };
         for (name, before) in old {
-            match new.get(name) {
-                Some(after) if after == before => {}
-                Some(_) if secret::is_secret(name) => {
-                    self.push(ChangeKind::Changed, subject, sentence!("{name} changed (secret)", name))
+            let text = match new.get(name) {
+                Some(after) if after == before => continue,
+                Some(after) if is_secret(name, before) || is_secret(name, after) => {
+                    sentence!("{name} changed (secret)", name)
                 }
-                Some(after) => {
-                    self.push(ChangeKind::Changed, subject, sentence!("{name} {before} → {after}", name, before, after))
-                }
-                None => self.push(
-                    ChangeKind::Changed,
-                    subject,
-                    sentence!("{name} {before} → none", name, before = secret::shown(name, before)),
-                ),
-            }
+                Some(after) => sentence!("{name} {before} → {after}", name, before, after),
+                None => sentence!("{name} {before} → none", name, before = shown(name, before)),
+            };
+            self.push(ChangeKind::Changed, subject, text);
         }
         for (name, after) in new.iter().filter(|(name, _)| !old.contains_key(*name)) {
-            self.push(
-                ChangeKind::Changed,
-                subject,
-                sentence!("{name} none → {after}", name, after = secret::shown(name, after)),
-            );
+            let text = sentence!("{name} none → {after}", name, after = shown(name, after));
+            self.push(ChangeKind::Changed, subject, text);
         }
     }
 
@@ -319,7 +325,12 @@ fn diff_database(changes: &mut Changes, subject: &Value, old: &Service, new: &Se
     match (&old.database, &new.database) {
         (Some(before), Some(after)) if before.name == after.name => {
             changes.compare_attributes(subject, &given(&before.attributes), &given(&after.attributes));
-            changes.compare_attributes(subject, &given(&before.settings), &given(&after.settings));
+            changes.compare_values(
+                subject,
+                &given(&before.settings),
+                &given(&after.settings),
+                secret::is_secret_setting,
+            );
         }
         _ => changes.compare_option(subject, "replicated database", &name(old), &name(new)),
     }

@@ -23,6 +23,22 @@ pub fn is_secret(name: &str) -> bool {
     !no_value && (name.contains("passw") || name.contains("secret") || SECRETS.contains(&name.as_str()))
 }
 
+/// Whether a `<setting>` of a database holds a secret: by its name, or inside a command or a connection string. In doubt
+/// it does.
+pub fn is_secret_setting(name: &str, value: &str) -> bool {
+    const WORDS: [&str; 8] = ["pass", "pwd", "secret", "token", "auth", "key=", " -u ", "--user"];
+    let (name, lower) = (name.trim().to_ascii_lowercase().replace('-', "_"), value.to_ascii_lowercase());
+    let by_name = is_secret(&name) || name.ends_with("pass") || name.ends_with("auth");
+    let has_login = lower.split_whitespace().any(|word| word.contains("://") && word.contains('@'));
+    !value.is_empty() && (by_name || has_login || WORDS.iter().any(|word| lower.contains(word)))
+}
+
+/// Like `is_secret`, but also knows the `value` of a setting. `attribute` looks up the attributes of the element.
+pub fn holds_secret<'v>(name: &str, attribute: impl Fn(&str) -> Option<&'v str>) -> bool {
+    let setting = || attribute("name").zip(attribute("value"));
+    is_secret(name) || (name == "value" && setting().is_some_and(|(name, value)| is_secret_setting(name, value)))
+}
+
 /// The value, or the mask if the attribute is a secret.
 pub fn shown<'v>(name: &str, value: &'v str) -> &'v str {
     // A reference is not itself secret.
@@ -57,6 +73,41 @@ fn mask(text: &str, mut mask_for: impl FnMut(&str) -> &'static str) -> String {
 /// The name of each secret attribute and the place of its value, without references. Scans the text instead of the
 /// tree, so that comments and malformed parts are covered too.
 pub fn find(text: &str) -> Vec<(&str, Range<usize>)> {
+    let mut found: Vec<_> = find_in_settings(text).chain(find_by_name(text)).collect();
+    found.sort_by_key(|(_, place)| place.start);
+    // The value of a setting can contain what looks like a secret attribute.
+    found.dedup_by(|(_, inner), (_, outer)| {
+        let overlaps = inner.start < outer.end;
+        if overlaps {
+            outer.end = outer.end.max(inner.end);
+        }
+        overlaps
+    });
+    found
+}
+
+fn find_in_settings(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
+    text.match_indices("<setting").filter_map(|(start, open)| {
+        let start = start + open.len();
+        let tag = text[start..].split('<').next()?;
+        let (mut name, mut value, mut at) = ("", None, 0);
+        while let Some((before, after)) = tag[at..].split_once('=') {
+            let Some(quote) = after.trim_start().chars().next().filter(|c| matches!(c, '"' | '\'')) else { break };
+            let from = tag.len() - after.trim_start().len() + 1;
+            let to = tag[from..].find(quote).map_or(tag.len(), |length| from + length);
+            match before.trim() {
+                "name" => name = &tag[from..to],
+                "value" => value = Some(from..to),
+                _ => {}
+            }
+            at = tag.len().min(to + 1);
+        }
+        let value = value.filter(|value| is_secret_setting(name, &tag[value.clone()]))?;
+        Some(("value", start + value.start..start + value.end))
+    })
+}
+
+fn find_by_name(text: &str) -> Vec<(&str, Range<usize>)> {
     let limits = if Document::parse(text).0.is_well_formed() { limits(text) } else { Vec::new() };
     let (mut found, mut at) = (Vec::new(), 0);
     for limit in limits.into_iter().chain([text.len()]) {
@@ -121,6 +172,10 @@ mod tests {
             ("<!-- <d snmp_priv_passwd='x'/> -->", "<!-- <d snmp_priv_passwd='(secret)'/> -->"),
             ("<d passwd_script='/x' key_file='/y' keys='z'/>", "<d passwd_script='/x' key_file='/y' keys='z'/>"),
             ("<ocf check_passwd_use_empty='true'/>", "<ocf check_passwd_use_empty='true'/>"),
+            ("<setting name='masterauth' value='x'/>", "<setting name='masterauth' value='(secret)'/>"),
+            ("<setting value=\"PGPASSWORD='x' a\" name='b'/>", "<setting value=\"(secret)\" name='b'/>"),
+            ("<setting name='c' value='curl -T %p ftp://u:x@h/", "<setting name='c' value='(secret)"),
+            ("<setting name='work_mem' value='8MB'/>", "<setting name='work_mem' value='8MB'/>"),
             ("<d passwd='cut off", "<d passwd='(secret)"),
             ("<d passwd='secret:bmc1.passwd.1' p='x'/>", "<d passwd='secret:bmc1.passwd.1' p='x'/>"),
             ("<d passwd='secret:not a name'/>", "<d passwd='(secret)'/>"),

@@ -24,6 +24,7 @@ use crate::app::{App, AppError, FieldError, Who};
 use crate::http::auth::{Route, Rule, get, post};
 use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
+use crate::secrets::{MASK, is_secret_setting};
 
 type Service = Path<(String, String)>;
 
@@ -115,17 +116,25 @@ struct ConfiguredDatabase {
     clients: Vec<String>,
     /// The nodes that have a copy.
     nodes: Vec<NodeName>,
+    /// Only administrators see values that may contain a password.
     settings: BTreeMap<String, String>,
 }
 
 async fn show(
     State(app): State<App>,
+    who: Who,
     cluster: Cluster,
     Path((_, service)): Service,
 ) -> Answer<Json<ConfiguredDatabase>> {
     let missing = || AppError::NoSuch { what: "service", name: service.clone() };
     let conf = app.known_conf(cluster.id).await?.ok_or_else(missing)?;
     let (own, database, _) = edits::find(&conf, &ServiceName::parse(&service)).map_err(|_| missing())?;
+    let mut settings = database.settings.clone();
+    for (name, value) in settings.iter_mut().filter(|_| !who.may(Role::Administrator)) {
+        if is_secret_setting(name, value) {
+            MASK.clone_into(value);
+        }
+    }
     Ok(Json(ConfiguredDatabase {
         version: conf.version.0,
         name: database.name.clone(),
@@ -134,7 +143,7 @@ async fn show(
         port: database.port,
         clients: database.clients.clone(),
         nodes: conf.copy_nodes(own).map(|node| node.name.clone()).collect(),
-        settings: database.settings.clone(),
+        settings,
     }))
 }
 

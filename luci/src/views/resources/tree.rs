@@ -14,7 +14,7 @@ use super::kinds::kind_title;
 use super::state::{StatePart, States};
 use crate::app::resources::{agent_of, tree};
 use crate::language::filters;
-use crate::secrets::is_secret;
+use crate::secrets::holds_secret;
 use crate::views::Shell;
 use crate::views::head::HeadPanel;
 
@@ -160,6 +160,7 @@ pub fn spec_name(spec: &ResourceSpec) -> String {
 fn detail(spec: &ResourceSpec) -> String {
     let name = spec_name(spec);
     let told_already = |key: &str| key == "name" || spec.kind == "ocf" && matches!(key, "provider" | "type");
+    let is_secret = |key: &str| holds_secret(key, |other| spec.attributes.get(other).map(String::as_str));
     let shown = spec.attributes.iter().filter(|(key, value)| {
         let is_line = **value != name && !value.contains('\n');
         is_line && !key.starts_with("__") && !is_secret(key) && !told_already(key.as_str())

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use shared::agents::kinds::Kind;
 use shared::agents::mapping;
 use shared::conf::elements::find;
-use shared::conf::secret::shown;
+use shared::conf::secret::{MASK, holds_secret, shown};
 use shared::conf::{Document, ElementId};
 
 use super::fault::Fault;
@@ -43,7 +43,11 @@ pub(super) fn render(command: &str, words: &[String], document: &Document) -> Op
 /// `a=b, c=d`.
 fn attributes(document: &Document, id: ElementId, without: &str) -> String {
     let listed = document.attributes(id).iter().filter(|(name, _)| name != without);
-    let listed: Vec<String> = listed.map(|(name, value)| format!("{name}={}", shown(name, value))).collect();
+    let is_masked = |name: &str| name == "value" && holds_secret(name, |other| document.attribute(id, other));
+    let pair = |(name, value): &(String, String)| {
+        format!("{name}={}", if is_masked(name) { MASK } else { shown(name, value) })
+    };
+    let listed: Vec<String> = listed.map(pair).collect();
     listed.join(", ")
 }
 

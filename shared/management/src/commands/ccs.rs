@@ -160,7 +160,7 @@ impl Steps<'_> {
         if changes.is_empty() || self.work.replace_attributes(element, &wanted).is_err() {
             return;
         }
-        let place = Place::of(&self.work, element);
+        let (place, changes) = (Place::of(&self.work, element), self.with_setting_masked(to, changes));
         match place.tags()[..] {
             [tag] if let Some(option) = section(tag) => self.push(&[option], &wanted),
             ["rm", kind @ ("service" | "vm")] if !place.name(1).is_empty() => {
@@ -169,6 +169,16 @@ impl Steps<'_> {
             }
             _ => self.push(&["--expset", &place.path(0, 0)], &changes),
         }
+    }
+
+    /// `push` recognizes the other secrets by their names.
+    fn with_setting_masked(&self, element: ElementId, mut pairs: Pairs) -> Pairs {
+        let is_secret = self.new.name(element) == shared::conf::database::SETTING
+            && secret::holds_secret("value", |name| self.new.attribute(element, name));
+        for (_, value) in pairs.iter_mut().filter(|(name, _)| is_secret && name == "value") {
+            secret::MASK.clone_into(value);
+        }
+        pairs
     }
 
     /// Appends an element like `like`, without its children and perhaps without some attributes.
@@ -187,7 +197,7 @@ impl Steps<'_> {
             ["rm", "service" | "vm", _, ..] if !place.name(1).is_empty() => {
                 let parent = place.path(2, 1);
                 let path = if parent.is_empty() { tag.to_owned() } else { format!("{parent}:{tag}") };
-                self.push(&["--addsubservice", place.name(1), &path], &all);
+                self.push(&["--addsubservice", place.name(1), &path], &self.with_setting_masked(like, all));
             }
             _ if name.is_empty() => self.add_any(&place, tag, &all),
             ["rm", "service"] => self.push(&["--addservice", name], &rest),

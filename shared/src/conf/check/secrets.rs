@@ -1,6 +1,7 @@
 //! Rules for secrets: a mask must not overwrite a secret, and references must be resolvable.
 
 use super::{Context, Rule};
+use crate::conf::database::SETTING;
 use crate::conf::sealed::{self, PREFIX, referred};
 use crate::conf::secret::{MASK, is_secret};
 use crate::sentence;
@@ -16,7 +17,8 @@ fn check_masks(ctx: &mut Context<'_>) {
     for element in ctx.document.descendants(root) {
         for (name, value) in ctx.document.attributes(element) {
             let is_mark = value.starts_with(EDITOR_MARK) && value.ends_with(']');
-            if is_secret(name) && (is_mark || value.starts_with(MASK.trim_end_matches(')'))) {
+            let is_setting = ctx.document.name(element) == SETTING && name == "value";
+            if (is_secret(name) || is_setting) && (is_mark || value.starts_with(MASK.trim_end_matches(')'))) {
                 let text = sentence!("{name}=\"{value}\" is a placeholder, not the password itself", name, value);
                 let hint = "enter the password, or the reference (secret:NAME) from the current version";
                 ctx.error("secret-masked", ctx.document.attribute_place(element, name), text, hint);

@@ -6,7 +6,7 @@ use shared::conf::{Loaded, sealed};
 use crate::app::{App, AppError};
 use crate::repo::clusters::Cluster;
 use crate::repo::versions::StoredConf;
-use crate::secrets::{MASK, is_secret};
+use crate::secrets::{MASK, holds_secret};
 
 /// The latest version, without any draft.
 pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), AppError> {
@@ -19,6 +19,7 @@ pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result
 
 /// Attributes without secrets; references to secrets are included.
 pub(in crate::http::api) fn told(attributes: &Attributes) -> Attributes {
+    let is_secret = |name: &str| holds_secret(name, |other| attributes.get(other).map(String::as_str));
     let shown = |(name, value): (&String, &String)| match is_secret(name) && sealed::referred(value).is_none() {
         true => (name.clone(), MASK.to_owned()),
         false => (name.clone(), value.clone()),
