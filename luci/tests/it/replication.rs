@@ -289,8 +289,7 @@ async fn viewer_sees_no_password_inside_a_setting_on_any_page_and_the_editor_kee
     let conf = stage.conf("node1");
     let newest = shared::conf::load_view(&conf).expect("conf").version.0;
     let (mut viewer, mut shown) = (stage.luci.login("vera", Role::Viewer).await, String::new());
-    let is_endless = |path: &str| ["live", "stream", "events"].iter().any(|end| path.ends_with(end));
-    for route in luci::http::routes().iter().filter(|route| route.method == "GET" && !is_endless(&route.path)) {
+    for route in luci::http::routes().iter().filter(|route| route.method == "GET" && !route.path.ends_with("stream")) {
         let path = route.path.replace("{cluster}", "alpha").replace("{service}", "service:db");
         for version in newest - 2..=newest {
             let path = path.replace("{version}", &version.to_string()).replace(['{', '}'], "");

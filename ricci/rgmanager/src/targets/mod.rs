@@ -94,9 +94,7 @@ async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<Seen>) {
                 Err(error) => tracker.warn_once(&target.name, &error),
             }
         }
-        // A command says nothing about the network.
-        let mut probed = trackers.iter().zip(&conf.targets).filter(|(_, target)| target.command.is_none()).peekable();
-        let silent = probed.peek().is_some() && probed.all(|(tracker, _)| tracker.is_silent());
+        let silent = is_silent(&conf.targets, &trackers);
         let due = reported.is_none_or(|(at, said)| said != silent || now.duration_since(at) >= REPORT_EVERY);
         if changed || due {
             reported = Some((now, silent));
@@ -109,6 +107,12 @@ async fn watch(clock: Clock, conf: Connectivity, reports: mpsc::Sender<Seen>) {
             return;
         }
     }
+}
+
+/// Whether no address has answered the last probes. A command says nothing about the network.
+fn is_silent(targets: &[Target], trackers: &[Tracker]) -> bool {
+    let mut probed = trackers.iter().zip(targets).filter(|(_, target)| target.command.is_none()).peekable();
+    probed.peek().is_some() && probed.all(|(tracker, _)| tracker.is_silent())
 }
 
 /// The response time of the first address that responds; `None` if none does. Fails if this node cannot send probes.
