@@ -43,9 +43,11 @@ pub fn numbers(output: &str) -> BTreeSet<u64> {
 impl Dialect {
     /// The service with the database. `settings` are its children.
     pub fn service(&self, settings: &str) -> String {
+        // Redis has no rules for networks.
+        let clients = if self.kind == "redis" { "" } else { "clients=\"10.77.0.0/24\"" };
         format!(
             "    <service name=\"{NAME}\" recovery=\"relocate\">\n      <database name=\"{NAME}\" type=\"{}\" \
-             clients=\"10.77.0.0/24\" password=\"secret:db.replication\" user=\"{USER}\" \
+             {clients} password=\"secret:db.replication\" user=\"{USER}\" \
              user_password=\"secret:db.user\">{settings}</database>\n      \
              <ip address=\"{SERVICE_ADDRESS}/24\"/>\n    </service>\n",
             self.kind

@@ -284,7 +284,7 @@ fn postgresql_standby_that_lacks_a_locale_an_extension_or_a_certificate_is_repor
         let problems = wait_problem(&db, 1, words, true)?;
         ensure!(problems.contains("node2 lacks what db needs") && !problems.contains("node1 lacks"), "{problems}");
     }
-    db.sh(2, "localedef -i de_DE -f UTF-8 de_DE.UTF-8")?;
+    db.while_stopped(2, "localedef -i de_DE -f UTF-8 de_DE.UTF-8")?;
     db.switch_over(2)?;
     db.healthy()?;
     db.sh(2, "clusvcadm --rebuild db -m node1")?;

@@ -41,9 +41,7 @@ fn diverged(db: &Replicated, host: usize) -> Result<usize> {
 }
 
 pub(crate) fn boot(hosts: usize) -> Result<Replicated> {
-    let mut options = REDIS.options(hosts);
-    options.rm = options.rm.replace("clients=\"10.77.0.0/24\"", "");
-    Ok(Replicated::new(Cluster::boot(options)?, REDIS))
+    Ok(Replicated::new(Cluster::boot(REDIS.options(hosts))?, REDIS))
 }
 
 #[test]
