@@ -82,7 +82,10 @@ impl Sim {
         let is_database = |name| self.confs.values().any(|it| it.services_with_database().contains(name));
         let runs =
             |name| self.is_busy(id, &self.instance_of(id, name)) || (is_database(name) && self.runs_database(id));
-        service.needs.iter().all(|needed| is_started(needed) && runs(needed))
+        // A reader stays on its standby while the database has no primary.
+        let stays =
+            |name| is_database(name) && state.services.get(&service.name).is_some_and(|it| it.owner == Some(id));
+        service.needs.iter().all(|needed| (is_started(needed) || stays(needed)) && runs(needed))
     }
 }
 

@@ -75,6 +75,8 @@ impl Options {
             Defect::HiddenNeeds => &["copies"],
         };
         self.restriction.with.extend(revealing);
+        // A lost commit must be due to the defect.
+        self.restriction.without.extend(["promoted-by-hand", "emptied-by-hand"]);
         (self.restriction.only, self.defect) = (true, Some(defect));
         self
     }

@@ -269,7 +269,7 @@ impl Sim {
         }
     }
 
-    fn stray(&mut self, id: NodeId) {
+    pub(crate) fn stray(&mut self, id: NodeId) {
         let is_hidden = self.rng.chance(400) && self.is_timeline_recorded();
         self.promote_by_hand(id, is_hidden);
     }
@@ -282,7 +282,7 @@ impl Sim {
     }
 
     /// One disk is lost, while another node has a copy.
-    fn damage(&mut self, id: NodeId) {
+    pub(crate) fn damage(&mut self, id: NodeId) {
         let model = self.databases.models.get(DATABASE).filter(|_| !self.databases.is_damaged);
         if !model.is_some_and(|model| model.servers.iter().any(|(other, server)| *other != id && server.has_data())) {
             return;
