@@ -76,7 +76,7 @@ impl Options {
         };
         self.restriction.with.extend(revealing);
         // A lost commit must be due to the defect.
-        self.restriction.without.extend(["promoted-by-hand", "emptied-by-hand"]);
+        self.restriction.without.extend(["promoted-by-hand", "emptied-by-hand", "full-database-disk"]);
         (self.restriction.only, self.defect) = (true, Some(defect));
         self
     }

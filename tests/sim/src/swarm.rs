@@ -110,6 +110,7 @@ pub const FAULTS: &[Row] = &[
     row("database-trouble", 850, &["databases"], Series(Sim::trouble_database)),
     row("promoted-by-hand", 200, &["databases"], Every((5_000, 60_000), Sim::stray)),
     row("emptied-by-hand", 200, &["databases"], Every((5_000, 60_000), Sim::damage)),
+    row("full-database-disk", 300, &["databases"], Every((1_000, 30_000), Sim::draw_full_disk)),
     row("impatient-operator", 100, &["databases"], Every((2_000, 2_000), |sim, _| sim.hurry_database())),
     // Operators.
     row("request", 900, &[], Minor(11, |sim, _| sim.draw_request())),

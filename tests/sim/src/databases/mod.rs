@@ -56,8 +56,6 @@ pub struct Habits {
     pub forgets: bool,
     /// An administrator promotes standbys by hand.
     pub has_strays: bool,
-    /// The disks of copies fill up.
-    pub has_full_disks: bool,
     pub is_ever_async: bool,
     pub shortcut: Option<Shortcut>,
 }
@@ -74,7 +72,6 @@ impl Default for Habits {
             fails_permille: 0,
             forgets: false,
             has_strays: false,
-            has_full_disks: false,
             is_ever_async: false,
             shortcut: None,
         }
@@ -112,7 +109,6 @@ impl Databases {
     pub(crate) fn heal(&mut self) {
         (self.habits.lag_permille, self.habits.fails_permille) = (0, 0);
         self.cut.clear();
-        self.habits.has_full_disks = false;
         self.models.values_mut().flat_map(|model| model.servers.values_mut()).for_each(|server| server.is_full = false);
     }
 }

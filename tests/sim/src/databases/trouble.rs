@@ -117,7 +117,6 @@ impl Habits {
             fails_permille: if rng.chance(200) { 100 } else { 0 },
             forgets: shortcut.is_none() && rng.chance(100),
             has_strays: shortcut.is_none() && rng.chance(300),
-            has_full_disks: shortcut.is_none() && rng.chance(300),
             is_ever_async: false,
             shortcut,
         }
@@ -227,10 +226,6 @@ impl Sim {
         let shortcut = self.databases.habits.shortcut;
         let command = match self.rng.below(30) {
             0..=2 if self.databases.habits.has_strays => return self.stray(any),
-            3..=7 if self.databases.habits.has_full_disks => {
-                let is_full = self.rng.chance(600);
-                return self.fill_database_disk(if is_full { node } else { any }, is_full);
-            }
             0..=5 => return self.crash_database(node),
             6..=10 => {
                 let blow = BLOWS[self.rng.index(BLOWS.len())];
@@ -267,6 +262,13 @@ impl Sim {
         if let Some(on) = self.some_daemon() {
             self.request(on, command);
         }
+    }
+
+    /// The disk of a copy fills up, mostly that of the primary, or gets room again.
+    pub(crate) fn draw_full_disk(&mut self, any: NodeId) {
+        let is_full = self.rng.chance(600);
+        let node = self.primary().filter(|_| is_full && self.rng.chance(500)).unwrap_or(any);
+        self.fill_database_disk(node, is_full);
     }
 
     pub(crate) fn stray(&mut self, id: NodeId) {
