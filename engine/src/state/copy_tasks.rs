@@ -146,7 +146,9 @@ impl Replicated {
             self.services.get(it).is_some_and(|record| record.copies.is_active_on(node))
                 || (dependency::missing(self, conf, it).is_none() && (it == name || !self.is_frozen(it)))
         };
-        !matches!(copy, Some(CopyState::Running | CopyState::Failed(_)))
+        // `needs` can also name a database, which has no such copies.
+        !conf.services_with_database().contains(name)
+            && !matches!(copy, Some(CopyState::Running | CopyState::Failed(_)))
             && self.wants_copy(conf, name, node)
             && self.with_needed(conf, name).into_iter().all(can_start)
     }
