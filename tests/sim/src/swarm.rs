@@ -104,7 +104,7 @@ pub const FAULTS: &[Row] = &[
     row("broken-fences", 400, &[], Major(1, |sim, _| sim.break_fences())),
     row("failed-fences", 400, &[], Rate(500)),
     row("lying-fences", 600, &["require-witness"], Rate(500)),
-    row("false-off", 200, &[], Major(2, Sim::report_false_off)),
+    row("false-off", 100, &[], Every((5_000, 65_000), Sim::report_false_off)),
     row("stays-off", 400, &[], Rate(300)),
     // Databases.
     row("database-trouble", 850, &["databases"], Series(Sim::trouble_database)),
