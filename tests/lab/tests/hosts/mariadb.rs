@@ -103,7 +103,8 @@ fn relay_log_is_applied_and_only_unconfirmed_commits_are_taken_back() -> Result<
     let _undecided = begin(&db, second, "insert into numbers values (6)")?;
     wait_answer(&db, second, WAITING, "1")?;
     db.sh(second, "rm /var/lib/mysql/rgmanager-bin.*; pkill -KILL -x mariadbd")?;
-    wait_answer(&db, second, "select group_concat(n order by n), @@read_only from numbers;", "1,3,5\t1")?;
+    // Beside an aggregate, the server shows a bare boolean variable as 0.
+    wait_answer(&db, second, "select group_concat(n order by n), @@read_only + 0 from numbers;", "1,3,5\t1")?;
     ensure!(db.healthy()? == first && logged(&db, second, COPYING) == copies + 1, "{}", db.cluster.log(second));
     ensure!(logged(&db, second, "its crash recovery fails") > 0, "{}", db.cluster.log(second));
     Ok(())

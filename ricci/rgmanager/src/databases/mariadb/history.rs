@@ -3,7 +3,7 @@
 //! A GTID is `DOMAIN-SERVER-SEQUENCE`. A primary runs with a server ID that stands for its term, so every transaction
 //! names the term in which it was written, and two copies can tell exactly whether one continues the other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engine::database::Position;
 use shared::ids::NodeId;
@@ -88,8 +88,12 @@ impl History {
         !self.local_domains().is_empty()
     }
 
+    pub(super) fn domains(&self) -> BTreeSet<u64> {
+        self.0.keys().map(|(domain, _)| *domain).collect()
+    }
+
     /// The domains that end with such a write.
-    pub(super) fn local_domains(&self) -> Vec<u64> {
+    pub(super) fn local_domains(&self) -> BTreeSet<u64> {
         self.ends().into_iter().filter(|(_, (_, server))| *server < FIRST_TERM).map(|(domain, _)| domain).collect()
     }
 }

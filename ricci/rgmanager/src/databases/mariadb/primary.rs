@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::files::{Files, Note};
-use super::history::primary_id;
+use super::history::{History, primary_id};
 use super::session::{Peer, Row, STREAM, Session, Stream};
 use super::{ANSWER_WAIT, Mariadb, POLL, Patience, READ_ONLY};
 use crate::databases::server::{Context, Follower, Outcome};
@@ -141,8 +141,12 @@ impl Mariadb {
         self.ask(files, &format!("SET GLOBAL server_id = {}", primary_id(ctx.job.term))).await?;
         // A session keeps the server ID with which it began.
         self.end_sessions(files).await?;
-        // After an accepted loss, writes to this standby become a part of the cluster's history.
-        for domain in self.log(files).await?.history.local_domains() {
+        // A dump has only the positions of the binary log, which is empty in a new copy. After an accepted loss, writes
+        // to this standby become a part of the cluster's history.
+        let history = self.log(files).await?.history;
+        let logged = self.ask(files, "SELECT @@global.gtid_binlog_state AS gtids").await?;
+        let logged = History::read(logged.first().map_or("", |row| row.text("gtids")));
+        for domain in &(&history.domains() - &logged.domains()) | &history.local_domains() {
             self.log_nothing(files, primary_id(ctx.job.term), &domain.to_string()).await?;
         }
         self.admit(ctx, files).await?;
