@@ -1,8 +1,6 @@
 //! Fence devices that act on the wrong machine, or on none: the members notice it, stop relying on them, and rely on
 //! them again after a proof.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};

@@ -1,7 +1,5 @@
 //! Faults that stop no node, but leave the cluster without progress or without a reserve.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
 use lab::{Cut, Nic, Place, wait_for};
 
