@@ -60,6 +60,7 @@ impl Window {
             capabilities.add_arg(argument).expect("argument");
         }
         capabilities.accept_insecure_certs(true).expect("capability");
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let driver = WebDriver::new(format!("http://127.0.0.1:{port}"), capabilities).await.expect("a window");
         Self { driver, last_look: Mutex::new(None), _chromedriver: chromedriver, _profile: profile }
     }

@@ -63,6 +63,7 @@ impl Chromium {
             let blocked = serde_json::json!({"profile.managed_default_content_settings.javascript": 2});
             capabilities.add_experimental_option("prefs", blocked)?;
         }
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let driver = WebDriver::new(format!("http://{}", forward.local()), capabilities)
             .await
             .context("chromedriver does not open a window")?;
