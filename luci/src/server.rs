@@ -31,7 +31,7 @@ pub async fn open(store: impl Into<Store>, host_name: &str) -> anyhow::Result<Ap
     let store = store.into();
     backup::make_folder(&store.state_dir)?;
     let identity = tls::load_or_make(&store.state_dir, "client", host_name, Purpose::Client)?;
-    let repo = open_repo(&store).await?;
+    let repo = Box::pin(open_repo(&store)).await?;
     Ok(App::new(repo, RicciClients::new(identity)))
 }
 
@@ -96,7 +96,7 @@ pub async fn serve(store: Store, serving: Serving) -> anyhow::Result<()> {
 pub async fn resume(app: &App) -> Result<(), RepoError> {
     for cluster in app.repo.clusters().await? {
         app.watchers.start(cluster.id).await?;
-        if let Err(error) = app.refresh_health(&cluster).await {
+        if let Err(error) = Box::pin(app.refresh_health(&cluster)).await {
             tracing::warn!(cluster = cluster.name, error = shared::chain(&error), "cannot read the stored problems");
         }
     }

@@ -193,7 +193,7 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
         let done = app.change_conf(&who, &cluster, fields.base()?, &message, make).await?;
         after(&app, &who, &cluster, &fields, &nodes, sentence!("Fence device {name} added", name), done).await
     };
-    let next = result.await;
+    let next = Box::pin(result).await;
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         let sent = new_attributes(&fields);
@@ -258,7 +258,7 @@ pub(super) async fn edit(
         let done = app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await?;
         after(&app, &who, &cluster, &fields, &nodes, sentence!("Fence device {name} changed", name), done).await
     };
-    let next = result.await;
+    let next = Box::pin(result).await;
     respond(&app, who, next, |who, errors| device_form(&app, who, &cluster.name, &name, errors)).await
 }
 

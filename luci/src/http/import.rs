@@ -29,11 +29,11 @@ pub(super) async fn pacemaker_form(State(app): State<App>, who: Who) -> Page {
 }
 
 pub(super) async fn heartbeat_submit(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
-    submit(&app, empty_page(&app, who, Format::Heartbeat).await?, &fields).await
+    Box::pin(submit(&app, empty_page(&app, who, Format::Heartbeat).await?, &fields)).await
 }
 
 pub(super) async fn pacemaker_submit(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
-    submit(&app, empty_page(&app, who, Format::Pacemaker).await?, &fields).await
+    Box::pin(submit(&app, empty_page(&app, who, Format::Pacemaker).await?, &fields)).await
 }
 
 async fn empty_page(app: &App, who: Who, format: Format) -> Result<ImportPage, PageError> {

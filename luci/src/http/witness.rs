@@ -95,6 +95,6 @@ pub(super) async fn remove_form(State(app): State<App>, who: Who, cluster: Clust
 }
 
 pub(super) async fn remove(State(app): State<App>, cluster: Cluster, Posted { who, .. }: Posted) -> Page {
-    let next = app.remove_witness(&who, &cluster).await.map(|task| Next::task(&task));
+    let next = Box::pin(app.remove_witness(&who, &cluster)).await.map(|task| Next::task(&task));
     respond(&app, who, next, |who, errors| removal(&app, who, &cluster, errors)).await
 }

@@ -73,7 +73,7 @@ impl TestApp {
     /// Starts luci on a state directory with an external database.
     pub(crate) async fn on_store(dir: TempDir, store: luci::settings::Store) -> Self {
         let app = server::open(store, "luci.test").await.expect("luci opens");
-        server::resume(&app).await.expect("luci resumes");
+        Box::pin(server::resume(&app)).await.expect("luci resumes");
         Self::of(app, dir)
     }
 
@@ -95,7 +95,7 @@ impl TestApp {
 
     async fn open(dir: TempDir) -> Self {
         let app = server::open(dir.path(), "luci.test").await.expect("luci opens");
-        server::resume(&app).await.expect("luci resumes");
+        Box::pin(server::resume(&app)).await.expect("luci resumes");
         Self::of(app, dir)
     }
 

@@ -57,5 +57,5 @@ async fn set(State(app): State<App>, who: Who, cluster: Cluster, Body(new): Body
 }
 
 async fn remove(State(app): State<App>, who: Who, cluster: Cluster) -> Answer<Response> {
-    Ok(begun(app.remove_witness(&who, &cluster).await?))
+    Ok(begun(Box::pin(app.remove_witness(&who, &cluster)).await?))
 }
