@@ -71,7 +71,7 @@ fn configured() -> String {
 #[test]
 fn setup_is_refused_with_the_cause() {
     assert_eq!(refusals(new(), &nodes(false, |_| {}), CONF), [""; 0]);
-    let cases: [(Damage, &str); 8] = [
+    let cases: [(Damage, &str); 9] = [
         (|s| s.sbd = None, "SBD needs a newer ricci on node2"),
         (|s| s.missing = vec!["fence_sbd".into()], "fence_sbd is not installed on node2"),
         (|s| s.disks.clear(), "node2 does not see the disk a"),
@@ -136,7 +136,7 @@ fn setup_adds_one_device_and_a_method_for_each_node_once() {
 #[test]
 fn daemon_slots_and_timeouts_are_checked() {
     let conf = load(&configured()).conf.unwrap();
-    let cases: [(Damage, &str); 8] = [
+    let cases: [(Damage, &str); 9] = [
         (|s| sbd(s).is_running = false, "sbd is not running on node2"),
         (|s| sbd(s).is_armed = false, "sbd on node2 has no watchdog"),
         (|s| sbd(s).watches_pacemaker = true, "sbd on node2 is configured for Pacemaker"),
