@@ -29,7 +29,7 @@ impl Cloud {
         all.into_iter().find(|(own, _)| *own == id).map(|(_, cloud)| cloud)
     }
 
-    fn is_aws(self) -> bool {
+    pub(super) fn is_aws(self) -> bool {
         matches!(self, Self::Aws | Self::AwsRole)
     }
 }

@@ -254,7 +254,7 @@ impl Wanted {
         let (address, port) = self.ip().zip(found.port)?;
         let kind = self.template.check(port);
         let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };
-        let address = if self.cloud == Some(Cloud::Aws) { address.to_string() } else { String::new() };
+        let address = if self.cloud.is_some_and(Cloud::is_aws) { address.to_string() } else { String::new() };
         let own = [("type", kind.name()), ("address", &address), ("port", &port)];
         let mut check = resource(client_check::ELEMENT, &own, Vec::new());
         if let Some(Account { user, secret }) = found.account.as_ref().filter(|_| kind.has("password")) {
