@@ -291,14 +291,11 @@ async fn viewer_sees_no_password_inside_a_setting_on_any_page_and_the_editor_kee
     let (mut viewer, mut shown) = (stage.luci.login("vera", Role::Viewer).await, String::new());
     for route in luci::http::routes().iter().filter(|route| route.method == "GET" && !route.path.ends_with("stream")) {
         let path = route.path.replace("{cluster}", "alpha").replace("{service}", "service:db");
-        for version in newest - 2..=newest {
+        for version in newest - 1..=newest {
             let path = path.replace("{version}", &version.to_string()).replace(['{', '}'], "");
-            let body = viewer.get(&path).await.body;
+            let body = viewer.get(&format!("{path}?from={}&to={version}", version - 1)).await.body;
             assert!(!body.contains("canary"), "{path}");
             shown += &body;
-            if !route.path.contains("{version}") {
-                break;
-            }
         }
     }
     for part in [r#""archive_command":"(secret)""#, r#""work_mem":"64MB""#, "masterauth changed (secret)"] {
