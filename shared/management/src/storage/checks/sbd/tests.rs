@@ -136,7 +136,7 @@ fn setup_adds_one_device_and_a_method_for_each_node_once() {
 #[test]
 fn daemon_slots_and_timeouts_are_checked() {
     let conf = load(&configured()).conf.unwrap();
-    let cases: [(Damage, &str); 9] = [
+    let cases: [(Damage, &str); 8] = [
         (|s| sbd(s).is_running = false, "sbd is not running on node2"),
         (|s| sbd(s).is_armed = false, "sbd on node2 has no watchdog"),
         (|s| sbd(s).watches_pacemaker = true, "sbd on node2 is configured for Pacemaker"),
