@@ -59,7 +59,21 @@ pub(crate) enum Hosts {
 /// Package, test program, parts of the names of its slow tests, and their area.
 const SLOW: [(&str, &str, &[&str], Area); 2] = [
     ("sim", "simulated", &["exhaustive::"], Area::Simulation),
-    ("luci", "it", &["pages::every_page", "actions::every_action", "building::", "states::pages"], Area::Console),
+    ("luci", "it", IN_CHROMIUM, Area::Console),
+];
+
+const IN_CHROMIUM: &[&str] = &[
+    "actions::every_action",
+    "building::",
+    "everyday::",
+    "link::",
+    "overview::seven_nodes",
+    "overview::sixteen_nodes",
+    "overview::thirty_services",
+    "pages::every_page",
+    "pages::overview_on_a_phone",
+    "pages::the_pages_of_a_second_factor",
+    "states::pages",
 ];
 
 impl Selection {
