@@ -57,10 +57,8 @@ pub(crate) enum Hosts {
 }
 
 /// Package, test program, parts of the names of its slow tests, and their area.
-const SLOW: [(&str, &str, &[&str], Area); 2] = [
-    ("sim", "simulated", &["exhaustive::"], Area::Simulation),
-    ("luci", "it", IN_CHROMIUM, Area::Console),
-];
+const SLOW: [(&str, &str, &[&str], Area); 2] =
+    [("sim", "simulated", &["exhaustive::"], Area::Simulation), ("luci", "it", IN_CHROMIUM, Area::Console)];
 
 const IN_CHROMIUM: &[&str] = &[
     "actions::every_action",

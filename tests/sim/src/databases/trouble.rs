@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use engine::Replicated;
 use shared::conf::model::{Conf, Service};
+use shared::feature::Feature;
 use shared::ids::{NodeId, NodeName, ServiceName, Time};
 use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
 use shared::text::ServiceState;
@@ -272,8 +273,13 @@ impl Sim {
     }
 
     pub(crate) fn stray(&mut self, id: NodeId) {
-        let is_hidden = self.rng.chance(400) && self.is_timeline_recorded();
+        let is_hidden = self.rng.chance(400) && self.is_timeline_recorded() && self.older_nodes().is_empty();
         self.promote_by_hand(id, is_hidden);
+    }
+
+    /// While one of these nodes is a member, the cluster keeps no record of timelines and strays.
+    fn older_nodes(&self) -> Vec<NodeId> {
+        self.nodes.iter().filter(|(_, node)| !Feature::StrayCopies.is_in(node.speaks)).map(|(&id, _)| id).collect()
     }
 
     /// Only the roster exposes a stray that its driver has not noticed. A last primary is trusted with its own history.
@@ -345,6 +351,9 @@ impl Sim {
         let service = self.database_service();
         if status.can_accept_loss {
             self.request(on, Command::AcceptLoss { service: service.clone() });
+        } else if matches!(status.protection, Protection::NoPrimary) {
+            // A stray can be accepted only when every member has been upgraded.
+            self.older_nodes().into_iter().for_each(|id| self.upgrade(id));
         }
         for copy in status.copies.into_iter().filter(|copy| copy.role == CopyRole::NeedsDiscard) {
             self.request(on, Command::DiscardData { service: service.clone(), node: copy.node });
