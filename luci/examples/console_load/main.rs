@@ -85,7 +85,7 @@ async fn measure(wanted: Wanted) -> Result<()> {
         "{} clusters of {} nodes and {} services, {} open browsers",
         wanted.clusters, wanted.nodes, wanted.services, wanted.browsers
     );
-    let stage = Stage::set(wanted).await?;
+    let stage = Box::pin(Stage::set(wanted)).await?;
     stage.wait_until_all_are_followed().await?;
     let idle = stage.memory()?;
     let marks = Marks::default();

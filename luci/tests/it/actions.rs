@@ -1323,9 +1323,9 @@ async fn second_factor(seat: Seat) {
 }
 
 async fn every_action(seat: Seat) {
-    set_up(seat).await;
-    second_factor(seat).await;
-    let mut play = Play::begin(seat).await;
+    Box::pin(set_up(seat)).await;
+    Box::pin(second_factor(seat)).await;
+    let mut play = Box::pin(Play::begin(seat)).await;
     play.pressed.insert("/setup");
     play.pressed.extend(FACTOR.iter().chain(ELSEWHERE));
     play.tell_all(accounts()).await;

@@ -160,7 +160,7 @@ pub(crate) async fn furnish(luci: &TestApp, fake: &Fake) -> String {
 
 /// A cluster with everything that pages can show; its third node does not answer.
 async fn stage(luci: &TestApp, fake: &Fake) -> String {
-    let task = furnish(luci, fake).await;
+    let task = Box::pin(furnish(luci, fake)).await;
     let mut browser = luci.login_again("admin").await;
     fake.change(|world| world.nodes.get_mut("node2").expect("node").fault = Some(crate::checks::wear_out));
     browser.submit("/clusters/alpha/checks", "/clusters/alpha/checks", &[]).await;

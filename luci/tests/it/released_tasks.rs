@@ -67,7 +67,7 @@ impl Stage {
     }
 
     async fn complete(self, name: &str, stages_done: i64, before: fn(&mut World)) -> Self {
-        let mut stage = self.resume(name, stages_done, before).await;
+        let mut stage = Box::pin(self.resume(name, stages_done, before)).await;
         stage.browser.wait_for(&format!("/tasks/{name}"), "data-test=\"task-done\"").await;
         stage
     }
@@ -107,7 +107,7 @@ async fn tasks_that_take_a_node_away_continue() {
     stage = stage.complete("rehearsal", 1, |_| {}).await;
     let proven =
         |world: &mut World| world.proven = world.nodes.keys().map(|node| (node.clone(), crate::fake::now())).collect();
-    stage = stage.resume("drill", 0, proven).await;
+    stage = Box::pin(stage.resume("drill", 0, proven)).await;
     stage.browser.wait_for("/clusters/alpha/drills/drill", "The cluster did what was predicted").await;
     let (boots, owner) = stage.fake.change(|world| (world.boots["node1"], world.services["service:web"].owner.clone()));
     assert_eq!((boots, owner), (3, Some("node1".into())));
@@ -134,7 +134,7 @@ async fn tasks_that_change_the_configuration_continue() {
 async fn changes_of_the_manager_continue_at_their_next_step() {
     let mut stage = three().await;
     for (name, stages_done, next) in [("take-over", 5, "stop-pacemaker"), ("hand-back", 2, "start-pacemaker")] {
-        stage = stage.resume(name, stages_done, |_| {}).await;
+        stage = Box::pin(stage.resume(name, stages_done, |_| {})).await;
         stage.browser.wait_for(&format!("/tasks/{name}"), "task-failed").await;
         let steps = stage.luci.app.repo.steps(name).await.expect("steps");
         let failed = steps.iter().filter(|step| step.state == StepState::Failed && step.text.contains("ricci on node"));

@@ -69,7 +69,7 @@ async fn pages_of_an_empty_cluster_are_complete() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_of_a_healthy_cluster_are_complete() {
     let (luci, fake) = (TestApp::new().await, Fake::new());
-    let task = furnish(&luci, &fake).await;
+    let task = Box::pin(furnish(&luci, &fake)).await;
     fake.change(|world| {
         world.proven = world.nodes.keys().map(|name| (name.clone(), crate::fake::now())).collect();
         crate::overview::move_web(world, "service:web");
@@ -81,7 +81,7 @@ async fn pages_of_a_healthy_cluster_are_complete() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_during_an_outage_are_complete() {
     let (luci, fake) = (TestApp::new().await, Fake::new());
-    let task = furnish(&luci, &fake).await;
+    let task = Box::pin(furnish(&luci, &fake)).await;
     crate::overview::lose(&fake, "node1");
     luci.login_again("admin").await.wait_for("/clusters/alpha", "data-test=\"recovery-steps\"").await;
     let mut pages = pages(&task);
