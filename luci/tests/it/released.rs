@@ -146,7 +146,7 @@ async fn backup_of_0_3_0_opens_whole() {
         ("/clusters", &["demo", "berlin"][..]),
         ("/clusters/demo", &["orders", "reports", "sessions", "shares"]),
         ("/clusters/demo/services/service:web", &["shop"]),
-        ("/clusters/demo/services/service:reports", &["PostgreSQL"]),
+        ("/clusters/demo/services/service:reports", &["10.77.0.104"]),
         ("/clusters/demo/draft", &["drafted"]),
         ("/clusters/demo/drills/5343da40-da95-4334-ad91-d97ca5d8f7eb", &["web"]),
         ("/tasks/cfbe967f-2ae6-48bd-a2b2-28f417a978c5", &["node3"]),
