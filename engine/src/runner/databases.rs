@@ -217,6 +217,8 @@ impl Databases {
             if let Some(job) = copy.next_job(here, service, heard, role) {
                 self.jobs += 1;
                 let id = JobId(self.jobs);
+                // Only a report ends an erasure, also if the folder was empty before.
+                copy.told.report.take_if(|_| matches!(job.0.role, Role::Erase { .. }));
                 copy.job = Some(Given { id, job: job.0.clone(), purpose: job.1, observation: None });
                 actions.push(Action::RunDatabase { id, job: Box::new(job.0) });
             }
