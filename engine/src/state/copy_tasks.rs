@@ -153,6 +153,17 @@ impl Replicated {
             && self.with_needed(conf, name).into_iter().all(can_start)
     }
 
+    /// Whether a service may wait for a pending copy. A copy that restarts waits for the resources that are prepared for
+    /// a move, and those stop only when their service no longer waits.
+    pub(crate) fn is_copy_coming(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+        let copy = self.services.get(name).and_then(|record| record.copies.nodes.get(&node));
+        let is_prepared = |user: &ServiceName| {
+            self.services.get(user).is_some_and(|record| record.owner.is_none() && record.copies.is_prepared_on(node))
+        };
+        let is_held = matches!(copy, Some(CopyState::Stopping)) && conf.dependents(name).iter().any(is_prepared);
+        !is_held && self.is_copy_pending(conf, name, node)
+    }
+
     /// For `<replicated>`: whether the node is starting its copy.
     pub(crate) fn is_replica_pending(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let copy = self.services.get(name).and_then(|record| record.copies.nodes.get(&node));
