@@ -1,5 +1,6 @@
 //! Automated checks of the project's conventions. Each violation is reported with its location and the fix.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -76,6 +77,7 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
 pub(crate) fn everything() -> Result<()> {
     let mut complaints = Vec::new();
     check_dependencies(&mut complaints)?;
+    check_features(&mut complaints)?;
     let mut sources = Vec::new();
     for folder in ["shared", "engine", "pam", "ricci", "luci", "tests", "xtask"] {
         collect(Path::new(folder), "rs", &mut sources)?;
@@ -132,6 +134,19 @@ fn check_dependencies(complaints: &mut Vec<String>) -> Result<()> {
                 complaints.push(format!("{name} must not depend on {other} (docs/architecture.md#crates)"));
             }
         }
+    }
+    Ok(())
+}
+
+/// A crate that has other features in tests is compiled twice, and so is every crate above it.
+fn check_features(complaints: &mut Vec<String>) -> Result<()> {
+    let crates = |edges: &str| -> Result<BTreeSet<String>> {
+        let words = ["tree", "--workspace", "--locked", "--prefix", "none", "--format", "{p} [{f}]", "--edges", edges];
+        let listed = run::output(&run::cargo_path(), &words)?;
+        Ok(listed.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
+    };
+    for changed in crates("normal,build")?.difference(&crates("normal,build,dev")?) {
+        complaints.push(format!("a dev-dependency adds a feature to {changed}; make it a normal dependency"));
     }
     Ok(())
 }
