@@ -539,7 +539,9 @@ impl World {
                 steps.push(Fact { text: lost(node.as_str()), ..step });
                 let left = status.nodes.iter().filter(|other| other.online && other.name != *node).count();
                 if status.nodes.len() > 2 && 2 * left <= status.nodes.len() {
-                    steps.push(fact_of(Subject::Node(node.clone()), FactKind::QuorumLost, "quorum lost"));
+                    let text = shared::sentence!("Quorum Dissolved: all services stop until enough nodes are back");
+                    let step = fact_of(Subject::Node(node.clone()), FactKind::QuorumLost, "");
+                    steps.push(Fact { text: text.into(), ..step });
                 }
                 for service in status.services.iter().filter(|service| service.owner.as_ref() == Some(node)) {
                     changes.push(PredictedChange {
