@@ -49,7 +49,9 @@ impl Table {
     pub(super) fn touched_by(&self, file: &str) -> Vec<&Capability> {
         let is_text = file.starts_with("docs/") || file.starts_with("locales/") || file.ends_with(".md");
         // Tests without hosts always run.
-        let is_other_test = file.contains("/tests/") && !file.starts_with("tests/") || file.ends_with("/tests.rs");
+        let is_for_hosts = file.starts_with("tests/lab/") || file.starts_with("tests/browser/");
+        let is_other_test =
+            !is_for_hosts && ["/tests/", "/tests.rs", "/fuzz/"].iter().any(|part| format!("/{file}").contains(part));
         if is_text || is_other_test {
             return Vec::new();
         }
@@ -137,6 +139,7 @@ mod tests {
             ("tests/lab/tests/hosts/redis.rs", "redis"),
             ("docs/operating/mariadb.md", ""),
             ("luci/tests/it/witness.rs", ""),
+            ("tests/scenarios/databases/database-switchover.txt", ""),
         ] {
             let keys: Vec<&str> = table.touched_by(file).iter().map(|one| &*one.key).collect();
             assert_eq!(keys.join(" "), expected, "{file}");
