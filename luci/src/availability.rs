@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use management::health::is_down;
+use management::judgement::health::is_down;
 use schemars::JsonSchema;
 use shared::status::{ClusterStatus, ServiceStatus};
 use shared::text::ServiceState;

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use management::checks::Check;
-use management::databases::words;
-use management::health::{Health, Kind, Severity, is_down};
-use management::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
+use management::formats::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
+use management::judgement::checks::Check;
+use management::judgement::health::{Health, Kind, Severity, is_down};
+use management::setup::databases::words;
 use shared::conf::model::Conf;
 use shared::status::{
     ClientCheckState, ClientCheckStatus, ClusterStatus, CopyStatus, DatabaseStatus, NodeStatus, Protection,

@@ -1,6 +1,6 @@
 //! Where the console carries out the remedy of a problem. Used for buttons, and for links in notifications.
 
-use management::health::Remedy;
+use management::judgement::health::Remedy;
 
 use crate::repo::users::Role;
 use crate::url::part;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{Pool, Timeouts};
-use management::api::Alive;
+use management::wire::api::Alive;
 use shared::ids::NodeName;
 
 pub use calls::RicciError;

@@ -13,7 +13,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use management::api::{AgentSummary, ConfDocument, ConfOnDisk, DaemonState, NodeReport, ProblemCode, path};
+use management::wire::api::{AgentSummary, ConfDocument, ConfOnDisk, DaemonState, NodeReport, ProblemCode, path};
 use shared::agents::metadata::{AgentClass, AgentSchema, parse};
 use shared::conf::{digest, load};
 use shared::ids::{BootId, NodeName, ServiceName};
@@ -252,7 +252,7 @@ fn router(server: Server) -> Router {
     let mut router = Router::new()
         .route(path::NODE, get(|State(server): State<Server>| async move { Json((*server.report).clone()) }))
         .route(path::CONF, get(|State(server): State<Server>| async move { Json((*server.conf).clone()) }))
-        .route(path::USAGE, get(|| async { Json(management::usage::NodeUsage::default()) }))
+        .route(path::USAGE, get(|| async { Json(management::wire::usage::NodeUsage::default()) }))
         .route(path::STATUS_STREAM, get(stream))
         .route(path::WHY, get(why))
         .route(path::NODE_WHY, get(node_why))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use management::agent_differences::{Distributions, Installed, differences};
+use management::judgement::agent_differences::{Distributions, Installed, differences};
 use shared::agents::metadata::{AgentClass, AgentSchema, Given, check};
 use shared::conf::edit::Attributes;
 use shared::conf::{self, Finding, Loaded};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::balancer::{KernelTable, Live, NetworkFacts, TestedServer, live};
+use management::setup::balancer::{KernelTable, Live, NetworkFacts, TestedServer, live};
 use shared::conf::model::{Conf, Resource};
 use shared::ids::{NodeName, ServiceName};
 use shared::tree::start_order;
@@ -78,7 +78,7 @@ impl App {
         let able = nodes_of(conf, services);
         let nodes = self.repo.nodes_of(cluster.id).await?.into_iter().filter(|node| able.contains(&node.name));
         let tests = nodes.map(|node| async move {
-            let test = management::api::TestBalancer { config: config.to_owned() };
+            let test = management::wire::api::TestBalancer { config: config.to_owned() };
             let servers = async { self.clients.paired(&node)?.call(calls::TEST_BALANCER, &test).await }.await;
             NodeTest { node: node.name, servers: servers.map_err(|error: RicciError| error.to_string()) }
         });

@@ -2,9 +2,9 @@
 //! never stored.
 
 use futures_util::future::join_all;
-use management::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
-use management::masking::Mask;
-use management::period::{Period, time_text};
+use management::formats::masking::Mask;
+use management::formats::period::{Period, time_text};
+use management::wire::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
 use serde_json::json;
 use shared::sentence;
 

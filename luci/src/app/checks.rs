@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use management::checks::{Check, Finding, Severity};
+use management::judgement::checks::{Check, Finding, Severity};
 
 use super::{App, AppError, Who};
 use crate::clock;

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use management::api::{ConfAccepted, ProblemCode, PutConf};
+use management::wire::api::{ConfAccepted, ProblemCode, PutConf};
 use shared::conf::edit::{self, Edit, EditError};
 use shared::conf::model::Conf;
 use shared::conf::{self, Loaded};

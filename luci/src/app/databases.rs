@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use management::databases::{Invalid, NewDatabase, Review};
+use management::setup::databases::{Invalid, NewDatabase, Review};
 use procedures::copy::{self, AddCopy};
 use procedures::database::AddDatabase;
 use shared::conf::model::Conf;

@@ -2,8 +2,8 @@
 //! --diagnose`; luci merges them and adds the nodes that it cannot reach. Changes nothing.
 
 use futures_util::future::join_all;
-use management::api::ProblemCode;
-use management::diagnosis::{Cause, Diagnosis};
+use management::judgement::diagnosis::{Cause, Diagnosis};
+use management::wire::api::ProblemCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::ids::{NodeName, ServiceName};

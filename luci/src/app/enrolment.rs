@@ -1,7 +1,7 @@
 //! The steps of a task that change luci's own records of nodes and clusters: fetch a certificate, pair, and add a
 //! cluster that is running.
 
-use management::api::NodeReport;
+use management::wire::api::NodeReport;
 use procedures::Registration;
 use shared::ids::NodeName;
 use shared::sentence;
@@ -111,7 +111,7 @@ async fn adopt(app: &App, task: &Task, node: &Node, paired: &[Node]) -> Result<T
         app.repo.set_node_cluster(other.id, id, &other.name).await?;
     }
     for name in names.iter().filter(|name| **name != own) {
-        let other = NewNode { name: name.clone(), host: name.to_string(), port: management::api::PORT };
+        let other = NewNode { name: name.clone(), host: name.to_string(), port: management::wire::api::PORT };
         // No effect if an earlier attempt added the node.
         app.repo.add_node(Some(id), &other).await?;
     }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::{FenceKey, MakeFenceKey, ProblemCode};
+use management::wire::api::{FenceKey, MakeFenceKey, ProblemCode};
 use shared::ids::NodeName;
 use shared::sentence;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use management::health::{Acceptance, FailingChannel, Health, Problem, Records, UnprovenMethod};
+use management::judgement::health::{Acceptance, FailingChannel, Health, Problem, Records, UnprovenMethod};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 

@@ -4,7 +4,7 @@
 use imports::Import;
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::{self, Input, PacemakerFiles};
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use serde::Serialize;
 use shared::conf::sealed;
 use shared::sentence;

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use management::storage::NodeFacts;
+use management::setup::storage::NodeFacts;
 use tokio::sync::mpsc;
 
 use super::memory::storage::Known;

@@ -2,8 +2,8 @@
 //! its secrets before it responds.
 
 use futures_util::future::join_all;
-use management::logs::{LogQuery, MergedEntry, merge};
-use management::period::{Clock, HOUR_US, Period, time_text};
+use management::formats::period::{Clock, HOUR_US, Period, time_text};
+use management::wire::logs::{LogQuery, MergedEntry, merge};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::ServiceName;

@@ -1,6 +1,6 @@
 //! Starts a rolling maintenance, and says beforehand what would prevent it.
 
-use management::health::Problem;
+use management::judgement::health::Problem;
 use shared::ids::NodeName;
 use shared::sentence::Text;
 

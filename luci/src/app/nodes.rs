@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use management::api::{StartCluster, StopCluster};
+use management::wire::api::{StartCluster, StopCluster};
 use shared::sentence;
 use shared::status::Membership;
 

@@ -76,8 +76,9 @@ impl App {
 
     /// Predicts the moves of a rebalance.
     pub async fn predict_rebalance(&self, cluster: &Cluster) -> Result<Told<Prediction>, AppError> {
-        let is_unreadable =
-            |error: &RicciError| error.problem().is_some_and(|it| it.code == management::api::ProblemCode::BadRequest);
+        let is_unreadable = |error: &RicciError| {
+            error.problem().is_some_and(|it| it.code == management::wire::api::ProblemCode::BadRequest)
+        };
         match self.predict(cluster, &Assumption::Rebalance).await {
             Err(AppError::Ricci(error)) if is_unreadable(&error) => {
                 Err(AppError::Conflict("rebalancing needs a newer ricci; upgrade the nodes first".into()))
@@ -181,5 +182,5 @@ impl App {
 
 /// The member does not have the requested object.
 fn is_unknown(error: &RicciError) -> bool {
-    error.problem().is_some_and(|problem| problem.code == management::api::ProblemCode::NotFound)
+    error.problem().is_some_and(|problem| problem.code == management::wire::api::ProblemCode::NotFound)
 }

@@ -181,7 +181,7 @@ impl App {
                     Ok(None) => break,
                     Err(error) => {
                         let not_found =
-                            error.problem().is_some_and(|p| p.code == management::api::ProblemCode::NotFound);
+                            error.problem().is_some_and(|p| p.code == management::wire::api::ProblemCode::NotFound);
                         unknown += usize::from(not_found);
                     }
                 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use management::api::Secret;
+use management::wire::api::Secret;
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, AgentSchema};
 use shared::conf::sealed::{self, Found};

@@ -1,9 +1,9 @@
-//! Collects the storage of a cluster from its nodes, and starts plans that pass their checks (`management::storage`).
+//! Collects the storage of a cluster from its nodes, and starts plans that pass their checks (`management::setup::storage`).
 //! `tasks` runs them. Passwords for iSCSI targets stay in memory and on the nodes.
 
 use futures_util::future::join_all;
-use management::checks::Severity;
-use management::storage::{Finding, NodeFacts, Plan};
+use management::judgement::checks::Severity;
+use management::setup::storage::{Finding, NodeFacts, Plan};
 use procedures::storage::Storage;
 use shared::sentence;
 

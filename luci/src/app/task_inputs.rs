@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use management::servers::Setup;
-use management::{databases, storage};
+use management::setup::{databases, storage};
+use management::wire::servers::Setup;
 use procedures::drill::{Drill, DrillReport};
 use procedures::take_over::{Source, TakeOver};
 use procedures::{Plan, database, fence_test, hand_back, join, leave, maintenance, rehearsal, template, witness};

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use management::witness::{CERTIFICATE_BYTES_MAX, WitnessCertificate};
+use management::setup::witness::{CERTIFICATE_BYTES_MAX, WitnessCertificate};
 use procedures::witness::Witness;
 use shared::sentence;
 use shared::sentence::Text;
@@ -105,7 +105,7 @@ impl App {
     /// Removes the quorum device, however it was set up; returns the task ID.
     pub async fn remove_witness(&self, who: &Who, cluster: &Cluster) -> Result<String, AppError> {
         let (witness, conf) = Witness::plan(&self.reach(cluster), None).await?;
-        if management::witness::edit(&conf, None).is_none() {
+        if management::setup::witness::edit(&conf, None).is_none() {
             return Err(AppError::Conflict("this cluster has no witness".into()));
         }
         for node in self.repo.nodes_of(cluster.id).await? {

@@ -13,7 +13,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum_extra::extract::CookieJar;
-use management::api::schemas::BodyType;
+use management::wire::api::schemas::BodyType;
 use schemars::JsonSchema;
 use shared::ids::ServiceName;
 

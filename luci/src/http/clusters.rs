@@ -183,8 +183,9 @@ pub(super) async fn order_clusters(State(app): State<App>, Posted { who, fields 
             let cluster = app.repo.cluster_by_name(name).await?;
             let Some(cluster) = cluster.filter(|cluster| who.access.on(cluster.id).is_some()) else { continue };
             let first = app.repo.nodes_of(cluster.id).await?.into_iter().next();
-            commands
-                .extend(first.map(|node| management::commands::line(["ccs", "-h", node.name.as_str(), "--stopall"])));
+            commands.extend(
+                first.map(|node| management::formats::commands::line(["ccs", "-h", node.name.as_str(), "--stopall"])),
+            );
         }
         return render(&ConfirmPage {
             commands,

@@ -40,7 +40,7 @@ impl WorkingConf {
     pub(super) fn commands_of(&self, edits: &[shared::conf::Edit]) -> Vec<String> {
         let mut edited = self.document.clone();
         let done = shared::conf::edit::apply_all(&mut edited, edits);
-        done.map(|()| management::commands::of_change(&self.document, &edited)).unwrap_or_default()
+        done.map(|()| management::formats::commands::of_change(&self.document, &edited)).unwrap_or_default()
     }
 
     /// Attributes of the only element at a path.

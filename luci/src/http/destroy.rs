@@ -1,7 +1,7 @@
 //! Destroy a cluster, after its name was typed.
 
 use axum::extract::State;
-use management::commands;
+use management::formats::commands;
 use shared::sentence;
 use shared::sentence::Text;
 

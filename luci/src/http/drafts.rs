@@ -32,7 +32,7 @@ async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors)
         base: review.draft.base.to_string(),
         steps: review.draft.steps.iter().map(|step| step.said()).collect(),
         rows: diff_rows(&review.before, &review.after),
-        commands: management::commands::of_change(&parse(&review.before), &parse(&review.after)),
+        commands: management::formats::commands::of_change(&parse(&review.before), &parse(&review.after)),
         words: review.words,
         blocked: crate::app::errors_of(&review.findings).count(),
         findings: review.findings.iter().map(FindingLine::new).collect(),

@@ -161,7 +161,7 @@ impl Fields {
             if name.is_empty() && host.is_empty() {
                 continue;
             }
-            let port = self.number(&format!("node-{row}-port"), "the port")?.unwrap_or(management::api::PORT);
+            let port = self.number(&format!("node-{row}-port"), "the port")?.unwrap_or(management::wire::api::PORT);
             let node = NewNode {
                 name: if name.is_empty() { host } else { name }.into(),
                 host: if host.is_empty() { name } else { host }.to_owned(),

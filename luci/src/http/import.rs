@@ -129,7 +129,7 @@ async fn preview(fields: &Fields, files: &Files) -> Read {
 
 /// The first submission gets the fingerprint of the node; the second one confirms it and reads the files.
 async fn query_node(app: &App, fields: &Fields, page: &mut ImportPage) -> Result<(), AppError> {
-    let port = fields.number("port", "the port")?.unwrap_or(management::api::PORT);
+    let port = fields.number("port", "the port")?.unwrap_or(management::wire::api::PORT);
     let source = Source { host: page.source.host.clone(), port };
     let Some(fingerprint) = &page.source.fingerprint else {
         page.source.fingerprint = Some(app.source_fingerprint(&source).await?);

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
-use management::openmetrics::CONTENT_TYPE;
+use management::formats::openmetrics::CONTENT_TYPE;
 
 use super::api::problem::ApiError;
 use super::pages::snapshot;

@@ -209,7 +209,7 @@ pub(super) async fn rebalance_form(State(app): State<App>, who: Who, cluster: Cl
         _ => None,
     };
     let moves = requests.iter().filter_map(target).collect();
-    let commands = requests.iter().map(management::commands::of_request).collect();
+    let commands = requests.iter().map(management::formats::commands::of_request).collect();
     let what_if = assuming(Text::from("If you rebalance now"), told)?;
     let (shell, head) = frame(&app, who, &cluster, "placement").await?;
     render(&RebalancePage { shell, head, what_if, moves, commands })

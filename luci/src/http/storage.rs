@@ -2,8 +2,8 @@
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect};
-use management::storage::sbd::{self, NewSbd};
-use management::storage::{FileSystem, NewDrbd, NodeFacts, Plan, parse_size_mb};
+use management::setup::storage::sbd::{self, NewSbd};
+use management::setup::storage::{FileSystem, NewDrbd, NodeFacts, Plan, parse_size_mb};
 use serde::Deserialize;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;

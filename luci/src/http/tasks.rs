@@ -40,7 +40,7 @@ fn corrections(fields: &Fields, rows: &[(usize, NodeRow)]) -> Result<Vec<(NodeRo
     for (place, row) in rows {
         let Some(name) = fields.optional(&format!("node-{place}-name")) else { continue };
         let host = fields.optional(&format!("node-{place}-host")).unwrap_or_else(|| name.clone());
-        let port = fields.number(&format!("node-{place}-port"), "the port")?.unwrap_or(management::api::PORT);
+        let port = fields.number(&format!("node-{place}-port"), "the port")?.unwrap_or(management::wire::api::PORT);
         corrections.push((*row, NewNode { name: name.into(), host, port }));
     }
     Ok(corrections)

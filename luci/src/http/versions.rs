@@ -75,7 +75,8 @@ async fn version_page(
     let current = newest.as_ref().is_some_and(|newest| newest.digest == to.digest);
     let parse = |text: &str| shared::conf::Document::parse(text).0;
     let restoring = newest.as_ref().filter(|_| !current && who.may(crate::repo::users::Role::Administrator));
-    let commands = restoring.map(|newest| management::commands::of_change(&parse(&newest.text), &parse(&to.text)));
+    let commands =
+        restoring.map(|newest| management::formats::commands::of_change(&parse(&newest.text), &parse(&to.text)));
     let base = newest.map_or_else(String::new, |newest| newest.version.to_string());
     let snapshot = snapshot(app, cluster);
     let rollout = RolloutPanel::new(to.version, &snapshot);

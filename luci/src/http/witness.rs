@@ -1,8 +1,8 @@
 //! The witness of a cluster: the form that sets it up, and its removal. Their progress is a task.
 
 use axum::extract::State;
-use management::commands::line;
-use management::witness::unsuitable;
+use management::formats::commands::line;
+use management::setup::witness::unsuitable;
 use shared::sentence;
 use shared::sentence::Text;
 

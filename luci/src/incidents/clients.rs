@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use management::health::is_down;
+use management::judgement::health::is_down;
 use serde::{Deserialize, Serialize};
 use shared::sentence;
 use shared::sentence::Text;

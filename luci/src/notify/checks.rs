@@ -1,6 +1,6 @@
 //! Notifications about the findings of cluster checks.
 
-use management::checks::Finding;
+use management::judgement::checks::Finding;
 
 use super::Subject;
 use crate::repo::notifications::{NewNotice, NoticeKind, Severity};

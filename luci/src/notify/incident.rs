@@ -1,6 +1,6 @@
 //! The message about an incident: which services were down, the cause, where they run now, and what to do.
 
-use management::health::Problem;
+use management::judgement::health::Problem;
 use shared::ids::ServiceName;
 use shared::status::ClusterStatus;
 use shared::text::ServiceState;
@@ -130,7 +130,7 @@ fn outage_line(outage: &Outage, status: &ClusterStatus, now: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use management::health::{Observation, Records, health};
+    use management::judgement::health::{Observation, Records, health};
     use serde_json::json;
     use shared::ids::Time;
 

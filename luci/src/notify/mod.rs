@@ -10,7 +10,7 @@ mod webhook;
 
 use std::time::Duration;
 
-use management::health::Problem;
+use management::judgement::health::Problem;
 
 use crate::remedies::destination;
 use crate::repo::notifications::{Notice, Target};

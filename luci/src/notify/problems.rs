@@ -1,6 +1,6 @@
 //! Messages about the problems of a cluster, and about a channel that fails.
 
-use management::health::{self, Problem};
+use management::judgement::health::{self, Problem};
 
 use super::Subject;
 use crate::repo::notifications::{NewNotice, NoticeKind, Severity};

@@ -1,6 +1,6 @@
 //! Delivers messages over HTTP, and calls heartbeat URLs.
 
-use management::masking::Mask;
+use management::formats::masking::Mask;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Method, Proxy, Response, Url};
 use serde_json::Value;

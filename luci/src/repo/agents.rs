@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use management::api::AgentSummary;
+use management::wire::api::AgentSummary;
 use shared::agents::metadata::{AgentClass, AgentSchema};
 use shared::ids::NodeName;
 

@@ -1,7 +1,7 @@
 //! Schedule and findings of cluster checks. A finding lasts from the first check that reports it to the first that does
 //! not.
 
-use management::checks::{Finding, Severity};
+use management::judgement::checks::{Finding, Severity};
 
 use super::notifications::NewNotice;
 use super::{Repo, Result, from_json, to_json};

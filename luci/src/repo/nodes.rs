@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use management::api::NodeReport;
+use management::wire::api::NodeReport;
 use shared::ids::NodeName;
 
 use super::{Repo, Result, from_json, to_json};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use management::health::Acceptance;
+use management::judgement::health::Acceptance;
 
 use super::checks::Message;
 use super::notifications::Severity;

@@ -1,6 +1,6 @@
 //! The use of each node during the last day.
 
-use management::usage::Load;
+use management::wire::usage::Load;
 use schemars::JsonSchema;
 use serde::Serialize;
 

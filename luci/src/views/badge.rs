@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use management::health::is_down;
+use management::judgement::health::is_down;
 use shared::status::{Membership, NodeStatus, ResourceState, ServiceStatus};
 use shared::text::ServiceState;
 

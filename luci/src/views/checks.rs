@@ -1,7 +1,7 @@
 //! The page with the results of a cluster's checks.
 
 use askama::Template;
-use management::checks::Check;
+use management::judgement::checks::Check;
 use shared::sentence::Text;
 
 use super::badge::{Badge, Kind, UNKNOWN};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use management::storage::drbd::Condition;
-use management::storage::{Disk, FileSystem, NewDrbd, NodeFacts, size_text};
+use management::setup::storage::drbd::Condition;
+use management::setup::storage::{Disk, FileSystem, NewDrbd, NodeFacts, size_text};
 use shared::sentence::Text;
 
 use super::badge::{Badge, Kind};

@@ -1,7 +1,7 @@
 //! The header of cluster pages: health, quorum, version and age of the data. Updated live.
 
 use askama::Template;
-use management::health::{Kind as ProblemKind, Problem, Severity};
+use management::judgement::health::{Kind as ProblemKind, Problem, Severity};
 use shared::ids::{NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
@@ -25,7 +25,7 @@ pub struct Health {
 }
 
 /// The badge of a cluster's most serious problem.
-pub fn health_badge(health: &management::health::Health) -> Badge {
+pub fn health_badge(health: &management::judgement::health::Health) -> Badge {
     let has = |kind| health.problems.iter().any(|problem| problem.kind == kind);
     match health.severity() {
         None => badge::cluster::QUORATE,

@@ -1,7 +1,7 @@
 //! The pages of logs and of the support bundle.
 
 use askama::Template;
-use management::logs::{LogLevel, MergedEntry};
+use management::wire::logs::{LogLevel, MergedEntry};
 use shared::conf::model::Conf;
 use shared::ids::ServiceName;
 

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::Arc;
 
 use askama::Template;
-use management::health::why;
+use management::judgement::health::why;
 use shared::conf::model::{Conf, Resource, Service};
 use shared::ids::NodeName;
 use shared::placement::is_allowed;

@@ -11,6 +11,6 @@ pub struct NodeRowForm {
 
 impl NodeRowForm {
     pub fn empty() -> Self {
-        Self { name: String::new(), host: String::new(), port: management::api::PORT.to_string(), token: false }
+        Self { name: String::new(), host: String::new(), port: management::wire::api::PORT.to_string(), token: false }
     }
 }

@@ -1,8 +1,8 @@
 //! Nodes: the list, and a single node with its services, its daemons and its fencing.
 
 use askama::Template;
-use management::api::NodeReport;
-use management::health::telling_line;
+use management::judgement::health::telling_line;
+use management::wire::api::NodeReport;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
@@ -144,7 +144,7 @@ fn ricci_state(seen: Option<&NodeSeen>) -> (Badge, Text) {
 
 /// Result of the last start, stop or reboot of the node.
 fn operation_note(report: &NodeReport) -> Option<Text> {
-    use management::api::HostOperationKind;
+    use management::wire::api::HostOperationKind;
     let operation = report.operation.as_ref()?;
     let word = match operation.kind {
         HostOperationKind::Start => "start",
@@ -307,7 +307,7 @@ fn last_attempt(node: &NodeStatus) -> Option<Text> {
 /// The last report about the daemons is outdated when the node no longer responds.
 fn daemons(report: &NodeReport, silent: bool) -> Vec<DaemonLine> {
     let now = |badge| if silent { badge::UNKNOWN } else { badge };
-    let line = |name, daemon: &management::api::DaemonState| DaemonLine {
+    let line = |name, daemon: &management::wire::api::DaemonState| DaemonLine {
         name,
         badge: now(badge::daemon(daemon.running, daemon.installed)),
         version: daemon.version.clone().unwrap_or_else(|| "–".into()),

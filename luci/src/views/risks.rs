@@ -1,7 +1,7 @@
 //! Accepted risks: the problems that do not count for a time, and the form that accepts one.
 
 use askama::Template;
-use management::health::{Acceptance, Health, Problem};
+use management::judgement::health::{Acceptance, Health, Problem};
 
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;

@@ -1,7 +1,7 @@
 //! SBD on the Storage page: daemon, watchdog and slots of each node, and the form that sets it up.
 
-use management::storage::sbd::{NewSbd, NodeSbd, TIMEOUT_S};
-use management::storage::{NodeFacts, check_sbd, size_text};
+use management::setup::storage::sbd::{NewSbd, NodeSbd, TIMEOUT_S};
+use management::setup::storage::{NodeFacts, check_sbd, size_text};
 use shared::agents::sbd::SbdUse;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use management::health::Kind;
+use management::judgement::health::Kind;
 
 use super::badge::{self, Badge};
 use super::head::health_badge;

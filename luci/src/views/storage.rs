@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use management::storage::{FileSystem, Finding, LockManagers, NodeFacts, NodeStorage, nodes_without_mount, size_text};
+use management::setup::storage::{
+    FileSystem, Finding, LockManagers, NodeFacts, NodeStorage, nodes_without_mount, size_text,
+};
 use shared::conf::model::Conf;
 use shared::sentence::Text;
 use shared::tree::start_order;

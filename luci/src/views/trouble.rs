@@ -1,7 +1,7 @@
 //! The problems of a cluster, with buttons to resolve them. Updated live.
 
 use askama::Template;
-use management::health::{self, Kind, Problem, Severity};
+use management::judgement::health::{self, Kind, Problem, Severity};
 use shared::ids::ServiceName;
 use shared::sentence::Text;
 

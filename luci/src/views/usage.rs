@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use askama::Template;
-use management::usage::{LinkLatency, Load, NodeUsage};
+use management::wire::usage::{LinkLatency, Load, NodeUsage};
 use shared::conf::model::Conf;
 use shared::sentence;
 use shared::sentence::Text;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use shared::ids::{ConfDigest, NodeName};
 use shared::sentence;
 use shared::status::{ClusterStatus, Phase, StreamItem, StreamPosition};

@@ -12,8 +12,8 @@ mod usage;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-use management::api::NodeReport;
-use management::health::{Health, Observation, Records, Ricci, health};
+use management::judgement::health::{Health, Observation, Records, Ricci, health};
+use management::wire::api::NodeReport;
 use shared::ids::{ConfVersion, NodeName};
 use shared::status::{ClusterStatus, NodeStatus};
 use tokio::sync::{Notify, watch};

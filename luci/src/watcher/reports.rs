@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use management::api::NodeReport;
+use management::wire::api::NodeReport;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

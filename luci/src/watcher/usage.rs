@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use management::usage::{Load, NodeUsage};
+use management::wire::usage::{Load, NodeUsage};
 use shared::sentence::Text;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

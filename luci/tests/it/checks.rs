@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use luci::repo::notifications::{Notice, NoticeKind};
-use management::api::NodeHealth;
+use management::wire::api::NodeHealth;
 use serde_json::Value;
 
 use crate::fake::Fake;

@@ -30,20 +30,20 @@ use base64::Engine as _;
 use calls::claims::{LeaseRequest, Leases};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
-use management::api::{
+use management::judgement::diagnosis::{Diagnosis, Facts, diagnose};
+use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer, read_table, trial_results};
+use management::setup::storage::{
+    Disk, Inspect, Inspection, Lockspace, MountPoint, NodeStorage, Session, Step, StepRequest, Volume, VolumeGroup,
+    drbd,
+};
+use management::wire::api::{
     AgentSaid, AgentSummary, Alive, Certificate, ConfAccepted, ConfDocument, ConfOnDisk, CorosyncCluster, CorosyncKey,
     DaemonState, FenceKey, FenceTest, FenceTestAction, FenceTested, FileSystem, MakeFenceKey, NodeHealth, NodeLink,
-    NodeReport, PairRequest, Paired, Problem, ProblemCode, PutConf, Secret, TestBalancer, ValidateAgent, Validated,
-    path,
+    NodeReport, PairRequest, Paired, Problem, ProblemCode, PutConf, Secret, StepDone, TestBalancer, ValidateAgent,
+    Validated, path,
 };
-use management::balancer::{KernelTable, NodeNetwork, TestedServer, read_table, trial_results};
-use management::diagnosis::{Diagnosis, Facts, diagnose};
-use management::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
-use management::servers::{self, InspectServer, ServerFacts, ServerStep};
-use management::storage::{
-    Disk, Inspect, Inspection, Lockspace, MountPoint, NodeStorage, Session, Step, StepDone, StepRequest, Volume,
-    VolumeGroup, drbd,
-};
+use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
+use management::wire::servers::{self, InspectServer, ServerFacts, ServerStep};
 use rustls::DistinguishedName;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
@@ -120,7 +120,7 @@ pub struct NodeState {
     /// The version that ricci and rgmanager report, if not the current one.
     pub release: Option<&'static str>,
     /// Lines of the journal besides the events.
-    pub journal: Vec<management::logs::Record>,
+    pub journal: Vec<management::wire::logs::Record>,
     /// Overrides the default version.
     pub corosync_version: Option<String>,
     pub allows_updates: bool,
@@ -1021,8 +1021,8 @@ fn armed_watchdog(conf: &Conf, name: &NodeName) -> Option<shared::status::Watchd
 }
 
 /// SBD on the blank disk, as far as the steps have set it up.
-fn sbd_of(world: &World, name: &str) -> management::storage::sbd::NodeSbd {
-    use management::storage::sbd::{NodeSbd, SbdDisk, Slot};
+fn sbd_of(world: &World, name: &str) -> management::setup::storage::sbd::NodeSbd {
+    use management::setup::storage::sbd::{NodeSbd, SbdDisk, Slot};
     let mut sbd = NodeSbd { watchdog: Some("iTCO_wdt".into()), ..NodeSbd::default() };
     for (number, (node, step)) in (0..).zip(&world.storage_steps) {
         match (step, sbd.disks.first_mut()) {
@@ -1456,7 +1456,7 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
 }
 
 /// The service fails and restarts in place at once.
-async fn fail_service(State(server): State<Server>, Json(asked): Json<management::api::FailService>) -> Response {
+async fn fail_service(State(server): State<Server>, Json(asked): Json<management::wire::api::FailService>) -> Response {
     server.fake.change(|world| {
         let (service, node) = (asked.service, NodeName(server.name.clone()));
         world.fact(Subject::Service(service.clone()), FactKind::ResourceFailed, &format!("{service} is not running"));

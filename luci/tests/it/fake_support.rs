@@ -5,12 +5,12 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use management::api::{FileSystem, path};
-use management::bundle::{BundleFile, BundlePart};
-use management::logs::{LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
-use management::masking::Mask;
-use management::period::Period;
-use management::usage::{LinkLatency, Load, NodeUsage};
+use management::formats::masking::Mask;
+use management::formats::period::Period;
+use management::wire::api::{FileSystem, path};
+use management::wire::bundle::{BundleFile, BundlePart};
+use management::wire::logs::{LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
+use management::wire::usage::{LinkLatency, Load, NodeUsage};
 use shared::conf::load_view;
 use shared::status::FactSeverity;
 

@@ -5,8 +5,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use management::api::{ProblemCode, path};
-use management::witness::{WitnessCertificate, WitnessProbe, WitnessVote};
+use management::setup::witness::{WitnessCertificate, WitnessProbe, WitnessVote};
+use management::wire::api::{ProblemCode, path};
 
 use super::{Server, no_path, problem};
 

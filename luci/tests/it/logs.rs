@@ -7,8 +7,8 @@ use axum::http::{StatusCode, header};
 use luci::clock::now_ms;
 use luci::repo::usage::{KEPT_MS, STEP_MS, UsagePoint};
 use luci::repo::users::Role;
-use management::logs::LogLevel;
-use management::usage::Load;
+use management::wire::logs::LogLevel;
+use management::wire::usage::Load;
 use serde_json::{Value, json};
 
 use crate::fake::support::line;

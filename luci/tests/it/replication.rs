@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use luci::repo::users::Role;
 use luci::tasks::deliver::problems::{HOLD_MS, Reporter};
-use management::databases::Contents;
+use management::setup::databases::Contents;
 use serde_json::json;
 use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
 

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use luci::repo::access::NewApiToken;
 use luci::repo::users::Role;
 use luci::tokens;
-use management::storage::Step;
+use management::setup::storage::Step;
 use serde_json::json;
 
 use crate::checks::cluster;

@@ -24,7 +24,7 @@ async fn stage() -> (Stage, Browser) {
 /// The requests that have reached the cluster since the last call.
 fn sent(stage: &Stage) -> Vec<String> {
     let requests = stage.fake.change(|world| std::mem::take(&mut world.requests));
-    requests.iter().map(|request| management::commands::of_request(&request.command)).collect()
+    requests.iter().map(|request| management::formats::commands::of_request(&request.command)).collect()
 }
 
 #[tokio::test]

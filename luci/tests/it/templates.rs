@@ -7,7 +7,7 @@ use luci::repo::access::NewApiToken;
 use luci::repo::tasks::TaskState;
 use luci::repo::users::Role;
 use luci::tokens;
-use management::servers::{Listener, Login, ServerFacts, Settings, Step};
+use management::wire::servers::{Listener, Login, ServerFacts, Settings, Step};
 use serde_json::{Value, json};
 use shared::status::ClientCheckState;
 

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use luci::repo::users::Role;
-use management::witness::WitnessProbe;
+use management::setup::witness::WitnessProbe;
 use serde_json::{Value, json};
 
 use crate::api::Script;

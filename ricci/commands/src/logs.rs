@@ -1,4 +1,4 @@
-//! Reads the journal of this node for `management::logs`, with the secrets of this node masked. Used by ricci and by
+//! Reads the journal of this node for `management::wire::logs`, with the secrets of this node masked. Used by ricci and by
 //! `clustat --bundle`. Needs neither rgmanager nor corosync.
 
 use std::io;
@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use management::logs::{LogQuery, NodeLog, Record, Selection};
-use management::masking::Mask;
+use management::formats::masking::Mask;
+use management::wire::logs::{LogQuery, NodeLog, Record, Selection};
 use node::secrets::Secrets;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, Command};

@@ -22,5 +22,5 @@ pub mod secrets;
 pub mod watchdog;
 
 pub use journal;
-pub use management::masking;
+pub use management::formats::masking;
 pub use pinning::fingerprint;

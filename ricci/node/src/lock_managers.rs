@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use management::storage::{LockManagers, Lockspace};
+use management::setup::storage::{LockManagers, Lockspace};
 
 /// `DLM_RS_DONE` in `recover_status`. The kernel clears it when a lockspace stops and sets it after the recovery.
 const RECOVERED: u32 = 0x40;

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, TcpStream};
 use std::time::Duration;
 
-use management::api::PORT;
+use management::wire::api::PORT;
 
 /// A machine in the cluster's network answers within this time.
 const LIMIT: Duration = Duration::from_millis(300);

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use management::api::{ConfAccepted, ConfDocument, ConfOnDisk, ConfPreview, ProblemCode, PutConf};
+use management::wire::api::{ConfAccepted, ConfDocument, ConfOnDisk, ConfPreview, ProblemCode, PutConf};
 use shared::conf::corosync::MADE;
 use shared::conf::delta::Delta;
 use shared::conf::encoding::decode;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::{CorosyncKey, ProblemCode};
+use management::wire::api::{CorosyncKey, ProblemCode};
 
 use super::app::App;
 use super::host::Daemon;

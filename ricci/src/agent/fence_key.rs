@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::{FenceKey, MakeFenceKey, ProblemCode};
+use management::wire::api::{FenceKey, MakeFenceKey, ProblemCode};
 use sha2::{Digest as _, Sha256};
 
 use super::app::App;

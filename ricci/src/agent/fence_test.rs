@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use management::api::{FenceTest, FenceTestAction, FenceTested, ProblemCode};
+use management::wire::api::{FenceTest, FenceTestAction, FenceTested, ProblemCode};
 use shared::agents::metadata::AgentClass;
 use shared::socket::{Ask, Reply};
 

@@ -1,4 +1,4 @@
-//! One handler per path of `management::api`. Each takes the parsed request, makes one call and responds.
+//! One handler per path of `management::wire::api`. Each takes the parsed request, makes one call and responds.
 //! `routes` enforces access rules and timeouts.
 
 use std::sync::Arc;
@@ -13,15 +13,15 @@ use axum::response::{IntoResponse, Response};
 use calls::claims::{Lease, LeaseRequest};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
-use management::api::{
+use management::formats::openmetrics::CONTENT_TYPE;
+use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
+use management::setup::storage::{Inspect, Inspection, NodeStorage, StepRequest};
+use management::wire::api::{
     AgentMetadata, AgentSummary, Alive, CheckConf, Checked, ConfAccepted, ConfDocument, ConfPreview, CorosyncKey,
     FenceKey, FenceTest, FenceTested, HostOperationKind, LogLine, MakeFenceKey, NodeHealth, NodeReport, PairRequest,
-    Paired, ProblemCode, PutConf, Secret, SecretNames, StartCluster, StopCluster, TestBalancer, ValidateAgent,
-    Validated,
+    Paired, ProblemCode, PutConf, Secret, SecretNames, StartCluster, StepDone, StopCluster, TestBalancer,
+    ValidateAgent, Validated,
 };
-use management::balancer::{KernelTable, NodeNetwork, TestedServer};
-use management::openmetrics::CONTENT_TYPE;
-use management::storage::{Inspect, Inspection, NodeStorage, StepDone, StepRequest};
 use serde::Deserialize;
 use shared::agents::metadata::{AgentClass, AgentSchema};
 use shared::conf::Document;

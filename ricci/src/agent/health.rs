@@ -1,12 +1,12 @@
 //! Collects data on problems that can go unnoticed on this node: disk space, clock, certificate and corosync links.
-//! luci evaluates the data with `management::checks`.
+//! luci evaluates the data with `management::judgement::checks`.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use management::api::{Certificate, FileSystem, NodeHealth, NodeLink};
+use management::wire::api::{Certificate, FileSystem, NodeHealth, NodeLink};
 use rustix::fs::{StatVfsMountFlags, stat, statvfs};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use imports::heartbeat::HeartbeatFiles;
 use imports::{BYTES_MAX, decode};
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 
 use super::problem::ApiError;
 use node::files::{self, off_loop};

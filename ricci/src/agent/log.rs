@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use management::api::LogLine;
-use management::logs::{LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
-use management::masking::Mask;
+use management::formats::masking::Mask;
+use management::wire::api::LogLine;
+use management::wire::logs::{LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
 use time::format_description::well_known::Rfc3339;
 use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
 use tracing_subscriber::fmt::MakeWriter;

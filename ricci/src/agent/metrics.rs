@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use management::api::{DaemonState, NodeHealth, NodeReport};
-use management::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
+use management::formats::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
+use management::wire::api::{DaemonState, NodeHealth, NodeReport};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use shared::conf::model::Conf;

@@ -1,7 +1,7 @@
 //! The OpenAPI document, generated from the table of routes and the types of their bodies.
 
-use management::api::schemas::{BodyType, Schemas};
-use management::api::{Problem, path};
+use management::wire::api::schemas::{BodyType, Schemas};
+use management::wire::api::{Problem, path};
 use serde_json::{Map, Value, json};
 use shared::conf::Place;
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use management::api::{HostOperation, HostOperationKind};
+use management::wire::api::{HostOperation, HostOperationKind};
 use serde::{Deserialize, Serialize};
 use shared::ids::BootId;
 use tokio::sync::Mutex;

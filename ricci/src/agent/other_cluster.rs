@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use management::api::{CorosyncCluster, ProblemCode};
+use management::wire::api::{CorosyncCluster, ProblemCode};
 
 use super::app::App;
 use super::conf;

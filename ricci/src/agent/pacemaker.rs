@@ -6,7 +6,7 @@ use std::path::Path;
 
 use imports::decode;
 use imports::pacemaker::{PacemakerFiles, without_status};
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use node::files::{self, off_loop};
 use shared::conf::BYTES_MAX;
 use shared::sentence;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Extension, State};
 use axum::http::StatusCode;
-use management::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
+use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
 use shared::sentence;
 
 use super::app::App;

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use management::api::{PairRequest, ProblemCode};
+use management::wire::api::{PairRequest, ProblemCode};
 
 use super::app::App;
 use super::clock::now_ms;

@@ -4,7 +4,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use management::api::{Problem, ProblemCode};
+use management::wire::api::{Problem, ProblemCode};
 use shared::conf::finding::{Finding, Severity};
 use shared::sentence;
 use shared::sentence::Text;

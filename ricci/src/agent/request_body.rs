@@ -9,7 +9,7 @@ use axum::body::{Body, BodyDataStream};
 use axum::extract::{FromRequest, Request};
 use axum::http::{Version, header};
 use futures_util::StreamExt as _;
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use serde::de::DeserializeOwned;
 
 use super::problem::ApiError;

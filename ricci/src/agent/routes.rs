@@ -14,8 +14,8 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use calls::{Call, Verb};
-use management::api::schemas::BodyType;
-use management::api::{ProblemCode, path};
+use management::wire::api::schemas::BodyType;
+use management::wire::api::{ProblemCode, path};
 use schemars::JsonSchema;
 use tokio::time::timeout;
 

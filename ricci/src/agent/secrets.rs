@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use management::api::{ProblemCode, Secret, SecretNames};
+use management::wire::api::{ProblemCode, Secret, SecretNames};
 use shared::conf::Document;
 use shared::conf::sealed::{self, referred};
 

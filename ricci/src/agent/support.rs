@@ -6,10 +6,10 @@ use axum::Json;
 use axum::extract::State;
 use commands::clustat::bundle::{part, peers};
 use commands::logs::Local;
-use management::api::ProblemCode;
-use management::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
-use management::logs::{LogQuery, NodeLog};
-use management::period::Period;
+use management::formats::period::Period;
+use management::wire::api::ProblemCode;
+use management::wire::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
+use management::wire::logs::{LogQuery, NodeLog};
 use node::files::off_loop;
 
 use super::app::App;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Extension, State};
-use management::api::FailService;
+use management::wire::api::FailService;
 use shared::socket::{Ask, Reply};
 use shared::status::Answer;
 use shared::survival::{Survival, SurvivalQuery};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use management::usage::{self, Counters, LinkLatency, NodeUsage, Tables};
+use management::wire::usage::{self, Counters, LinkLatency, NodeUsage, Tables};
 use node::corosync::query;
 use node::files::off_loop;
 use tokio::sync::Mutex;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::support::{FakeRgmanager, Manager, Node, empty_status, problem};
-use management::api::{Problem, ProblemCode};
+use management::wire::api::{Problem, ProblemCode};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
 use shared::socket::{Ask, Reply};

@@ -3,8 +3,8 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
-use management::api::path;
-use management::balancer::{KernelTable, NodeNetwork, TestedServer};
+use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
+use management::wire::api::path;
 use reqwest::StatusCode;
 use serde_json::json;
 

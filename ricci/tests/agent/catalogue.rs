@@ -2,7 +2,7 @@
 
 use crate::never::Never;
 use crate::support::{Node, problem};
-use management::api::{ProblemCode, path};
+use management::wire::api::{ProblemCode, path};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 

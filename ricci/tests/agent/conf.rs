@@ -1,7 +1,7 @@
 //! Writing cluster.conf through ricci: to the cluster if it is running, otherwise to disk. Invalid files are rejected.
 
 use crate::support::{FakeRgmanager, Manager, Node, problem};
-use management::api::{ConfDocument, ConfPreview, ProblemCode};
+use management::wire::api::{ConfDocument, ConfPreview, ProblemCode};
 use reqwest::{Response, StatusCode};
 use serde_json::json;
 use shared::conf::Severity;
@@ -62,7 +62,7 @@ async fn a_configuration_with_errors_is_refused_with_findings_and_nothing_is_tou
         let first = refused.findings.first().unwrap_or_else(|| panic!("no finding for {text}"));
         assert!(!first.text.is_empty() && !first.rule.is_empty(), "{first:?}");
         let checked = manager.post(&node, "/v1/conf/check", &json!({ "text": text })).await;
-        let checked: management::api::Checked = checked.json().await.unwrap();
+        let checked: management::wire::api::Checked = checked.json().await.unwrap();
         assert!(!checked.findings.is_empty());
     }
     assert_eq!(stored(&node).as_deref(), Some(CONF));
@@ -181,7 +181,7 @@ async fn agents_validate_on_demand_and_only_warn_for_offline_writes() {
     let text = CONF.replace("</rm>", "<service name=\"s\"><ocf name=\"s\" type=\"Strict\"/></service></rm>");
     let check = async |agents: bool| {
         let response = manager.post(&node, "/v1/conf/check", &json!({ "text": text, "agents": agents })).await;
-        response.json::<management::api::Checked>().await.unwrap().findings
+        response.json::<management::wire::api::Checked>().await.unwrap().findings
     };
     assert!(check(false).await.iter().all(|finding| finding.rule != "agent-refuses"));
     let said = check(true).await;
@@ -190,7 +190,7 @@ async fn agents_validate_on_demand_and_only_warn_for_offline_writes() {
     assert!(refusal.text.contains("ocf:s of service:s") && refusal.text.contains("never with me"), "{refusal:?}");
     let accepted = put(&manager, &node, &text, true).await;
     assert_eq!(accepted.status(), StatusCode::ACCEPTED);
-    let accepted: management::api::ConfAccepted = accepted.json().await.unwrap();
+    let accepted: management::wire::api::ConfAccepted = accepted.json().await.unwrap();
     assert!(accepted.findings.iter().any(|finding| finding.rule == "agent-refuses"), "{accepted:?}");
     assert!(accepted.findings.iter().all(|finding| finding.severity != Severity::Error), "{accepted:?}");
 }
@@ -219,7 +219,7 @@ async fn existing_error_does_not_block_other_changes() {
     let next = broken.replace("config_version=\"3\"", "config_version=\"4\"");
     let accepted = put(&manager, &node, &next, true).await;
     assert_eq!(accepted.status(), StatusCode::ACCEPTED, "{}", accepted.text().await.unwrap());
-    let accepted: management::api::ConfAccepted = accepted.json().await.unwrap();
+    let accepted: management::wire::api::ConfAccepted = accepted.json().await.unwrap();
     assert!(accepted.findings.iter().any(|finding| finding.rule == "unknown-reference"), "{accepted:?}");
     let worse = next.replace("config_version=\"4\"", "config_version=\"5\"").replace("name=\"s\"", "name=\"web\"");
     problem(put(&manager, &node, &worse, true).await, 422, ProblemCode::Findings).await;

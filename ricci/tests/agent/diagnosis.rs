@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::{ProblemCode, path};
+use management::wire::api::{ProblemCode, path};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 

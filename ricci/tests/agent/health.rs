@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use management::api::{NodeHealth, path};
+use management::wire::api::{NodeHealth, path};
 use reqwest::StatusCode;
 
 use shared::socket::Reply;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::support::{FakeRgmanager, Manager, Node, problem};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use reqwest::StatusCode;
 use serde_json::json;
 

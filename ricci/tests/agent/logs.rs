@@ -1,6 +1,6 @@
 //! Usage, logs and bundle parts through ricci, on a node without systemd and without a running cluster.
 
-use management::api::{ProblemCode, path};
+use management::wire::api::{ProblemCode, path};
 use serde_json::{Value, json};
 
 use crate::support::{Manager, Node, problem};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 
 use crate::support::{Manager, Node};
-use management::api::{AgentSaid, AgentSummary, FenceTest, FenceTestAction, FenceTested, Validated, path};
+use management::wire::api::{AgentSaid, AgentSummary, FenceTest, FenceTestAction, FenceTested, Validated, path};
 use shared::agents::metadata::AgentClass;
 use shared::agents::metadata::{AgentSchema, ParameterType, check, parse};
 

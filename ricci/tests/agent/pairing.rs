@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::support::{Manager, Node, problem};
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 //! otherwise never disclosed.
 
 use crate::support::{Manager, Node, mode, problem};
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use crate::support::{FakeRgmanager, Node, empty_status, problem};
 use axum::body::Bytes;
 use futures_util::StreamExt as _;
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use reqwest::Response;
 use shared::socket::{Ask, Reply};
 use shared::status::{StreamItem, StreamPosition};

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base64::Engine as _;
-use management::api::{Problem, ProblemCode};
+use management::wire::api::{Problem, ProblemCode};
 use pinning::Trust;
 use pinning::fingerprint::Fingerprint;
 use reqwest::{Response, StatusCode};

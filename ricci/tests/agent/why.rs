@@ -1,7 +1,7 @@
 //! Why and what-if through ricci: the queried member returns the engine's texts. Timeouts and refusals are distinct.
 
 use crate::support::{FakeRgmanager, Node, problem};
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use reqwest::StatusCode;
 use serde_json::json;
 use shared::ids::{NodeName, ServiceName};

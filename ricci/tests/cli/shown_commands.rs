@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command as Process, Stdio};
 use std::sync::{Arc, Mutex};
 
-use management::commands::{of_change, of_request};
+use management::formats::commands::{of_change, of_request};
 use shared::conf::model::Conf;
 use shared::conf::{Document, digest, load, load_view};
 use shared::ids::{ConfVersion, NodeName, ServiceName};

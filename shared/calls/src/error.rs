@@ -1,6 +1,6 @@
 //! Why a call of ricci failed, and what to do next.
 
-use management::api::{Problem, ProblemCode, path};
+use management::wire::api::{Problem, ProblemCode, path};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;

@@ -1,24 +1,10 @@
-//! What luci, ricci and the commands share and the engine never needs: the types of ricci's API, storage, load
-//! balancers, scheduled checks, health and metrics.
+//! What luci, ricci and the commands share, in four folders. Each imports only from those before it: `formats`, `wire`,
+//! `setup`, `judgement`.
 //!
 //! This crate is pure: it uses no files, sockets, clocks or randomness.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
-pub mod agent_differences;
-pub mod api;
-pub mod balancer;
-pub mod bundle;
-pub mod checks;
-pub mod commands;
-pub mod databases;
-pub mod diagnosis;
-pub mod health;
-pub mod logs;
-pub mod masking;
-pub mod openmetrics;
-pub mod packages;
-pub mod period;
-pub mod servers;
-pub mod storage;
-pub mod usage;
-pub mod witness;
+pub mod formats;
+pub mod judgement;
+pub mod setup;
+pub mod wire;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
 use futures_util::future::{Either, join_all, select};
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;

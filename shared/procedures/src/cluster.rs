@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use calls::claims::{Lease, LeaseRequest};
 use calls::{Call, Exchange};
-use management::api::ProblemCode;
-use management::health::{Kind, Problem, Severity};
+use management::judgement::health::{Kind, Problem, Severity};
+use management::wire::api::ProblemCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::conf::edit::{self, Edit};

@@ -2,7 +2,7 @@
 //! wait until the copy is up to date.
 
 use calls::claims::Claim;
-use management::databases::{self, CopyQuery, Review, edits};
+use management::setup::databases::{self, CopyQuery, Review, edits};
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit, sealed};
 use shared::ids::{NodeName, ServiceName};

@@ -1,12 +1,12 @@
 //! Adds a replicated database: generates its passwords, sets other data aside, saves the configuration, and follows
-//! each copy until a client gets an answer. The cluster makes the copies; `management::databases` has the checks.
+//! each copy until a client gets an answer. The cluster makes the copies; `management::setup::databases` has the checks.
 
 use std::time::Duration;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
-use management::databases::progress::{Follower, Progress};
-use management::databases::{self, CopyQuery, Creation, NewDatabase, Report, Review, words};
+use management::setup::databases::progress::{Follower, Progress};
+use management::setup::databases::{self, CopyQuery, Creation, NewDatabase, Report, Review, words};
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;

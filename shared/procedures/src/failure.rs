@@ -1,8 +1,8 @@
 //! Why a review or a step failed. luci turns it into a response, `ccs` into a message.
 
 use calls::RicciError;
-use management::api::ProblemCode;
-use management::databases::Invalid;
+use management::setup::databases::Invalid;
+use management::wire::api::ProblemCode;
 use shared::conf::{EditError, Finding, Severity};
 use shared::sentence;
 use shared::sentence::Text;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use calls::claims::Claim;
-use management::api::{HostOperationKind, ProblemCode, PutConf, StartCluster};
+use management::wire::api::{HostOperationKind, ProblemCode, PutConf, StartCluster};
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, Edit, digest, load_view, sealed};
 use shared::ids::NodeName;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use calls::claims::Claim;
-use management::api::{HostOperationKind, ProblemCode, StopCluster};
+use management::wire::api::{HostOperationKind, ProblemCode, StopCluster};
 use serde::{Deserialize, Serialize};
 use shared::conf::Edit;
 use shared::ids::NodeName;

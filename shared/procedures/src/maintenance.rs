@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
-use management::api::{HostOperation, HostOperationKind, NodeReport, StartCluster};
-use management::packages::{PackageUpdate, PackageUpdateState, UpdatePackages};
+use management::wire::api::{HostOperation, HostOperationKind, NodeReport, StartCluster};
+use management::wire::packages::{PackageUpdate, PackageUpdateState, UpdatePackages};
 use serde::{Deserialize, Serialize};
 use shared::ids::{BootId, NodeName, Time};
 use shared::sentence;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use imports::take_over::{TakeOverFacts, TakeOverStep, devices_to_query, has_all_members, silent_device};
-use management::api::{CheckConf, FenceTest, FenceTestAction};
-use management::health::telling_line;
+use management::judgement::health::telling_line;
+use management::wire::api::{CheckConf, FenceTest, FenceTestAction};
 use shared::conf::load;
 use shared::conf::model::{Conf, FenceInstance};
 use shared::ids::NodeName;

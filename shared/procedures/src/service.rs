@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use management::api::{ProblemCode, Secret};
+use management::wire::api::{ProblemCode, Secret};
 use shared::conf::Document;
 use shared::conf::edit::ServiceSpec;
 use shared::ids::{NodeName, ServiceName};

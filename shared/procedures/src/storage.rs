@@ -1,10 +1,10 @@
 //! Changes the shared storage: runs each node's steps, compares what the nodes then see, and adds a new volume to the
-//! configuration. `management::storage` has the checks and chooses the steps.
+//! configuration. `management::setup::storage` has the checks and chooses the steps.
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
-use management::checks::Severity;
-use management::storage::{self, Finding, Inspect, Inspected, NodeFacts, Plan, StepRequest};
+use management::judgement::checks::Severity;
+use management::setup::storage::{self, Finding, Inspect, Inspected, NodeFacts, Plan, StepRequest};
 use serde::{Deserialize, Serialize};
 use shared::conf::{Document, load};
 use shared::ids::NodeName;

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use imports::pacemaker::{self, PacemakerFiles, successors};
 use imports::take_over::{Review, Row, TakeOverStep, has_adopted, services_down};
 use imports::{Answers, Import};
-use management::api::{ProblemCode, Secret};
+use management::wire::api::{ProblemCode, Secret};
 use serde::{Deserialize, Serialize};
 use shared::adoption::Adoption;
 use shared::conf::{Document, digest, sealed};

@@ -1,10 +1,10 @@
 //! Sets up, replaces and removes the witness: the certificate on each node, the configuration, and the vote.
-//! `management::witness` has the checks; the caller brings the certificate.
+//! `management::setup::witness` has the checks; the caller brings the certificate.
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
-use management::api::ProblemCode;
-use management::witness::{self, ProbeWitness, WitnessCertificate};
+use management::setup::witness::{self, ProbeWitness, WitnessCertificate};
+use management::wire::api::ProblemCode;
 use serde::{Deserialize, Serialize};
 use shared::conf::model::Conf;
 use shared::ids::NodeName;

@@ -107,7 +107,7 @@ impl Console {
         for (row, node) in nodes.iter().enumerate() {
             fields.push((format!("node-{row}-name"), node.clone()));
             fields.push((format!("node-{row}-host"), node.clone()));
-            fields.push((format!("node-{row}-port"), management::api::PORT.to_string()));
+            fields.push((format!("node-{row}-port"), management::wire::api::PORT.to_string()));
             fields.push((format!("node-{row}-with"), "password".into()));
             fields.push((format!("node-{row}-secret"), password.into()));
         }

@@ -16,12 +16,12 @@ pub(crate) fn samples() -> Vec<String> {
 }
 
 pub(crate) fn check(text: &str) {
-    management::balancer::read_table(text);
-    let disk = management::storage::sbd::SbdDisk::read(text, text);
+    management::setup::balancer::read_table(text);
+    let disk = management::setup::storage::sbd::SbdDisk::read(text, text);
     assert!(disk.is_none_or(|disk| text.contains("(msgwait)") && disk.slots.len() <= text.lines().count()));
-    assert!(management::storage::sbd::watched(text).is_none_or(|(path, _)| text.contains(path)));
-    management::storage::drbd::read(text, PROC_DRBD, "node1");
-    let resources = management::storage::drbd::read(DRBD_DUMP, text, "node1").unwrap_or_default();
+    assert!(management::setup::storage::sbd::watched(text).is_none_or(|(path, _)| text.contains(path)));
+    management::setup::storage::drbd::read(text, PROC_DRBD, "node1");
+    let resources = management::setup::storage::drbd::read(DRBD_DUMP, text, "node1").unwrap_or_default();
     assert_eq!(resources.len(), 1, "a configured resource is listed in any state");
     assert!(!resources[0].primary || text.contains("ro:Primary"));
 }

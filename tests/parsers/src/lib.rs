@@ -130,9 +130,9 @@ pub const PARSERS: [Parser; 18] = [
         samples: kernel::samples,
         large: kernel::large,
         sources: &[
-            "shared/management/src/storage/drbd",
-            "shared/management/src/storage/sbd.rs",
-            "shared/management/src/balancer/table.rs",
+            "shared/management/src/setup/storage/drbd",
+            "shared/management/src/setup/storage/sbd.rs",
+            "shared/management/src/setup/balancer/table.rs",
         ],
     },
     Parser {
@@ -140,7 +140,7 @@ pub const PARSERS: [Parser; 18] = [
         check: servers::check,
         samples: servers::samples,
         large: servers::large,
-        sources: &["ricci/src/agent/servers/config.rs", "shared/management/src/databases/edits.rs"],
+        sources: &["ricci/src/agent/servers/config.rs", "shared/management/src/setup/databases/edits.rs"],
     },
     Parser {
         name: "server-answer",
@@ -155,9 +155,9 @@ pub const PARSERS: [Parser; 18] = [
         samples: logs::samples,
         large: logs::large,
         sources: &[
-            "shared/management/src/logs.rs",
-            "shared/management/src/masking.rs",
-            "shared/management/src/period.rs",
+            "shared/management/src/wire/logs.rs",
+            "shared/management/src/formats/masking.rs",
+            "shared/management/src/formats/period.rs",
         ],
     },
     Parser {
@@ -165,7 +165,7 @@ pub const PARSERS: [Parser; 18] = [
         check: witness::check,
         samples: witness::samples,
         large: witness::large,
-        sources: &["shared/management/src/witness.rs"],
+        sources: &["shared/management/src/setup/witness.rs"],
     },
     Parser {
         name: "values",

@@ -1,9 +1,9 @@
 //! Entries of the journal, the secrets in them, the times that select them, and the usage tables of the kernel.
 
-use management::logs::{LogQuery, Record, Selection};
-use management::masking::Mask;
-use management::period::{Clock, HOUR_US, Period, time_text};
-use management::usage::{Counters, Tables};
+use management::formats::masking::Mask;
+use management::formats::period::{Clock, HOUR_US, Period, time_text};
+use management::wire::logs::{LogQuery, Record, Selection};
+use management::wire::usage::{Counters, Tables};
 
 const CANARY: &str = "Zq7-canary";
 

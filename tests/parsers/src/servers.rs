@@ -1,6 +1,6 @@
 //! Configuration files of servers, which service templates read and extend, and the settings of a database.
 
-use management::databases::edits::{read_settings, write_settings};
+use management::setup::databases::edits::{read_settings, write_settings};
 use ricci::agent::read_server_config;
 
 const NGINX: &str = "http {\n  server { listen [::]:80 default_server; root \"/var/www\"; } # listen 1;\n}\n";

@@ -1,6 +1,6 @@
 //! The certificate of a witness, as an administrator pastes it.
 
-use management::witness::WitnessCertificate;
+use management::setup::witness::WitnessCertificate;
 
 fn certificate(key: &str) -> String {
     let identity = format!("server={}\nhostname=third\nboot=1f\nmac=52:54:00:aa:bb:01", "ab".repeat(32));

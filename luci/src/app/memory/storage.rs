@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use management::storage::NodeStorage;
+use management::setup::storage::NodeStorage;
 
 use crate::ids::NodeRow;
 

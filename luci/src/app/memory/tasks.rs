@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use management::api::PairRequest;
+use management::wire::api::PairRequest;
 use tokio::sync::Notify;
 
 use crate::ids::NodeRow;

@@ -6,7 +6,7 @@ pub mod tree;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::api::{AgentSaid, ProblemCode, Validated};
+use management::wire::api::{AgentSaid, ProblemCode, Validated};
 use shared::agents::kinds::Runs;
 use shared::agents::mapping::{self, Mapped, Runner};
 use shared::agents::metadata::{AgentClass, AgentSchema};
@@ -160,7 +160,7 @@ impl App {
         let asked = nodes.iter().map(|node| async move {
             let paired = rows.iter().find(|row| row.name == *node).map(|row| self.clients.paired(row));
             let Some(Ok(ricci)) = paired else { return Ok(AgentWord::without_agent(node.clone(), Verdict::Silent)) };
-            let asked = management::api::ValidateAgent { parameters: given.to_vec() };
+            let asked = management::wire::api::ValidateAgent { parameters: given.to_vec() };
             match tokio::time::timeout(ASK_DEADLINE, ricci.call(calls::VALIDATE_AGENT.of(name), &asked)).await {
                 Ok(Ok(Validated { said, .. })) => {
                     let said = said.map(|said| masked(said, schema, given));

@@ -3,8 +3,8 @@
 
 mod programs;
 
-use management::api::Secret;
-use management::servers::{Account, Server};
+use management::wire::api::Secret;
+use management::wire::servers::{Account, Server};
 use procedures::Plan;
 use procedures::rehearsal::Rehearsal;
 use procedures::template::{review, with_service};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use management::servers::InspectServer;
+use management::wire::servers::InspectServer;
 use procedures::template::findings::{hosts, those};
 use procedures::template::inspect;
 use shared::agents::mapping::{self, Runner};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use management::balancer::{Live, LiveServer, Requirement, TestedServer, checklist};
+use management::setup::balancer::{Live, LiveServer, Requirement, TestedServer, checklist};
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::conf::ldirectord;

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use management::checks::{Check, Finding};
+use management::judgement::checks::{Check, Finding};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::Stream;
-use management::health::Problem;
+use management::judgement::health::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, RequestId, ServiceName};

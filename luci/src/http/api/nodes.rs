@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::FenceKey;
+use management::wire::api::FenceKey;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use shared::ids::NodeName;

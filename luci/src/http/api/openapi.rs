@@ -1,7 +1,7 @@
 //! The OpenAPI document, generated from the route table and the types of the bodies, so that it always matches what is
 //! served.
 
-use management::api::schemas::{BodyType, Schemas};
+use management::wire::api::schemas::{BodyType, Schemas};
 use serde_json::{Map, Value, json};
 use shared::conf::edit::Attributes;
 

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use management::storage::{Finding, NodeStorage, Plan};
+use management::setup::storage::{Finding, NodeStorage, Plan};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use management::usage::NodeUsage;
+use management::wire::usage::NodeUsage;
 use schemars::JsonSchema;
 use serde::Serialize;
 

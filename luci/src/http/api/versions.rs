@@ -131,7 +131,7 @@ async fn difference(State(app): State<App>, cluster: Cluster, Query(which): Quer
         _ => Vec::new(),
     };
     let parse = |text: &str| shared::conf::Document::parse(text).0;
-    let commands = management::commands::of_change(&parse(&from.text), &parse(&to.text));
+    let commands = management::formats::commands::of_change(&parse(&from.text), &parse(&to.text));
     Ok(Json(Difference { words, lines: line_diff(&from.text, &to.text), commands }))
 }
 

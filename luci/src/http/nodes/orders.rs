@@ -3,7 +3,7 @@
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use futures_util::future::join_all;
-use management::commands;
+use management::formats::commands;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};

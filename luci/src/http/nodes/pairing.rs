@@ -92,7 +92,7 @@ pub(crate) async fn pair(
 ) -> Page {
     let result = async {
         let host = fields.optional("node-0-host").unwrap_or_else(|| node.clone());
-        let port = fields.number("node-0-port", "the port")?.unwrap_or(management::api::PORT);
+        let port = fields.number("node-0-port", "the port")?.unwrap_or(management::wire::api::PORT);
         app.pair_node(&who, &cluster, &node, &host, port, fields.pair_secret(0)).await
     };
     let next = result.await.map(|task| Next::task(&task));

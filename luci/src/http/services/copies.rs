@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
-use management::commands;
-use management::databases::{edits, words};
+use management::formats::commands;
+use management::setup::databases::{edits, words};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;

@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
-use management::databases::edits::{self, Change};
-use management::databases::{NewDatabase, OFFERS, Offer, Review};
+use management::setup::databases::edits::{self, Change};
+use management::setup::databases::{NewDatabase, OFFERS, Offer, Review};
 use shared::conf::database::DatabaseKind;
 use shared::ids::ServiceName;
 use shared::sentence;

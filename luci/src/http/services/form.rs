@@ -1,7 +1,7 @@
 //! Create, change and delete a service. For its resources see `resources::tree`.
 
 use axum::extract::{Path, Query, State};
-use management::databases;
+use management::setup::databases;
 use serde::Deserialize;
 use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
 use shared::ids::ServiceName;
@@ -200,7 +200,7 @@ pub(crate) async fn delete_form(
                 "The primary restarts as a plain server. The other nodes keep their data, with the server stopped."
                     .into(),
             ],
-            vec![management::commands::line(["ccs", "--rmdatabase", name.bare()])],
+            vec![management::formats::commands::line(["ccs", "--rmdatabase", name.bare()])],
         ),
         Err(_) => (
             vec![

@@ -1,7 +1,7 @@
 //! Rename and copy a service.
 
 use axum::extract::{Path, State};
-use management::commands;
+use management::formats::commands;
 use shared::ids::ServiceName;
 use shared::sentence;
 

@@ -26,7 +26,7 @@ fn of_one(cluster: &Cluster, name: &ServiceName, text: &str) -> ShortForm {
         help: HELP,
         action: format!("{back}/tags"),
         inputs: vec![Input::new("tags", "Tags", text)],
-        commands: vec![management::commands::line(["ccs", "--setservice", name.as_str(), "tags=TAG,TAG"])],
+        commands: vec![management::formats::commands::line(["ccs", "--setservice", name.as_str(), "tags=TAG,TAG"])],
         back,
         ..ShortForm::default()
     }

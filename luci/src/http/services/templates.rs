@@ -42,7 +42,7 @@ pub(crate) async fn rehearse_form(
         commands: nodes
             .iter()
             .map(|node| shared::status::Command::Relocate { service: service.clone(), to: Some(node.clone()) })
-            .map(|command| management::commands::of_request(&command))
+            .map(|command| management::formats::commands::of_request(&command))
             .collect(),
         shell: form_shell(&app, who, &cluster, &heading, "services").await?,
         button: heading.clone(),

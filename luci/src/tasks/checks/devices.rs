@@ -1,9 +1,9 @@
 //! Queries the fence devices of a cluster without switching them: several times an hour, one session at a time, never
 //! while a node is being fenced, and rarely after a failure that may be a refused login, which can lock the account.
 
-use management::api::{FenceTest, FenceTestAction};
-use management::checks::{DeviceAnswer, DeviceQuery, evaluate_devices};
-use management::health::telling_line;
+use management::judgement::checks::{DeviceAnswer, DeviceQuery, evaluate_devices};
+use management::judgement::health::telling_line;
+use management::wire::api::{FenceTest, FenceTestAction};
 use procedures::fence_test::rung_verdict;
 use shared::agents::metadata::AgentClass;
 use shared::conf::model::{Conf, FenceInstance};

@@ -1,5 +1,5 @@
 //! Checks every cluster nightly and on request: queries all nodes and their fence devices, and evaluates the results
-//! with `management::checks`. The due time is stored, so an interrupted check is repeated. Started by `app`.
+//! with `management::judgement::checks`. The due time is stored, so an interrupted check is repeated. Started by `app`.
 //! Fence devices are also queried in between.
 
 pub mod devices;
@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::checks::{ClockSeen, Facts, NodeFacts, evaluate};
+use management::judgement::checks::{ClockSeen, Facts, NodeFacts, evaluate};
 use shared::agents::metadata::AgentClass;
 use shared::conf;
 use shared::conf::finding::Finding;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::health::{Kind, Problem};
+use management::judgement::health::{Kind, Problem};
 
 use super::record_result;
 use crate::app::{App, AppError};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use management::health::{Kind, Problem};
+use management::judgement::health::{Kind, Problem};
 use shared::ids::ServiceName;
 
 use crate::app::{App, AppError, notifications};

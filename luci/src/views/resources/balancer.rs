@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use management::balancer::{
+use management::setup::balancer::{
     Live, LiveServer, NetworkFacts, Requirement, RequirementState, TestedServer, Use, checklist,
 };
 use shared::conf::ldirectord::VirtualService;

@@ -1,8 +1,8 @@
 //! A replicated database: its copies on the page of its service, and its forms.
 
 use askama::Template;
-use management::checks::Severity;
-use management::databases::{Offer, Review, words};
+use management::judgement::checks::Severity;
+use management::setup::databases::{Offer, Review, words};
 use shared::conf::database::ReplicationMode;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};

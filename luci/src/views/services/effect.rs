@@ -59,7 +59,7 @@ impl Effect {
             }
             _ => return None,
         };
-        let line = management::commands::of_request;
+        let line = management::formats::commands::of_request;
         Some(Self { heading: heading.into(), text, commands: commands.iter().map(line).collect::<Vec<_>>().join("\n") })
     }
 }

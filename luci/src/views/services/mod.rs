@@ -8,7 +8,7 @@ pub mod offers;
 pub mod templates;
 
 use askama::Template;
-use management::health::why;
+use management::judgement::health::why;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;

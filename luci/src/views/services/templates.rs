@@ -1,8 +1,8 @@
 //! The form of a service template with the review of the nodes, and the page with a generated password.
 
 use askama::Template;
-use management::checks::Severity;
-use management::storage::size_text;
+use management::judgement::checks::Severity;
+use management::setup::storage::size_text;
 use shared::agents::mapping;
 use shared::conf::edit::Attributes;
 use shared::sentence::Text;

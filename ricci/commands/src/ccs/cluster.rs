@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use calls::Exchange;
-use management::api::ProblemCode;
-use management::health::{Observation, Records, UnprovenMethod, health};
+use management::judgement::health::{Observation, Records, UnprovenMethod, health};
+use management::wire::api::ProblemCode;
 use procedures::{Boxed, Cluster, Event, Failure, Result, View};
 use shared::conf::load_view;
 use shared::ids::{NodeName, Time};

@@ -1,8 +1,8 @@
 //! The commands of `ccs` that edit the configuration of a replicated database, with the edits of
-//! `management::databases`.
+//! `management::setup::databases`.
 
-use management::databases::Invalid;
-use management::databases::edits::{self, Change};
+use management::setup::databases::Invalid;
+use management::setup::databases::edits::{self, Change};
 use shared::conf::edit::{Edit, apply, apply_all};
 use shared::conf::model::Conf;
 use shared::conf::{Document, load_view};

@@ -96,7 +96,7 @@ fn keep_references(target: &Target, present: &Document, next: &mut Document) {
 
 pub(super) fn export(options: &Options) -> Result<String, Fault> {
     let document = Document::parse(&super::target(options)?.read()?.text).0;
-    let script = management::commands::of_cluster(&document, "cluster.conf")?.join("\n");
+    let script = management::formats::commands::of_cluster(&document, "cluster.conf")?.join("\n");
     if script.contains(MASK) {
         complain(&format!("ccs: passwords are shown as {MASK}; replace them before you run the commands"));
     }

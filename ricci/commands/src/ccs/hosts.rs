@@ -5,7 +5,9 @@ mod sync;
 
 use std::time::{Duration, Instant};
 
-use management::api::{AgentSummary, HostOperationKind, NodeReport, Secret, SecretNames, StartCluster, StopCluster};
+use management::wire::api::{
+    AgentSummary, HostOperationKind, NodeReport, Secret, SecretNames, StartCluster, StopCluster,
+};
 use shared::conf::{Document, Edit, apply, digest, sealed, validation};
 use shared::ids::ConfVersion;
 

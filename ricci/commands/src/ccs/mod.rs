@@ -30,7 +30,7 @@ mod wording;
 
 use std::process::ExitCode;
 
-use management::api::HostOperationKind;
+use management::wire::api::HostOperationKind;
 use shared::conf::{Document, Severity, load};
 use shared::status::{Membership, NodeStatus};
 

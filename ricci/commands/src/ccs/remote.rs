@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use calls::{Call, Exchange, RicciError};
 use client::{Pool, Ricci, Timeouts};
-use management::api::{PORT, PairRequest, ProblemCode};
+use management::wire::api::{PORT, PairRequest, ProblemCode};
 use pinning::Trust;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

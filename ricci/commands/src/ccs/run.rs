@@ -55,9 +55,9 @@ pub(super) fn retry(options: &Options, host: Remote, id: &str) -> Result<String,
     run(&plan, &nodes, &Journal::new(file, saved, &nodes, options, secret))
 }
 
-pub(super) fn chap_password(plan: &management::storage::Plan) -> Result<Option<String>, Fault> {
+pub(super) fn chap_password(plan: &management::setup::storage::Plan) -> Result<Option<String>, Fault> {
     match plan {
-        management::storage::Plan::LogIn { target, user: Some(_), .. } => ask_password(target).map(Some),
+        management::setup::storage::Plan::LogIn { target, user: Some(_), .. } => ask_password(target).map(Some),
         _ => Ok(None),
     }
 }
@@ -119,7 +119,7 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         let steps = block_on(journal.steps())?;
         let open = steps.iter().find(|step| step.state != procedures::StepState::Done);
         lines.extend(open.and_then(|step| wording::aftermath(plan, step)).map(str::to_owned));
-        let command = management::commands::line(["ccs", "-h", &nodes.host.host, "--retry", journal.id()]);
+        let command = management::formats::commands::line(["ccs", "-h", &nodes.host.host, "--retry", journal.id()]);
         lines.push(format!("The steps above are done. To continue, run: {command}"));
         return Err(Fault::new(lines.join("\n")));
     } else {

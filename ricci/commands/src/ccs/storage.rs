@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use management::storage::{NodeFacts, NodeStorage, check_sbd, size_text};
+use management::setup::storage::{NodeFacts, NodeStorage, check_sbd, size_text};
 use procedures::storage::{Storage, facts};
 use shared::conf::load_view;
 use shared::conf::model::Conf;

@@ -1,7 +1,7 @@
 //! Reads the arguments of the storage commands of `ccs` into a plan.
 
-use management::storage::sbd::{self, NewSbd};
-use management::storage::{FileSystem, NewDrbd, Plan, parse_size_mb};
+use management::setup::storage::sbd::{self, NewSbd};
+use management::setup::storage::{FileSystem, NewDrbd, Plan, parse_size_mb};
 use shared::ids::{NodeName, ServiceName};
 
 use super::fault::Fault;

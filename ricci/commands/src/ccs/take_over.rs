@@ -1,7 +1,7 @@
 //! `ccs --take-over` and `--hand-back`: finds the nodes and their cluster.conf, and shows the checks before anything
 //! changes.
 
-use management::api::HostOperationKind;
+use management::wire::api::HostOperationKind;
 use procedures::Failure;
 use procedures::hand_back::HandBack;
 use procedures::keepalived::TakeOverKeepalived;

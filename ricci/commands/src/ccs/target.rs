@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use management::api::{ConfAccepted, ConfDocument, ProblemCode, Secret};
+use management::wire::api::{ConfAccepted, ConfDocument, ProblemCode, Secret};
 use node::secrets::Secrets;
 use shared::conf::check::is_unfinished;
 use shared::conf::diff::line_diff;
@@ -446,7 +446,7 @@ pub(super) fn host_conf(remote: &Remote) -> Result<Option<ConfDocument>, Fault> 
 /// findings.
 pub(super) fn put_to_host(remote: &Remote, text: &str, despite_agents: bool) -> Result<Vec<Finding>, Fault> {
     let put = |offline| -> Result<ConfAccepted, calls::RicciError> {
-        let body = management::api::PutConf { text: text.to_owned(), origin: origin(), offline, despite_agents };
+        let body = management::wire::api::PutConf { text: text.to_owned(), origin: origin(), offline, despite_agents };
         remote.call(calls::PUT_CONF, &body)
     };
     let accepted = match put(false) {

@@ -5,7 +5,7 @@ use std::net::{ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use management::witness::{CERTIFICATE_BYTES_MAX, WitnessCertificate};
+use management::setup::witness::{CERTIFICATE_BYTES_MAX, WitnessCertificate};
 use procedures::Failure;
 use procedures::witness::Witness;
 use shared::conf::qdevice::PORT;

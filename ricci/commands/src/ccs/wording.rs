@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use imports::take_over::Row;
-use management::checks::Severity;
-use management::servers::{Account, Server};
+use management::judgement::checks::Severity;
+use management::wire::servers::{Account, Server};
 use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillService};
 use procedures::{Failure, Plan, StepRecord, database, leave, template, witness};
 use shared::ids::NodeName;

@@ -1,6 +1,6 @@
 //! The lines of `clustat` about replicated databases. They follow the columns that scripts parse.
 
-use management::databases::words;
+use management::setup::databases::words;
 use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
 
 use super::page::Page;

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use management::diagnosis::facts::NodeFacts;
-use management::diagnosis::{Diagnosis, Facts, diagnose};
+use management::judgement::diagnosis::facts::NodeFacts;
+use management::judgement::diagnosis::{Diagnosis, Facts, diagnose};
 use shared::ids::ServiceName;
 use shared::status::ServiceStatus;
 use shared::text::ServiceState;

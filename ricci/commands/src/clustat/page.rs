@@ -1,6 +1,6 @@
 //! Data and selection for one output of `clustat`. `text` and `xml` render it.
 
-use management::storage::LockManagers;
+use management::setup::storage::LockManagers;
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{ClusterStatus, Membership, NodeStatus, ServiceStatus};
 use shared::text::ServiceState;

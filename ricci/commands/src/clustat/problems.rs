@@ -1,7 +1,7 @@
 //! `clustat --problems`: the problems in the status, as the console lists them. The console also has the results of its
 //! checks and fencing tests.
 
-use management::health::{Health, Observation, Problem, Records, Severity, health};
+use management::judgement::health::{Health, Observation, Problem, Records, Severity, health};
 
 use super::facts;
 use crate::clock::{self, Zone};

@@ -24,7 +24,7 @@ pub(crate) fn of(members: &Members) -> Option<String> {
                 "Waiting for {node}, which is up but has not joined. Find the cause with: clustat --diagnose"
             );
         }
-        let cause = management::diagnosis::waiting(local, &absent, members.votes);
+        let cause = management::judgement::diagnosis::waiting(local, &absent, members.votes);
         format!("{}\nOtherwise, find the cause with: clustat --diagnose", cause.line())
     })
 }

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use management::api::AgentSaid;
-use management::masking::Mask;
+use management::formats::masking::Mask;
+use management::wire::api::AgentSaid;
 use shared::agents::metadata::AgentClass;
 use shared::conf::secret::is_secret;
 

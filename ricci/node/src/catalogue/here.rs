@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use management::api::AgentSummary;
+use management::wire::api::AgentSummary;
 use shared::agents::metadata::AgentClass;
 
 use super::Catalogue;

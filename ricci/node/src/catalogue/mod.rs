@@ -14,7 +14,7 @@ use std::time::Duration;
 
 pub use ask::mask;
 use futures_util::StreamExt as _;
-use management::api::{AgentMetadata, AgentSummary, Validated};
+use management::wire::api::{AgentMetadata, AgentSummary, Validated};
 use shared::agents::metadata::{AgentClass, AgentSchema, check, in_language};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;

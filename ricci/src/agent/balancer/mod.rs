@@ -8,7 +8,7 @@ mod trial;
 
 use std::path::Path;
 
-use management::balancer::{KernelTable, read_table};
+use management::setup::balancer::{KernelTable, read_table};
 
 use super::problem::ApiError;
 use node::files::{self, off_loop};

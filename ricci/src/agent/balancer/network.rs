@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use management::balancer::NodeNetwork;
+use management::setup::balancer::NodeNetwork;
 
 use crate::agent::problem::ApiError;
 use node::files::{self, off_loop};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use management::balancer::page_addresses;
+use management::setup::balancer::page_addresses;
 use rustix::net::sockopt::{set_ip_freebind, set_ipv6_freebind};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};

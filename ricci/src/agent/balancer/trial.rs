@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use management::api::ProblemCode;
-use management::balancer::{TestedServer, trial_config, trial_results};
+use management::setup::balancer::{TestedServer, trial_config, trial_results};
+use management::wire::api::ProblemCode;
 use shared::sentence;
 
 use crate::agent::app::App;

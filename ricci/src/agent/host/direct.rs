@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use management::api::DaemonState;
+use management::wire::api::DaemonState;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Daemon, HostError};

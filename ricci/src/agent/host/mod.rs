@@ -7,7 +7,7 @@ mod systemd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use management::api::DaemonState;
+use management::wire::api::DaemonState;
 
 use super::options::{InitChoice, Options};
 use direct::Direct;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use management::api::DaemonState;
+use management::wire::api::DaemonState;
 
 use super::{Daemon, HostError};
 use node::process::{Ended, Run};

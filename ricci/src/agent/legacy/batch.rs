@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use management::api::HostOperationKind;
+use management::wire::api::HostOperationKind;
 
 use super::queue::{Queue, Queued};
 use super::xml::Element;

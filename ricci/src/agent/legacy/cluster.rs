@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use management::api::{HostOperationKind, PutConf};
+use management::wire::api::{HostOperationKind, PutConf};
 use shared::ids::{ConfVersion, NodeName, RequestId, ServiceName};
 use shared::socket::{Ask, FenceOperation, PutConf as PutResult, Reply};
 use shared::status::{Answer, ClusterStatus, Command, Membership, Outcome, Request};

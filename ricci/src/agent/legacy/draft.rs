@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use commands::stored_conf;
-use management::api::PutConf;
+use management::wire::api::PutConf;
 use shared::conf::check::is_unfinished;
 use shared::conf::{Finding, Severity, load};
 

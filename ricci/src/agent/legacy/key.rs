@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use management::api::CorosyncKey;
+use management::wire::api::CorosyncKey;
 use serde::{Deserialize, Serialize};
 use shared::conf::load_view;
 

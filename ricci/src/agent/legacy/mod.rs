@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use management::api::{PairRequest, ProblemCode};
+use management::wire::api::{PairRequest, ProblemCode};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -290,7 +290,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
             "process_batch" => self.process_batch(request).await,
             "batch_report" => self.report(request).await,
             "self_fence" | "force_reboot" => {
-                let kind = management::api::HostOperationKind::Reboot;
+                let kind = management::wire::api::HostOperationKind::Reboot;
                 match self.app.operations.begin(self.app, kind, false, &self.origin()).await {
                     Ok(()) => (Success::Ok, Vec::new(), true),
                     Err(_) => only(Success::InternalError),

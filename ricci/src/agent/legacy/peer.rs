@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use management::api::CorosyncKey;
+use management::wire::api::CorosyncKey;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

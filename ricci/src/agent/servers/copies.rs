@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Extension, State};
-use management::databases::{Contents, CopyFacts, CopyQuery, Installed};
-use management::servers::{Server, Setup};
-use management::storage::StepDone;
+use management::setup::databases::{Contents, CopyFacts, CopyQuery, Installed};
+use management::wire::api::StepDone;
+use management::wire::servers::{Server, Setup};
 use node::databases::{self, mariadb, postgresql, redis};
 use node::distribution;
 use node::files::off_loop;

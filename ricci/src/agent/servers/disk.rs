@@ -5,8 +5,8 @@ use std::fs;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, chown};
 use std::path::{Component, Path, PathBuf};
 
-use management::servers::{Data, SharedDisk};
-use management::storage::FileSystem;
+use management::setup::storage::FileSystem;
+use management::wire::servers::{Data, SharedDisk};
 use shared::sentence;
 use shared::sentence::Sentence;
 

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use management::servers::{Login, Settings, Setup};
+use management::wire::servers::{Login, Settings, Setup};
 use node::databases::mariadb::PASSWORDLESS;
 use shared::sentence;
 

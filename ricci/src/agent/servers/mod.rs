@@ -1,5 +1,5 @@
 //! Reports how a server is installed on this node, and runs the steps that prepare it for the cluster. luci decides
-//! which node does what (`management::servers`). Paths come from the packages and their configuration; a request names
+//! which node does what (`management::wire::servers`). Paths come from the packages and their configuration; a request names
 //! only a unit, a device and a mount point. Each step can be repeated.
 
 mod config;
@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Extension, State};
-use management::servers::{InspectServer, Program, Server, ServerFacts, ServerStep, Settings, Setup, Step};
-use management::storage::StepDone;
+use management::wire::api::StepDone;
+use management::wire::servers::{InspectServer, Program, Server, ServerFacts, ServerStep, Settings, Setup, Step};
 use shared::agents::programs::Platform;
 use shared::conf::addresses::is_in_subnet;
 use shared::sentence;

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use management::servers::{Login, Program, Settings, Setup};
+use management::wire::servers::{Login, Program, Settings, Setup};
 use shared::sentence;
 
 use super::config::{self, Directive, Syntax, entries};

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
-use management::servers::{Login, Settings, Setup};
+use management::wire::servers::{Login, Settings, Setup};
 use shared::sentence;
 
 use super::config::{self, ALL_ADDRESSES, Directive, Syntax, failed, value};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use management::servers::{Login, Settings, Setup};
+use management::wire::servers::{Login, Settings, Setup};
 
 use super::config::{self, ALL_ADDRESSES};
 use super::{Credentials, system};

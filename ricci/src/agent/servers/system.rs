@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use management::servers::{Listener, Program};
+use management::wire::servers::{Listener, Program};
 use shared::sentence;
 
 use super::config;

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
-use management::servers::Settings;
+use management::wire::servers::Settings;
 
 use super::config::{self, ALL_ADDRESSES, Directive, Syntax};
 use super::disk;

@@ -3,8 +3,8 @@
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 
-use management::api::ProblemCode;
-use management::storage::{FileSystem, sbd};
+use management::setup::storage::{FileSystem, sbd};
+use management::wire::api::ProblemCode;
 use rustix::fs::OFlags;
 use shared::sentence;
 use tokio::io::AsyncReadExt as _;

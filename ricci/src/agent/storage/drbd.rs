@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use management::storage::FileSystem;
-use management::storage::drbd::{self, Condition, Definition, Resource};
+use management::setup::storage::FileSystem;
+use management::setup::storage::drbd::{self, Condition, Definition, Resource};
 use shared::sentence;
 use shared::sentence::Sentence;
 

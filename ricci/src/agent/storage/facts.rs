@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use management::storage::{Disk, NodeStorage, Session, Volume, VolumeGroup};
+use management::setup::storage::{Disk, NodeStorage, Session, Volume, VolumeGroup};
 use serde::{Deserialize, Deserializer};
 
 use super::{INITIATOR, devices_file, drbd, end_of, is_installed, multipath, run, sbd};
@@ -177,7 +177,7 @@ pub(super) async fn disks() -> Result<Vec<Found>, ApiError> {
     let mut disks = read_disks(&ended.stdout)?;
     for found in disks.iter_mut().filter(|found| found.disk.content.is_empty() && found.disk.users.is_empty()) {
         if sbd::has_header(&found.device).await {
-            found.disk.content.push(management::storage::sbd::CONTENT.to_owned());
+            found.disk.content.push(management::setup::storage::sbd::CONTENT.to_owned());
         }
     }
     Ok(off_loop(move || {

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use management::storage::{Inspect, Inspection, MountPoint};
+use management::setup::storage::{Inspect, Inspection, MountPoint};
 use shared::ids::Time;
 use shared::socket::{Ask, Reply};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use management::storage::Session;
+use management::setup::storage::Session;
 use shared::sentence;
 use shared::sentence::Sentence;
 

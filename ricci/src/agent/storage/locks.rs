@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use management::storage::FileSystem;
+use management::setup::storage::FileSystem;
 use shared::sentence;
 use shared::sentence::Sentence;
 

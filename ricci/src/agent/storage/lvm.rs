@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use management::storage::{FileSystem, size_text};
+use management::setup::storage::{FileSystem, size_text};
 use shared::sentence;
 use shared::sentence::Sentence;
 

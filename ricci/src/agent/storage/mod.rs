@@ -1,5 +1,5 @@
 //! Reports the storage of this node and runs single steps. luci and `ccs` decide which node does what
-//! (`management::storage`). Each step skips work that is already done, so it can be repeated. No step touches a disk that
+//! (`management::setup::storage`). Each step skips work that is already done, so it can be repeated. No step touches a disk that
 //! is in use here, or that contains data without permission to erase it.
 
 mod claims;
@@ -19,7 +19,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use management::storage::{FileSystem, NodeStorage, Step, StepDone, StepRequest};
+use management::setup::storage::{FileSystem, NodeStorage, Step, StepRequest};
+use management::wire::api::StepDone;
 use shared::sentence;
 use shared::sentence::Sentence;
 

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use management::storage::multipath_advice;
+use management::setup::storage::multipath_advice;
 use shared::sentence;
 
 use super::claims::{self, entries, value};

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use management::storage::{Session, split_portal};
+use management::setup::storage::{Session, split_portal};
 
 use super::claims::{entries, value};
 use super::run;

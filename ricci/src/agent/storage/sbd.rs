@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use management::storage::sbd::{self, NodeSbd, SbdDisk};
+use management::setup::storage::sbd::{self, NodeSbd, SbdDisk};
 use shared::sentence;
 use shared::sentence::Sentence;
 

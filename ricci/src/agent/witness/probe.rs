@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use management::witness::{ProbeWitness, WitnessIdentity, WitnessProbe};
+use management::setup::witness::{ProbeWitness, WitnessIdentity, WitnessProbe};
 use node::addresses::Addresses;
 use node::files;
 use pinning::Trust;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use calls::RicciError;
 use calls::claims::Claim;
-use management::api::FailService;
+use management::wire::api::FailService;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;

@@ -1,7 +1,7 @@
 //! Decides whether a failure may be caused now, and predicts its effect.
 
 use calls::RicciError;
-use management::api::ProblemCode;
+use management::wire::api::ProblemCode;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::status::{ClusterStatus, FactKind, Membership, ServiceStatus, Subject};

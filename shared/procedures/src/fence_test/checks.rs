@@ -1,7 +1,7 @@
 //! The checks of a fence device that switch nothing.
 
-use management::api::{FenceTest, FenceTestAction, FenceTested};
-use management::health::telling_line;
+use management::judgement::health::telling_line;
+use management::wire::api::{FenceTest, FenceTestAction, FenceTested};
 use serde::{Deserialize, Serialize};
 use shared::agents::metadata::AgentClass;
 use shared::conf::model::{FenceInstance, Node};

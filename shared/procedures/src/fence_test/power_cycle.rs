@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use management::health::telling_line;
+use management::judgement::health::telling_line;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 use shared::sentence;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use management::checks::Severity;
-use management::servers::{Login, ServerFacts, Settings};
+use management::judgement::checks::Severity;
+use management::wire::servers::{Login, ServerFacts, Settings};
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::agents::footprint::{Thing, is_on_device, things};

@@ -8,8 +8,8 @@ mod wanted;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
-use management::checks::Severity;
-use management::servers::{self, InspectServer, Server, ServerStep};
+use management::judgement::checks::Severity;
+use management::wire::servers::{self, InspectServer, Server, ServerStep};
 use shared::conf::client_check;
 use shared::conf::edit::{Edit, ResourceSpec, ServiceSpec};
 use shared::conf::model::Conf;

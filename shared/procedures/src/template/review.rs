@@ -1,8 +1,8 @@
 //! What a template would do with the nodes as they are: the service, the corrections, and the steps that make them.
 //! Asks no node.
 
-use management::checks::Severity;
-use management::servers::{Account, Login, Settings, Setup};
+use management::judgement::checks::Severity;
+use management::wire::servers::{Account, Login, Settings, Setup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::conf::edit::ServiceSpec;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use management::servers::{Account, Server};
+use management::wire::servers::{Account, Server};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::footprint::parse_address;
@@ -189,7 +189,7 @@ impl Wanted {
     }
 
     pub(super) fn plain_name(&self) -> String {
-        management::servers::plain_name(&self.name)
+        management::wire::servers::plain_name(&self.name)
     }
 
     /// Stand-ins for the answers of the nodes, to validate the entries first.

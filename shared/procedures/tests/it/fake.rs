@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use calls::{Exchange, RicciError};
-use management::api::{Problem, ProblemCode};
+use management::wire::api::{Problem, ProblemCode};
 use procedures::drill::DrillTarget;
 use procedures::{
     Boxed, Cluster, EditConf, End, Event, Failure, Note, Plan, Registration, RequestState, Result, StepRecord,

@@ -1,7 +1,7 @@
 //! Every procedure runs once without a fault, and then with a failure, a lost reply and a kill at each of its calls and
 //! saves. After at most one retry it must have the same result, without a second reboot, update or fencing.
 
-use management::databases::NewDatabase;
+use management::setup::databases::NewDatabase;
 use procedures::drill::DrillTarget;
 use procedures::take_over::{Source, TakeOver};
 use procedures::{
@@ -169,7 +169,7 @@ fn witness_is_set_up() {
 #[test]
 fn nodes_log_in_to_a_target() {
     let plan = |fake: &Fake| {
-        let plan = management::storage::Plan::LogIn { portal: PORTAL.into(), target: TARGET.into(), user: None };
+        let plan = management::setup::storage::Plan::LogIn { portal: PORTAL.into(), target: TARGET.into(), user: None };
         let (findings, steps) = fake.get(storage::Storage::plan(fake, &plan));
         steps.unwrap_or_else(|| panic!("{findings:?}")).into()
     };

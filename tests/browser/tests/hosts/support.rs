@@ -74,7 +74,7 @@ async fn logs_show_a_real_unit_and_bundles_have_no_password() -> Result<()> {
         let second =
             api(&format!("logs?service=web&node=node1&lines=1&until={older}")).await.context("no second page")?;
         let at_us = second["entries"][0]["at_us"].as_u64().context("no line")?;
-        ensure!(management::period::time_text(at_us) == older, "{first}\n{second}");
+        ensure!(management::formats::period::time_text(at_us) == older, "{first}\n{second}");
 
         let usage = until("the latency of both links", SOON, async || {
             let usage = api("usage").await?["nodes"]["node1"].take();

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use management::api::NodeReport;
+use management::wire::api::NodeReport;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::status::{Command, NodeStatus};
@@ -74,7 +74,7 @@ impl NewNodeBody {
         let node = crate::repo::nodes::NewNode {
             name: self.name.into(),
             host,
-            port: self.port.unwrap_or(management::api::PORT),
+            port: self.port.unwrap_or(management::wire::api::PORT),
         };
         let secret = match (self.token, self.password) {
             (Some(token), _) => Some(PairSecret::Token(token)),
@@ -122,7 +122,7 @@ pub(in crate::http::api) enum ActionBody {
 pub(in crate::http::api) fn request_body(request: StoredRequest) -> RequestBody {
     RequestBody {
         id: request.id.0,
-        command_line: management::commands::of_request(&request.command),
+        command_line: management::formats::commands::of_request(&request.command),
         command: request.command,
         user: request.user,
         at: request.at,

@@ -28,7 +28,7 @@ pub(in crate::http::api) struct SourceBody {
 
 impl SourceBody {
     pub(in crate::http::api) async fn read(self, app: &App, who: &Who, format: Format) -> Result<Files, AppError> {
-        let source = Source { host: self.host, port: self.port.unwrap_or(management::api::PORT) };
+        let source = Source { host: self.host, port: self.port.unwrap_or(management::wire::api::PORT) };
         let secret = self.token.map(PairSecret::Token).or(self.password.map(PairSecret::Password));
         app.read_old_files(who, format, &source, &self.fingerprint, secret).await
     }

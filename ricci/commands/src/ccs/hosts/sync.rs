@@ -1,8 +1,8 @@
 //! `ccs --sync`: gives every node the key, the secrets and the cluster.conf of a host or a file, whatever the node has
 //! now. The ricci of each node decides whether that is safe.
 
-use management::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode};
-use management::diagnosis::repair::{RepairNode, Repaired};
+use management::judgement::diagnosis::repair::{RepairNode, Repaired};
+use management::wire::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode};
 use shared::conf::{Document, digest, sealed};
 use shared::status::ClusterStatus;
 

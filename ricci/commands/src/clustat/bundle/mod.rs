@@ -6,10 +6,10 @@ pub mod peers;
 
 use std::path::{Path, PathBuf};
 
-use management::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
-use management::diagnosis::diagnose;
-use management::diagnosis::facts::ConfFile;
-use management::period::{Clock, Period};
+use management::formats::period::{Clock, Period};
+use management::judgement::diagnosis::diagnose;
+use management::judgement::diagnosis::facts::ConfFile;
+use management::wire::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
 use time::{OffsetDateTime, UtcOffset};
 
 use super::diagnosis::peers::{addresses_of, read_key};

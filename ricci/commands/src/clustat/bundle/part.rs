@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use management::bundle::{BundleFile, BundlePart};
-use management::logs::{LINES_MAX, LogQuery, Selection};
-use management::masking::Mask;
-use management::period::{Period, time_text};
+use management::formats::masking::Mask;
+use management::formats::period::{Period, time_text};
+use management::wire::bundle::{BundleFile, BundlePart};
+use management::wire::logs::{LINES_MAX, LogQuery, Selection};
 use node::corosync::{Value, query};
 use shared::socket::{Ask, Reply};
 use shared::status::{Fact, StreamItem};

@@ -4,9 +4,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use management::api::path;
-use management::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, PeerBundleQuestion};
-use management::period::Period;
+use management::formats::period::Period;
+use management::wire::api::path;
+use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, PeerBundleQuestion};
 use node::fingerprint::Fingerprint;
 use pinning::Trust;
 use reqwest::StatusCode;

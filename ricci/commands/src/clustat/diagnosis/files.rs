@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use management::diagnosis::facts::{ConfFile, KeyFile, Outline, OutlineNode};
+use management::judgement::diagnosis::facts::{ConfFile, KeyFile, Outline, OutlineNode};
 use node::corosync_conf::is_fatal;
 use node::secrets::Secrets;
 use shared::conf::corosync::MADE;

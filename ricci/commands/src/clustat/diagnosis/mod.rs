@@ -1,4 +1,4 @@
-//! Gathers the facts for `management::diagnosis`, for `clustat --diagnose` and for ricci. Needs neither rgmanager nor
+//! Gathers the facts for `management::judgement::diagnosis`, for `clustat --diagnose` and for ricci. Needs neither rgmanager nor
 //! corosync. Changes nothing, and every source has a time limit.
 
 mod files;
@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use management::api::PORT;
-use management::diagnosis::facts::{Facts, NodeFacts};
+use management::judgement::diagnosis::facts::{Facts, NodeFacts};
+use management::wire::api::PORT;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 use shared::socket::{Ask, Reply};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs as _, UdpSocket};
 
-use management::diagnosis::facts::NodeAddress;
+use management::judgement::diagnosis::facts::NodeAddress;
 use shared::ids::NodeName;
 
 /// Any port works: nothing is sent.

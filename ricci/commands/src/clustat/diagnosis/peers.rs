@@ -7,8 +7,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use management::api::{Alive, path};
-use management::diagnosis::facts::{KeyFile, NodeAddress, NodeFacts, Peer, PeerAnswer, PeerQuestion};
+use management::judgement::diagnosis::facts::{KeyFile, NodeAddress, NodeFacts, Peer, PeerAnswer, PeerQuestion};
+use management::wire::api::{Alive, path};
 use node::fingerprint::{Fingerprint, sha256_hex};
 use pinning::Trust;
 use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use management::diagnosis::facts::{OutlineNode, Ring};
+use management::judgement::diagnosis::facts::{OutlineNode, Ring};
 use node::corosync::Running;
 use node::corosync::query::{self, NodeLinks};
 use shared::conf::corosync::DIGEST_KEY;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use management::diagnosis::facts::{Firewall, OtherManager, Unit, Units, Unwritable};
+use management::judgement::diagnosis::facts::{Firewall, OtherManager, Unit, Units, Unwritable};
 use node::process::Run;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;

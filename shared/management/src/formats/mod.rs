@@ -1,0 +1,6 @@
+//! Formats of text for people and for other programs.
+
+pub mod commands;
+pub mod masking;
+pub mod openmetrics;
+pub mod period;

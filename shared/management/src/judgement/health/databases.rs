@@ -1,0 +1,110 @@
+//! Problems of replicated databases: commits that are on one node only or cannot complete, and unusable copies.
+
+use shared::sentence;
+use shared::sentence::Text;
+use shared::status::{ClusterStatus, CopyRole, CopyStatus, DatabaseStatus, Protection, ServiceStatus};
+
+use super::problem::{Kind, Problem, Remedy};
+use crate::setup::databases::words;
+
+/// Runs after the problems of services: a database that is down has one already.
+pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) {
+    for (service, database) in status.services.iter().filter_map(|it| Some((it, it.database.as_deref()?))) {
+        if database.can_accept_loss {
+            offer_loss(service, database, problems);
+        }
+        problems.extend(unprotected(service, database));
+        problems.extend(warning(service, database));
+        problems.extend(database.copies.iter().filter_map(|copy| unusable(service, database, copy)));
+        super::database_copies::add_problems(service, database, problems);
+    }
+}
+
+fn offer_loss(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
+    let (name, nodes) = (service.name.bare(), database.waits_for.as_ref().map_or(&[][..], |why| why.nodes()));
+    let is_own = |problem: &Problem| problem.kind == Kind::ServiceDown && problem.services.contains(&service.name);
+    let place = problems.iter().position(is_own).unwrap_or_else(|| {
+        let problem = Problem::new(Kind::Replication, service.name.as_str(), sentence!("{name} has no primary", name));
+        let cause = database.waits_for.as_ref().map(|why| Text::from(why.sentence())).unwrap_or_default();
+        problems.push(Problem { services: vec![service.name.clone()], ..problem.error().cause(cause) });
+        problems.len() - 1
+    });
+    let advice = match super::problem::list(nodes) {
+        nodes if nodes.is_empty() => {
+            sentence!("To continue now and possibly lose commits: clusvcadm --accept-loss {name}", name)
+        }
+        nodes => sentence!(
+            "Bring {nodes} back. To continue now and possibly lose commits: clusvcadm --accept-loss {name}",
+            nodes,
+            name
+        ),
+    };
+    problems[place].advice = Some(advice.into());
+    problems[place].remedies.push(Remedy::AcceptLoss { service: service.name.clone() });
+}
+
+fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let (name, node) = (service.name.bare(), database.primary.as_ref()?);
+    let problem = |summary| Problem::new(Kind::Replication, service.name.as_str(), summary);
+    let problem = match database.protection {
+        Protection::Alone => problem(sentence!("New commits of {name} are only on {node}", name, node))
+            .next(sentence!("If {node} fails before a standby has caught up, {name} waits for it.", node, name)),
+        Protection::CommitsWait => problem(sentence!("{name} cannot commit: no standby confirms", name))
+            .error()
+            .next(sentence!("Commits continue as soon as a standby has caught up.")),
+        Protection::TwoNodes | Protection::Asynchronous | Protection::NoPrimary => return None,
+    };
+    let others = || database.copies.iter().filter(|copy| copy.node != *node);
+    // Without figures, so that the text does not change every second.
+    let states = others().map(|copy| sentence!("{node}: {role}", node = copy.node, role = words::role(copy.role)));
+    let is_coming = others().any(|copy| {
+        use CopyRole::{CatchingUp, Copying, Rewinding, Starting, Streaming};
+        matches!(copy.role, Streaming | CatchingUp | Starting | Copying | Rewinding)
+    });
+    let advice = match is_coming {
+        true => sentence!("Keep {node} running until a standby has caught up.", node),
+        false => sentence!("Bring a node with a copy back into service, or add a copy on another node."),
+    };
+    let problem = problem.cause(Text::clauses(states.map(Text::from))).advice(advice);
+    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}
+
+/// The copies have the same settings, so they usually have the same warning.
+fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let (node, text) = database.copies.iter().find_map(|copy| Some((&copy.node, copy.figures.warning.as_ref()?)))?;
+    let name = service.name.bare();
+    let summary = sentence!("The database {name} has a warning on {node}", name, node);
+    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/warning", service.name), summary)
+        .cause(text)
+        .advice(sentence!("Check the database settings of {name}, and the log of its server.", name));
+    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}
+
+fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatus) -> Option<Problem> {
+    let (name, node, full_name) = (service.name.bare(), &copy.node, service.name.clone());
+    let problem = |summary| Problem::new(Kind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
+    let problem = match copy.role {
+        CopyRole::Failed => problem(sentence!("The copy of {name} on {node} has failed", name, node))
+            .advice(sentence!(
+                "Remove the cause; the node retries by itself. For a new copy: clusvcadm --rebuild {name} -m {node}",
+                name,
+                node
+            ))
+            .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
+        CopyRole::NeedsDiscard => problem(sentence!("{node} has data that {name} does not have", node, name))
+            .advice(sentence!("Save what you need of it, then run: clusvcadm --discard {name} -m {node}", name, node))
+            .remedies([Remedy::DiscardData { service: full_name, node: node.clone() }]),
+        _ if copy.figures.obstacle.is_none() => return None,
+        _ if database.primary.is_some() => problem(sentence!("The copy of {name} on {node} is not ready", name, node))
+            .advice(sentence!(
+                "Remove the cause; the node retries by itself. For a new copy: clusvcadm --rebuild {name} -m {node}",
+                name,
+                node
+            ))
+            .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
+        _ => problem(sentence!("The copy of {name} on {node} is not ready", name, node))
+            .advice(sentence!("To continue without this copy, run on {node}: systemctl stop rgmanager", node)),
+    };
+    let problem = problem.cause(copy.failure.clone().or_else(|| copy.figures.obstacle.clone()).unwrap_or_default());
+    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}

@@ -1,0 +1,134 @@
+//! Problems that the status does not show and that matter at the next failure: findings of the scheduled checks,
+//! missing or unproven fencing, and notifications that do not arrive.
+
+use std::collections::BTreeMap;
+
+use shared::ids::{NodeName, Time};
+use shared::sentence;
+
+use super::problem::{Acceptance, Kind, Problem, Remedy, list};
+use crate::judgement::checks::{self, Check, Finding};
+
+/// What the console has stored about a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Records {
+    /// Unresolved findings of the scheduled checks, each with the time at which it was first found.
+    pub findings: Vec<(Finding, Time)>,
+    /// Nodes that have no fence method although other nodes would have to fence them.
+    pub unprotected: Vec<NodeName>,
+    pub unproven: Vec<UnprovenMethod>,
+    /// Nodes that luci is not paired with.
+    pub unpaired: Vec<NodeName>,
+    pub channels: Vec<FailingChannel>,
+    /// By the key of the problem.
+    pub acceptances: BTreeMap<String, Acceptance>,
+}
+
+/// A fence method without a valid proof.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnprovenMethod {
+    pub node: NodeName,
+    pub method: String,
+    /// When its last use or test failed; `None` if it is only untested.
+    pub failed_at: Option<Time>,
+}
+
+/// A notification channel whose last delivery failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailingChannel {
+    pub name: String,
+    pub error: String,
+    pub since: Time,
+}
+
+/// `present`: the problems in the status. Fencing that is failing right now, or has an alarm, is not reported twice.
+pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
+    let is_of_fencing = |problem: &&Problem| {
+        problem.kind == Kind::NodeFailed || matches!(problem.remedies[..], [Remedy::TestFencing { .. }])
+    };
+    let has_failed = |node: &NodeName| present.iter().filter(is_of_fencing).any(|one| one.nodes.contains(node));
+    let mut problems = findings(&records.findings, &has_failed);
+    // The nodes report a dead link themselves.
+    problems.retain(|found| present.iter().all(|one| one.summary != found.summary));
+    let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
+    if let Some(first) = unprotected.first() {
+        let nodes = list(&unprotected);
+        let problem = Problem::new(Kind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
+            .next(sentence!("If such a node fails, its services stay down."))
+            .advice(sentence!("Add a fence device, then add a fence method on the page of each node."))
+            .remedies([Remedy::AddFenceMethod { node: first.clone() }]);
+        problems.push(Problem { nodes: unprotected, ..problem });
+    }
+    let mut untested = Vec::new();
+    for UnprovenMethod { node, method, failed_at } in records.unproven.iter().filter(|one| !has_failed(&one.node)) {
+        match failed_at {
+            Some(at) => problems.push(method_failed(node, method, *at)),
+            None if untested.contains(node) => {}
+            None => untested.push(node.clone()),
+        }
+    }
+    if let Some(first) = untested.first() {
+        let nodes = list(&untested);
+        let problem = Problem::new(Kind::FencingUntested, &nodes, sentence!("Fencing is untested on {nodes}", nodes))
+            .advice(sentence!("Test fencing on the page of each node."))
+            .remedies([Remedy::TestFencing { node: first.clone() }]);
+        problems.push(Problem { nodes: untested, ..problem });
+    }
+    problems.extend(unpaired(&records.unpaired));
+    problems.extend(records.channels.iter().map(channel));
+    problems
+}
+
+/// One problem per finding, but only one per fence device, however many nodes use it.
+fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> bool) -> Vec<Problem> {
+    let mut problems: Vec<Problem> = Vec::new();
+    for (finding, since) in findings.iter().filter(|(finding, _)| finding.severity != checks::Severity::Unknown) {
+        if finding.check == Check::Fencing {
+            // `Records::unprotected` is more recent than a finding without a device.
+            if !finding.is_of_device() || finding.node.as_ref().is_some_and(has_failed) {
+                continue;
+            }
+            // The remedy names the device.
+            if let Some(same) = problems.iter_mut().find(|one| one.advice.as_ref() == Some(&finding.remedy)) {
+                same.nodes.extend(finding.node.clone());
+                same.nodes.dedup();
+                same.since = same.since.min(Some(*since));
+                continue;
+            }
+        }
+        // Accepting a warning does not accept the error that it becomes.
+        let level = if finding.severity == checks::Severity::Error { "error" } else { "warning" };
+        let problem = Problem::new(Kind::Check, &format!("{}/{level}", finding.key()), finding.text.clone())
+            .since(*since)
+            .advice(finding.remedy.clone())
+            .remedies([Remedy::ShowChecks]);
+        problems.push(Problem { nodes: finding.node.iter().cloned().collect(), ..problem });
+    }
+    problems
+}
+
+fn unpaired(all: &[NodeName]) -> Option<Problem> {
+    let (first, nodes) = (all.first()?, list(all));
+    let problem = Problem::new(Kind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
+        .next(sentence!("If the paired nodes fail, luci loses the cluster and records no incident."))
+        .advice(sentence!("Pair each node on its page."))
+        .remedies([Remedy::Pair { node: first.clone() }]);
+    Some(Problem { nodes: all.to_vec(), ..problem })
+}
+
+fn method_failed(node: &NodeName, method: &str, at: Time) -> Problem {
+    let summary = sentence!("Fence method {method} of {node} failed when it was last used or tested", method, node);
+    let problem = Problem::new(Kind::FenceMethodFailed, &format!("{node}/{method}"), summary)
+        .since(at)
+        .advice(sentence!("Correct the fence method, then test it."))
+        .remedies([Remedy::TestFencing { node: node.clone() }]);
+    Problem { nodes: vec![node.clone()], ..problem }
+}
+
+fn channel(FailingChannel { name, error, since }: &FailingChannel) -> Problem {
+    Problem::new(Kind::Channel, name, sentence!("Notifications do not reach {name}", name))
+        .cause(error.as_str())
+        .since(*since)
+        .advice(sentence!("Correct the channel, then send a test message."))
+        .remedies([Remedy::ShowNotifications])
+}

@@ -1,0 +1,207 @@
+//! Statuses and records in, problems out.
+
+use serde_json::{Value, json};
+use shared::ids::{NodeName, Time};
+use shared::status::ClusterStatus;
+
+use super::*;
+use crate::judgement::checks::{self, Check, Finding};
+
+/// Three members, and three services on node1; `change` edits the status as JSON.
+fn status(change: impl FnOnce(&mut Value)) -> ClusterStatus {
+    let node = |id: u32| {
+        json!({ "id": id, "name": format!("node{id}"), "configured": true, "local": id == 1, "online": true,
+                "member": "member" })
+    };
+    let service = |name: &str| {
+        json!({ "name": format!("service:{name}"), "state": "started", "frozen": false, "partial": false,
+                "owner": "node1", "restarts": 0, "reason": { "code": "autostart" }, "resources": [] })
+    };
+    let mut status = json!({
+        "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "locked": false, "waits_for_fencing_of": [],
+        "quorum": { "quorate": true, "votes": 3, "votes_expected": 3 },
+        "nodes": [node(1), node(2), node(3)], "services": [service("db"), service("mail"), service("web")],
+    });
+    change(&mut status);
+    serde_json::from_value(status).unwrap()
+}
+
+fn set(target: &mut Value, fields: &Value) {
+    target.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+}
+
+fn evaluate(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Health {
+    health(&Observation::Live(status), riccis, records, Time(1000))
+}
+
+fn summaries(health: &Health) -> Vec<(Severity, &str)> {
+    health.problems.iter().map(|problem| (problem.severity, &*problem.summary)).collect()
+}
+
+fn device_finding(node: &str) -> (Finding, Time) {
+    let (text, remedy) = (format!("pdu of {node} refuses").into(), "Check pdu.".into());
+    let (node, subject) = (Some(node.into()), "power 0".into());
+    (Finding { check: Check::Fencing, node, subject, severity: checks::Severity::Error, text, remedy }, Time(5))
+}
+
+#[test]
+fn planned_move_is_no_problem() {
+    let requested = json!({ "code": "requested", "verb": "relocate", "origin": "anna" });
+    let moving = status(|all| set(&mut all["services"][0], &json!({ "state": "starting", "reason": requested })));
+    let health = evaluate(&moving, &[], &Records::default());
+    assert_eq!(health.problems, []);
+    assert_eq!(&*health.headline, "2 of 3 services are running. db is starting: relocate was requested by anna.");
+}
+
+#[test]
+fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its_device() {
+    let run =
+        json!({ "device": "pdu", "agent": "fence_apc", "code": 1, "output": "ERROR: no login", "duration_ms": 1 });
+    let last = json!({ "at": 8, "by": "node1", "method": "power", "attempt": 1, "succeeded": false, "devices": [run] });
+    let fencing = json!({ "since": 7, "attempt": 2, "step": "waiting", "last": last, "advice": "" });
+    let status = status(|all| {
+        set(&mut all["nodes"][2], &json!({ "online": false, "member": "victim", "fencing": fencing }));
+        let waits = json!({ "state": "recoverable", "owner": null, "reason": { "code": "node-lost", "node": "node3" },
+                            "waits_for": { "code": "fencing-pending", "nodes": ["node3"] } });
+        set(&mut all["services"][0], &waits);
+        let depends = json!({ "code": "dependency-missing", "service": "service:db" });
+        set(&mut all["services"][2], &json!({ "state": "stopped", "owner": null, "waits_for": depends }));
+    });
+    let node = NodeName::from("node3");
+    let riccis = [Ricci { node: &node, failure: Some((Time(6), "timed out".into())) }];
+    let health = evaluate(&status, &riccis, &Records { findings: vec![device_finding("node3")], ..Records::default() });
+    assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: Fencing node3 failed")]);
+    let problem = &health.problems[0];
+    assert_eq!((problem.cause.as_deref(), problem.since), (Some("no login"), Some(Time(7))));
+    assert!(problem.advice.as_ref().is_some_and(|advice| advice.ends_with("fence_ack_manual node3")));
+    assert_eq!(problem.remedies, [Remedy::EditFenceDevice { device: "pdu".into() }, Remedy::ConfirmOff { node }]);
+}
+
+#[test]
+fn lost_quorum_explains_missing_nodes_and_stopped_services_but_not_a_failed_one() {
+    let status = status(|all| {
+        all["quorum"] = json!({ "quorate": false, "votes": 1, "votes_expected": 3 });
+        for place in [1, 2] {
+            set(&mut all["nodes"][place], &json!({ "online": false, "member": "absent" }));
+            set(&mut all["services"][place], &json!({ "state": "stopped", "waits_for": { "code": "not-quorate" } }));
+        }
+        all["services"][0]["state"] = "failed".into();
+    });
+    let expected =
+        [(Severity::Error, "2 services are down: The cluster has no quorum"), (Severity::Error, "db has failed")];
+    assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), expected);
+}
+
+#[test]
+fn services_that_wait_for_the_same_thing_are_one_problem() {
+    let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "no-node-allowed" } });
+    let status = status(|all| (0..3).for_each(|place| set(&mut all["services"][place], &waits)));
+    let expected = "3 services are down: every node is offline, in standby or outside its failover domain";
+    assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), [(Severity::Error, expected)]);
+}
+
+#[test]
+fn faults_beside_running_services_are_warnings() {
+    let alarm =
+        json!({ "kind": "other", "cause": { "id": "disk of node2 is full" }, "remedy": { "id": "x" }, "since": 3 });
+    let status = status(|all| {
+        all["quorum"]["votes_expected"] = 4.into();
+        all["nodes"][1]["alarms"] = json!([alarm]);
+        all["services"][2]["partial"] = true.into();
+    });
+    let node = NodeName::from("node2");
+    let records = Records {
+        findings: vec![device_finding("node1"), device_finding("node2")],
+        unprotected: vec!["node3".into()],
+        unproven: vec![UnprovenMethod { node: "node1".into(), method: "power".into(), failed_at: None }],
+        unpaired: Vec::new(),
+        channels: vec![FailingChannel { name: "ops".into(), error: "refused".into(), since: Time(1) }],
+        ..Records::default()
+    };
+    let health = evaluate(&status, &[Ricci { node: &node, failure: Some((Time(6), "refused".into())) }], &records);
+    let expected = [
+        "web is running without some of its resources",
+        "Only 3 of 4 votes although all nodes are online",
+        "disk of node2 is full",
+        "ricci on node2 is not responding",
+        "pdu of node1 refuses",
+        "No fence method for node3",
+        "Fencing is untested on node1",
+        "Notifications do not reach ops",
+    ];
+    assert_eq!(summaries(&health), expected.map(|summary| (Severity::Warning, summary)));
+    assert_eq!(&*health.headline, "web is running without some of its resources (and 7 more)");
+}
+
+#[test]
+fn accepted_finding_counts_again_after_the_end_date_or_when_it_gets_worse() {
+    let (status, (error, since)) = (status(|_| ()), device_finding("node1"));
+    let warning = Finding { severity: checks::Severity::Warning, ..error.clone() };
+    let records = Records { findings: vec![(warning.clone(), since)], ..Records::default() };
+    let key = evaluate(&status, &[], &records).problems[0].key.clone();
+    for (finding, until, expected) in [(&warning, 1001, (0, 1)), (&warning, 1000, (1, 0)), (&error, 1001, (1, 0))] {
+        let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(until) };
+        let acceptances = [(key.clone(), acceptance)].into();
+        let records = Records { findings: vec![(finding.clone(), since)], acceptances, ..Records::default() };
+        let health = evaluate(&status, &[], &records);
+        assert_eq!((health.problems.len(), health.accepted.len()), expected, "{until}");
+    }
+}
+
+#[test]
+fn accepted_risk_of_nodes_stays_accepted_for_fewer_nodes_but_not_for_others() {
+    let (status, key) = (status(|_| ()), "no-fence-method/node1, node2");
+    for (nodes, is_accepted) in [(&["node1", "node2"][..], true), (&["node2"], true), (&["node2", "node3"], false)] {
+        let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(1001) };
+        let unprotected = nodes.iter().map(|&node| node.into()).collect();
+        let records = Records { unprotected, acceptances: [(key.to_owned(), acceptance)].into(), ..Records::default() };
+        let health = evaluate(&status, &[], &records);
+        assert_eq!(health.problems.is_empty(), is_accepted, "{nodes:?}");
+        assert!(health.accepted.iter().all(|problem| problem.key == key));
+    }
+}
+
+#[test]
+fn reason_of_an_agent_is_quoted_and_not_its_warnings() {
+    let warning = "/usr/sbin/fence_ipmilan:17: DeprecationWarning: 'pipes' is deprecated and slated for removal in Python 3.13\n  \
+        import pipes\n";
+    for (output, reason) in [
+        (
+            "2026-12-19 18:00:00,123 ERROR: Unable to obtain correct plug status or plug is not available\n",
+            "Unable to obtain correct plug status or plug is not available",
+        ),
+        ("Timed out waiting for response\nOperation failed", "Timed out waiting for response"),
+        (
+            "WARNING:root:Parse error\nFailed: You have to enter plug number\nPlease use '-h' for usage",
+            "Failed: You have to enter plug number",
+        ),
+        ("", ""),
+    ] {
+        assert_eq!(telling_line(output), reason);
+        assert_eq!(
+            telling_line(&format!("{warning}{output}")),
+            if reason.is_empty() { warning.lines().next().unwrap_or_default() } else { reason }
+        );
+    }
+}
+
+#[test]
+fn failed_client_check_is_a_problem_with_its_diagnosis() {
+    let with = |frozen: bool, state: &str, reaction: &str| {
+        let check = json!({ "name": "http", "kind": "http", "target": "10.0.0.9:80", "state": state,
+                            "reaction": reaction, "cause": { "text": "refused" } });
+        let status = status(|all| set(&mut all["services"][2], &json!({ "frozen": frozen, "checks": [check] })));
+        evaluate(&status, &[], &Records::default())
+    };
+    for state in ["passed", "waiting", "idle"] {
+        assert_eq!(with(false, state, "report").problems, []);
+    }
+    let hanging = with(false, "no-answer", "recover");
+    assert_eq!(summaries(&hanging), [(Severity::Error, "web does not answer clients")]);
+    assert_eq!((hanging.problems[0].cause.as_deref(), &hanging.problems[0].advice), (Some("refused"), &None));
+    assert_eq!(with(true, "no-answer", "suspended").severity(), Some(Severity::Warning));
+    assert_eq!(
+        with(false, "owner-only", "report").problems[0].advice.as_deref(),
+        Some("Check that the firewall of node1 and the network allow connections to 10.0.0.9:80.")
+    );
+}

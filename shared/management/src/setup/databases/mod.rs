@@ -1,0 +1,73 @@
+//! Replicated databases as users see them: the checks before a database or a copy is added, the changes of
+//! cluster.conf, and the state of the copies in words. luci and `ccs` ask the nodes and carry out the steps.
+
+pub mod edits;
+mod facts;
+mod findings;
+pub mod progress;
+mod review;
+mod wanted;
+pub mod words;
+
+use shared::conf::client_check::CheckKind;
+use shared::conf::database::{DatabaseKind, ReplicationMode};
+
+use crate::wire::servers::Server;
+
+pub use facts::{Contents, CopyFacts, CopyQuery, Installed, Report};
+pub use review::{CopyPlan, Creation, Review, new_copy_query, review_copy, review_database};
+pub use wanted::{Invalid, NewDatabase, Wanted};
+
+/// What differs between the servers that can be replicated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Offer {
+    pub kind: DatabaseKind,
+    pub server: Server,
+    pub check: CheckKind,
+    /// The default first.
+    pub modes: &'static [ReplicationMode],
+    /// Clients get a user and a database, not only a password.
+    pub has_user: bool,
+}
+
+/// The servers that have a driver.
+pub const OFFERS: &[Offer] = &[
+    Offer {
+        kind: DatabaseKind::Postgresql,
+        server: Server::Postgresql,
+        check: CheckKind::Postgresql,
+        modes: &ReplicationMode::ALL,
+        has_user: true,
+    },
+    Offer {
+        kind: DatabaseKind::Mariadb,
+        server: Server::Mariadb,
+        check: CheckKind::Mysql,
+        modes: &ReplicationMode::ALL,
+        has_user: true,
+    },
+    Offer {
+        kind: DatabaseKind::Redis,
+        server: Server::Redis,
+        check: CheckKind::Redis,
+        modes: &[ReplicationMode::Async],
+        has_user: false,
+    },
+    Offer {
+        kind: DatabaseKind::Valkey,
+        server: Server::Valkey,
+        check: CheckKind::Redis,
+        modes: &[ReplicationMode::Async],
+        has_user: false,
+    },
+];
+
+impl Offer {
+    /// `None` if the server has no driver.
+    pub fn of(kind: DatabaseKind) -> Option<&'static Self> {
+        OFFERS.iter().find(|offer| offer.kind == kind)
+    }
+}
+
+#[cfg(test)]
+mod tests;

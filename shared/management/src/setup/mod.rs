@@ -1,0 +1,6 @@
+//! Plans, checks and steps that set something up on the nodes.
+
+pub mod balancer;
+pub mod databases;
+pub mod storage;
+pub mod witness;

@@ -1,0 +1,151 @@
+//! Shared storage of a cluster: what nodes report (`facts`), what an administrator can request (`Plan`), and the steps
+//! that carry it out (`steps`).
+//!
+//! Pure. ricci reads the facts of its node and runs single steps. luci and `ccs` collect the facts of all nodes, run
+//! the `checks`, have them inspect the place of a new file system, run the steps, and compare the nodes afterwards. Disks are identified by world-wide name or serial
+//! number, because device names differ between nodes.
+
+mod checks;
+pub mod drbd;
+mod edits;
+mod facts;
+mod inspection;
+mod paths;
+pub mod sbd;
+mod steps;
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use shared::ids::{NodeName, ServiceName};
+
+pub use checks::{Finding, check, check_edits, check_inspections, check_sbd, compare};
+pub use edits::{edits, nodes_without_mount};
+pub use facts::{Disk, LockManagers, Lockspace, NodeFacts, NodeStorage, Session, Volume, VolumeGroup};
+pub use inspection::{Inspect, Inspected, Inspection, MountPoint};
+pub use paths::{multipath_advice, split_portal};
+pub use steps::{Step, StepRequest, stages};
+
+/// File systems for one node at a time, and GFS2 for all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FileSystem {
+    Ext4,
+    Xfs,
+    Gfs2,
+}
+
+impl FileSystem {
+    pub const ALL: [Self; 3] = [Self::Ext4, Self::Xfs, Self::Gfs2];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ext4 => "ext4",
+            Self::Xfs => "xfs",
+            Self::Gfs2 => "gfs2",
+        }
+    }
+
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|one| one.name() == name)
+    }
+}
+
+/// What an administrator asks for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "plan", rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "StoragePlan")]
+pub enum Plan {
+    /// Log in to an iSCSI target on all nodes, now and at boot.
+    LogIn {
+        portal: String,
+        target: String,
+        /// For CHAP; the password is never part of a plan.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        user: Option<String>,
+    },
+    /// Create a volume with a file system on a shared disk, and add it to a service.
+    CreateVolume {
+        disk: String,
+        group: String,
+        volume: String,
+        /// The whole disk if absent.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        size_mb: Option<u64>,
+        file_system: FileSystem,
+        mountpoint: String,
+        /// Absent for a GFS2 file system that every node mounts.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        service: Option<ServiceName>,
+        /// The ID of the disk again, to erase what is on it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        erase: Option<String>,
+        /// Multiple mount protection of ext4. It delays the mount after a crash.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        mmp: bool,
+    },
+    /// Enlarge a volume and its file system while the service runs.
+    GrowVolume { group: String, volume: String, add_mb: u64 },
+    /// Prepare a GFS2 file system for nodes that were added: add journals, and mount it there.
+    AddNodes { group: String, volume: String },
+    /// Convert a clustered volume group of RHEL 6. Its data is kept.
+    ConvertGroup {
+        group: String,
+        /// For all nodes at once (GFS2) instead of one node at a time.
+        shared: bool,
+        /// The name of the group again, to confirm that the old cluster has stopped.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        confirm: Option<String>,
+    },
+    /// Create a DRBD resource with a file system from two local disks, and add it to a service.
+    CreateDrbd(NewDrbd),
+    /// Fence through shared disks: write their headers, start sbd on all nodes, and add the fence methods.
+    SetUpSbd(sbd::NewSbd),
+    /// Reconnect a DRBD resource after a split brain.
+    ResolveSplitBrain {
+        resource: String,
+        /// The node whose changes are lost.
+        discard: NodeName,
+        /// The name of that node again.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        confirm: Option<String>,
+    },
+}
+
+/// The settings of a new DRBD resource.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct NewDrbd {
+    pub resource: String,
+    /// The ID of a disk for each of two nodes.
+    pub disks: BTreeMap<NodeName, String>,
+    pub file_system: FileSystem,
+    pub mountpoint: String,
+    pub service: ServiceName,
+    /// The IDs of the disks whose data may be erased.
+    #[serde(default)]
+    pub erase: Vec<String>,
+}
+
+/// `500M`, `2G`, `1T`; a number alone means GB.
+pub fn parse_size_mb(text: &str) -> Option<u64> {
+    let text = text.trim().trim_end_matches(['B', 'b']).trim_end();
+    let (number, shift) = match text.char_indices().last()? {
+        (end, 'M' | 'm') => (&text[..end], 0),
+        (end, 'G' | 'g') => (&text[..end], 10),
+        (end, 'T' | 't') => (&text[..end], 20),
+        _ => (text, 10),
+    };
+    number.trim_end().parse::<u64>().ok()?.checked_mul(1 << shift).filter(|mb| *mb > 0)
+}
+
+/// A size as administrators read it.
+pub fn size_text(bytes: u64) -> String {
+    match bytes >> 20 {
+        mb @ 0..10_240 => format!("{mb} MB"),
+        mb => format!("{} GB", mb >> 10),
+    }
+}

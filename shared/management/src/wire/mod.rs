@@ -1,0 +1,9 @@
+//! What ricci and its clients send to each other.
+
+pub mod api;
+pub mod bundle;
+pub mod logs;
+pub mod packages;
+pub mod servers;
+pub mod severity;
+pub mod usage;
