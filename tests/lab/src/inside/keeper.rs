@@ -199,7 +199,7 @@ impl Keeper {
                 shared.switch.hang(*host, false)?;
                 self.host(*host)?.freeze(false)?;
             }
-            Request::Cut { host, nics, how } => shared.switch.cut(*host, nics, *how, self.host(*host)?.is_on())?,
+            Request::Cut { host, nics, how } => shared.switch.cut(self.host(*host)?.host, nics, *how)?,
             Request::Partition { groups, nics } => shared.switch.partition(groups.clone(), nics.clone())?,
             Request::Loss { host, nic, percent } => shared.switch.loss(self.host(*host)?.host, *nic, *percent)?,
             Request::Heal => self.heal()?,
@@ -218,14 +218,14 @@ impl Keeper {
 
     fn heal(&self) -> Result<()> {
         for host in self.shared.switch.heal()? {
-            self.shared.switch.cut(host, &plan::Nic::ALL, None, self.host(host)?.is_on())?;
+            self.shared.switch.cut(host, &plan::Nic::ALL, None)?;
         }
         Ok(())
     }
 
     fn restore(&self, host: usize) -> Result<()> {
         let power = self.host(host)?;
-        self.shared.switch.cut(host, &plan::Nic::ALL, None, power.is_on())?;
+        self.shared.switch.cut(host, &plan::Nic::ALL, None)?;
         self.shared.switch.hang(host, false)?;
         if host != CONSOLE {
             self.set_bmc(host, BmcMode::Works)?;

@@ -4,7 +4,7 @@
 //! Called by the keeper. Cuts persist across power cycles. Losses, partitions and silence are one nft ruleset, replaced
 //! as a whole at every change; the STP port state is not used, since a late carrier event resets it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -26,6 +26,8 @@ pub(super) struct Switch {
 
 #[derive(Default)]
 struct Faults {
+    /// The hosts whose cables exist. One that is switched on gets them a moment later.
+    plugged: BTreeSet<usize>,
     cuts: BTreeMap<(usize, Nic), Cut>,
     hung: Vec<usize>,
     groups: Vec<Vec<usize>>,
@@ -85,7 +87,8 @@ impl Switch {
 
     /// Connects the host whose namespaces belong to process `pid`. Cut cables stay cut.
     pub(super) fn plug(&self, host: usize, pid: u32) -> Result<()> {
-        let faults = self.faults();
+        let mut faults = self.faults();
+        faults.plugged.insert(host);
         let mut lines = Vec::new();
         for nic in Nic::ALL {
             let (port, device, mac) = (plan::port(host, nic), nic.device(), plan::hardware_address(host, nic));
@@ -98,18 +101,20 @@ impl Switch {
 
     /// Stops all frames of a host at once.
     pub(super) fn silence(&self, host: usize) -> Result<()> {
+        self.faults().plugged.remove(&host);
         let lines: Vec<_> = Nic::ALL.map(|nic| format!("link set {} down", plan::port(host, nic))).into();
         netns::ip(&self.switch, &lines)
     }
 
     /// Removes a dead host's cables, ignoring those that the kernel has already removed.
     pub(super) fn unplug(&self, host: usize) {
+        self.faults().plugged.remove(&host);
         let lines: Vec<_> = Nic::ALL.map(|nic| format!("link del {}", plan::port(host, nic))).into();
         netns::ip_as_far_as_possible(&self.switch, &lines);
     }
 
     /// Cuts cables, or reconnects them with `None`.
-    pub(super) fn cut(&self, host: usize, nics: &[Nic], how: Option<Cut>, powered: bool) -> Result<()> {
+    pub(super) fn cut(&self, host: usize, nics: &[Nic], how: Option<Cut>) -> Result<()> {
         let mut faults = self.faults();
         for nic in nics {
             match how {
@@ -118,13 +123,17 @@ impl Switch {
             };
         }
         self.load(&faults)?;
-        if !powered {
+        if !faults.plugged.contains(&host) {
             return Ok(());
         }
         let state = |nic| if faults.cuts.get(&(host, nic)) == Some(&Cut::Carrier) { "down" } else { "up" };
         let lines: Vec<_> =
             nics.iter().map(|nic| format!("link set {} {}", plan::port(host, *nic), state(*nic))).collect();
-        netns::ip(&self.switch, &lines)
+        match netns::ip(&self.switch, &lines) {
+            // The kernel removes the cables of a host that ends by itself. `plug` applies the cuts at its next boot.
+            Err(error) if error.to_string().contains("Cannot find device") => Ok(()),
+            result => result,
+        }
     }
 
     /// Starts or stops silently dropping a host's frames, as a hung kernel does.
