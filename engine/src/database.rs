@@ -181,7 +181,7 @@ pub struct RosterVersion {
     pub change: u64,
 }
 
-/// The roles of the copies. Every acknowledged commit is on the primary and on at least one witness.
+/// The roles of the copies. Every acknowledged commit is on the primary and on at least one guarantor.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Roster {
     pub lineage: u64,
@@ -193,8 +193,9 @@ pub struct Roster {
     pub term: u64,
     /// The copy that was promoted last. In term 0, the one that creates the data.
     pub primary: NodeId,
-    pub witnesses: BTreeSet<NodeId>,
-    /// The witnesses whose confirmation completes a commit.
+    #[serde(rename = "witnesses")]
+    pub guarantors: BTreeSet<NodeId>,
+    /// The guarantors whose confirmation completes a commit.
     pub acknowledgers: BTreeSet<NodeId>,
     /// Commits wait for a standby, if there is one.
     pub is_synchronous: bool,
@@ -209,6 +210,6 @@ pub struct Roster {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SavedRoster {
     pub roster: Roster,
-    /// This node is the only witness, and all members had saved that: no other node can have continued without it.
+    /// This node is the only guarantor, and all members had saved that: no other node can have continued without it.
     pub is_sole: bool,
 }

@@ -231,8 +231,8 @@ fn one_user(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(
 }
 
 /// Law 9: a copy that may lack an acknowledged commit is not promoted, unless an operator has accepted the loss. For
-/// that, every acknowledged commit stays on a witness. A history that the cluster did not create proves nothing, however
-/// long it is.
+/// that, every acknowledged commit stays on a guarantor. A history that the cluster did not create proves nothing,
+/// however long it is.
 fn no_commit_lost(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Result<(), Unlawful> {
     let Proposal::Decide(_, Decide { decision, .. }) = proposal else { return Ok(()) };
     match decision {
@@ -249,26 +249,26 @@ fn no_commit_lost(state: &Replicated, conf: &Conf, proposal: Proposal<'_>) -> Re
         }
         Decision::Roster { .. } if !state.lost.is_empty() => unlawful(9, "a lost node may promote another copy"),
         Decision::Roster { service, change, .. } => match state.database(conf, service) {
-            Some(database) => keeps_witness(database.replication, change),
+            Some(database) => keeps_guarantor(database.replication, change),
             None => unlawful(9, "the service has no database"),
         },
         _ => Ok(()),
     }
 }
 
-fn keeps_witness(replication: &Replication, change: &RosterChange) -> Result<(), Unlawful> {
+fn keeps_guarantor(replication: &Replication, change: &RosterChange) -> Result<(), Unlawful> {
     let roster = replication.in_force().filter(|it| it.version == change.after && replication.vacancy.is_none());
     let Some(roster) = roster else { return unlawful(9, "the roles of the copies have changed since") };
-    if !change.acknowledgers.is_subset(&change.witnesses) || change.acknowledgers.contains(&roster.primary) {
-        return unlawful(9, "only standbys that are witnesses may confirm commits");
+    if !change.acknowledgers.is_subset(&change.guarantors) || change.acknowledgers.contains(&roster.primary) {
+        return unlawful(9, "only standbys that are guarantors may confirm commits");
     }
-    let is_covered = change.witnesses.contains(&roster.primary) || {
-        let needed = if replication.is_settled() { &roster.acknowledgers } else { &roster.witnesses };
+    let is_covered = change.guarantors.contains(&roster.primary) || {
+        let needed = if replication.is_settled() { &roster.acknowledgers } else { &roster.guarantors };
         let stays_guarded = !change.acknowledgers.is_empty() && change.is_synchronous == roster.is_synchronous;
-        stays_guarded && !needed.is_empty() && needed.is_subset(&change.witnesses)
+        stays_guarded && !needed.is_empty() && needed.is_subset(&change.guarantors)
     };
     if !is_covered {
-        return unlawful(9, "the remaining witnesses may lack acknowledged commits");
+        return unlawful(9, "the remaining guarantors may lack acknowledged commits");
     }
     let mut cleared = roster.doubtful.difference(&change.doubtful);
     match cleared.find(|node| replication.condition(**node) != Some(&Condition::Empty)) {

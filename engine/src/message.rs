@@ -137,7 +137,8 @@ pub enum ReplicaNews {
 pub struct RosterChange {
     /// The roster that it replaces.
     pub after: RosterVersion,
-    pub witnesses: BTreeSet<NodeId>,
+    #[serde(rename = "witnesses")]
+    pub guarantors: BTreeSet<NodeId>,
     pub acknowledgers: BTreeSet<NodeId>,
     pub is_synchronous: bool,
     pub doubtful: BTreeSet<NodeId>,
@@ -146,8 +147,8 @@ pub struct RosterChange {
 impl RosterChange {
     /// Changes nothing.
     pub fn none(roster: &Roster) -> Self {
-        let Roster { version, witnesses, acknowledgers, is_synchronous, doubtful, .. } = roster.clone();
-        Self { after: version, witnesses, acknowledgers, is_synchronous, doubtful }
+        let Roster { version, guarantors, acknowledgers, is_synchronous, doubtful, .. } = roster.clone();
+        Self { after: version, guarantors, acknowledgers, is_synchronous, doubtful }
     }
 }
 
@@ -217,7 +218,7 @@ pub enum Decision {
     Migrate { service: ServiceName, epoch: Epoch, to: NodeId },
     /// `on` starts the overlapping resources, because the service will move there. `None`: the service stays.
     Prepare { service: ServiceName, epoch: Epoch, on: Option<NodeId> },
-    /// The witnesses or the acknowledgers of the service's database change.
+    /// The guarantors or the acknowledgers of the service's database change.
     Roster { service: ServiceName, epoch: Epoch, change: Box<RosterChange> },
     /// An operator's request for the service can no longer be carried out.
     Decline { service: ServiceName, epoch: Epoch },

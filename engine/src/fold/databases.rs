@@ -141,7 +141,7 @@ impl Replicated {
             roster.doubtful.remove(&on);
         }
         roster.acknowledgers = &view.first_acknowledgers(on) - &roster.doubtful;
-        roster.witnesses = roster.acknowledgers.iter().copied().chain([on]).collect();
+        roster.guarantors = roster.acknowledgers.iter().copied().chain([on]).collect();
         roster.is_synchronous = view.database.mode != ReplicationMode::Async;
         (roster.primary, roster.term, roster.timeline) = (on, roster.term.saturating_add(1), None);
         self.change_database((at, conf, name), folded, |replication, step| {
@@ -172,7 +172,7 @@ impl Replicated {
     ) {
         self.change_database(place, folded, |replication, step| {
             let Some(before) = replication.roster.clone() else { return };
-            let RosterChange { witnesses, acknowledgers, is_synchronous, doubtful, .. } = change.clone();
+            let RosterChange { guarantors, acknowledgers, is_synchronous, doubtful, .. } = change.clone();
             let (database, node) = (&replication.name, step.name_of(before.primary));
             if acknowledgers != before.acknowledgers {
                 let nodes = names(step.conf, acknowledgers.iter().copied());
@@ -187,12 +187,12 @@ impl Replicated {
                 };
                 step.fact(severity, FactKind::DatabaseChanged, text, None);
             }
-            if is_synchronous && before.witnesses.contains(&before.primary) && !witnesses.contains(&before.primary) {
+            if is_synchronous && before.guarantors.contains(&before.primary) && !guarantors.contains(&before.primary) {
                 let text = sentence!("Every commit of database {database} is on two nodes", database);
                 step.fact(FactSeverity::Info, FactKind::DatabaseChanged, text, None);
             }
             let timeline = before.timeline.or(replication.unrecorded_timeline());
-            replication.write(Roster { witnesses, acknowledgers, is_synchronous, doubtful, timeline, ..before });
+            replication.write(Roster { guarantors, acknowledgers, is_synchronous, doubtful, timeline, ..before });
         });
     }
 
@@ -371,7 +371,7 @@ impl Replication {
             Consequence::Source(primary) => {
                 self.vacancy.iter_mut().for_each(|vacancy| vacancy.positions.clear());
                 if let Some(roster) = self.roster.clone() {
-                    self.write(Roster { primary, witnesses: BTreeSet::from([primary]), ..roster });
+                    self.write(Roster { primary, guarantors: BTreeSet::from([primary]), ..roster });
                 }
             }
         }
@@ -401,7 +401,7 @@ impl Replication {
             version: RosterVersion::default(),
             term: 0,
             primary: source,
-            witnesses: BTreeSet::from([source]),
+            guarantors: BTreeSet::from([source]),
             acknowledgers: BTreeSet::new(),
             is_synchronous: true,
             doubtful: BTreeSet::new(),
@@ -442,7 +442,7 @@ impl Replication {
                 roster.timeline.take_if(|_| from == roster.primary);
                 self.propose(roster);
             } else if *is_sole && roster.is_sole() && self.vacancy.is_some() && theirs.term > roster.term {
-                // A sole witness starts new terms without the others.
+                // A sole guarantor starts new terms without the others.
                 self.propose(Roster { term: theirs.term, timeline: None, ..roster });
             }
         }

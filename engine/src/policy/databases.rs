@@ -84,7 +84,7 @@ impl ServiceView<'_> {
         let to = self
             .others(view.service, load)
             .find(suits)
-            .filter(|_| is_free && roster.witnesses.iter().all(will_report))?;
+            .filter(|_| is_free && roster.guarantors.iter().all(will_report))?;
         let unwritable = Some(node_name(self.conf, roster.primary));
         self.stop(AfterStop::Relocate { to: Some(to) }, because(DatabaseReason::CopiesChanged { unwritable }))
     }
@@ -95,25 +95,26 @@ impl ServiceView<'_> {
         ranked.into_iter().map(|rank| rank.node).filter(move |node| Some(*node) != owner)
     }
 
-    /// Widens the witnesses before the primary changes its acknowledgers, and narrows them afterwards.
+    /// Widens the guarantors before the primary changes its acknowledgers, and narrows them afterwards.
     fn change_roster(&self, view: DatabaseView<'_>, now: Time) -> Decided {
         let replication = view.replication;
         let roster = replication.in_force().filter(|_| self.state.lost.is_empty() && replication.links().is_some())?;
         let acknowledgers = self.acknowledgers(view, roster, now);
         let is_synchronous = view.database.mode != ReplicationMode::Async;
-        let mut witnesses = &roster.witnesses | &acknowledgers;
+        let mut guarantors = &roster.guarantors | &acknowledgers;
         if acknowledgers.is_empty() {
-            witnesses = BTreeSet::from([roster.primary]);
+            guarantors = BTreeSet::from([roster.primary]);
         } else if is_synchronous != roster.is_synchronous {
-            witnesses.insert(roster.primary);
+            guarantors.insert(roster.primary);
         } else if acknowledgers == roster.acknowledgers && replication.is_settled() {
-            witnesses.clone_from(&acknowledgers);
+            guarantors.clone_from(&acknowledgers);
         }
         let has_data = |node: &NodeId| replication.condition(*node) != Some(&Condition::Empty);
         let doubtful = roster.doubtful.iter().copied().filter(has_data).collect();
-        let change = RosterChange { after: roster.version, witnesses, acknowledgers, is_synchronous, doubtful };
+        let change = RosterChange { after: roster.version, guarantors, acknowledgers, is_synchronous, doubtful };
         // Every change records the timeline. A roster of an earlier release may have had its last one.
-        let lacks_timeline = !roster.witnesses.contains(&roster.primary) && replication.unrecorded_timeline().is_some();
+        let lacks_timeline =
+            !roster.guarantors.contains(&roster.primary) && replication.unrecorded_timeline().is_some();
         let decision = (lacks_timeline || change != RosterChange::none(roster)).then(|| Decision::Roster {
             service: self.name.clone(),
             epoch: self.record.epoch,

@@ -46,7 +46,7 @@ impl DatabaseView<'_> {
         let waits = self.database.mode == ReplicationMode::Strict || !roster.acknowledgers.is_empty();
         match (roster.is_synchronous, has_standby) {
             (true, false) if waits => Protection::CommitsWait,
-            (true, true) if !roster.witnesses.contains(&roster.primary) => Protection::TwoNodes,
+            (true, true) if !roster.guarantors.contains(&roster.primary) => Protection::TwoNodes,
             (false, true) => Protection::Asynchronous,
             _ => Protection::Alone,
         }
@@ -87,7 +87,7 @@ impl DatabaseView<'_> {
         CopyStatus {
             node: name,
             role,
-            is_witness: self.replication.newest().is_some_and(|roster| roster.witnesses.contains(&node)),
+            is_guarantor: self.replication.newest().is_some_and(|roster| roster.guarantors.contains(&node)),
             can_take_over: is_member && self.primary() != Some(node) && self.has_data(node),
             lag_bytes: link.and_then(|link| link.lag_bytes),
             lag_us: link.and_then(|link| link.lag_us),

@@ -124,7 +124,7 @@ impl DatabaseView<'_> {
     /// Commits never wait for a restart, except for the only standby of a database with always two copies.
     fn may_restart(&self, node: NodeId, roster: &Roster) -> bool {
         let is_required = self.database.mode == ReplicationMode::Strict && self.wanted_standbys(roster) == [node];
-        self.next_restart() == Some(node) && (is_required || !roster.witnesses.contains(&node))
+        self.next_restart() == Some(node) && (is_required || !roster.guarantors.contains(&node))
     }
 
     /// What the copy of a member must be. `None`: it stays as it is for now.
@@ -145,10 +145,10 @@ impl DatabaseView<'_> {
             return self.role_in_vacancy(node);
         }
         let roster = self.replication.in_force()?;
-        if !self.keeps_running(node, &roster.witnesses) {
+        if !self.keeps_running(node, &roster.guarantors) {
             return Some((Role::Stop, Purpose::Stop));
         }
-        let may_change = !roster.witnesses.contains(&node) && self.record.state == ServiceState::Started;
+        let may_change = !roster.guarantors.contains(&node) && self.record.state == ServiceState::Started;
         let role = match self.replication.erasures.get(&node) {
             Some(&keeps_folder) if may_change => Role::Erase { keeps_folder },
             _ if roster.doubtful.contains(&node) => frozen(false),
@@ -169,7 +169,7 @@ impl DatabaseView<'_> {
     fn awaits_turn(&self, node: NodeId, roster: &Roster) -> bool {
         let is_first = |other: NodeId| match self.replication.condition(other) {
             Some(Condition::Copying) => other != node,
-            Some(Condition::Diverged) => other < node && !roster.witnesses.contains(&other),
+            Some(Condition::Diverged) => other < node && !roster.guarantors.contains(&other),
             _ => false,
         };
         self.replication.condition(node) == Some(&Condition::Diverged)
@@ -246,7 +246,7 @@ impl DatabaseView<'_> {
         roster.acknowledgers.iter().copied().chain(previous).filter(is_fit).collect()
     }
 
-    /// Whether the copy must be replaced, which is not done to a witness.
+    /// Whether the copy must be replaced, which is not done to a guarantor.
     pub(crate) fn needs_repair(&self, node: NodeId) -> bool {
         self.replication.erasures.contains_key(&node)
             || self.replication.is_doubtful(node)

@@ -129,8 +129,8 @@ impl DatabaseView<'_> {
     fn floor(&self) -> Option<Position> {
         let (roster, vacancy) = (self.replication.roster.as_ref()?, self.replication.vacancy.as_ref()?);
         let of = |node: &NodeId| vacancy.positions.get(node).copied();
-        let of_witnesses = roster.witnesses.iter().map(of).collect::<Option<Vec<_>>>().into_iter().flatten().max();
-        let floor = of_witnesses.into_iter().chain(of(&roster.primary)).min()?;
+        let of_guarantors = roster.guarantors.iter().map(of).collect::<Option<Vec<_>>>().into_iter().flatten().max();
+        let floor = of_guarantors.into_iter().chain(of(&roster.primary)).min()?;
         if roster.is_synchronous {
             return Some(floor);
         }
@@ -144,7 +144,7 @@ impl DatabaseView<'_> {
     /// Whether the copy has every acknowledged commit, and may be promoted for that reason.
     pub(crate) fn is_complete(&self, node: NodeId) -> bool {
         let Some(roster) = &self.replication.roster else { return false };
-        // A sole witness has saved that no other copy is promoted, and relies on that after a restart.
+        // A sole guarantor has saved that no other copy is promoted, and relies on that after a restart.
         let is_allowed = node == roster.primary || (!roster.is_sole() && self.is_copy_node(node));
         let reaches = self.replication.position(node).zip(self.floor()).is_some_and(|(own, floor)| own >= floor);
         is_allowed && reaches && !self.replication.is_doubtful(node)

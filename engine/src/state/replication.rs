@@ -20,7 +20,7 @@ pub struct Replication {
     pub saved_by: BTreeMap<NodeId, bool>,
     /// `roster` is saved on enough nodes, and may be acted on.
     pub is_in_force: bool,
-    /// The only witness of the last roster that was in force, if that is its primary.
+    /// The only guarantor of the last roster that was in force, if that is its primary.
     pub sole: Option<NodeId>,
     /// An operator has accepted that too few members save the roster.
     pub ignores_votes: bool,
@@ -84,14 +84,14 @@ pub enum Purpose {
 }
 
 impl Roster {
-    /// The primary is the only witness, so no other copy can be promoted.
+    /// The primary is the only guarantor, so no other copy can be promoted.
     pub(crate) fn is_sole(&self) -> bool {
-        self.witnesses.iter().eq([&self.primary])
+        self.guarantors.iter().eq([&self.primary])
     }
 
     /// The copies whose reports can show where the last acknowledged commit is.
     pub(crate) fn informants(&self) -> BTreeSet<NodeId> {
-        self.witnesses.iter().copied().chain([self.primary]).collect()
+        self.guarantors.iter().copied().chain([self.primary]).collect()
     }
 }
 

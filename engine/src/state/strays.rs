@@ -8,7 +8,7 @@ use crate::database::{Condition, Observation, Position, Stray, Timeline};
 use crate::state::replication::{Purpose, Replication};
 
 impl Replication {
-    /// The last timeline that the cluster has created. Until the roster names it, the primary is a witness, so no other
+    /// The last timeline that the cluster has created. Until the roster names it, the primary is a guarantor, so no other
     /// copy is promoted without its report.
     fn own_timeline(&self) -> Option<Timeline> {
         let roster = self.roster.as_ref()?;

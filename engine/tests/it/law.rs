@@ -347,7 +347,7 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
     assert_eq!(rule(&state, text, u64::MAX), 2, "not a victim yet");
 }
 
-/// n1 was promoted, and n2 and n3 are its witnesses.
+/// n1 was promoted, and n2 and n3 are its guarantors.
 fn roster() -> Roster {
     Roster {
         lineage: 1,
@@ -355,7 +355,7 @@ fn roster() -> Roster {
         version: RosterVersion::default(),
         term: 1,
         primary: N1,
-        witnesses: BTreeSet::from([N2, N3]),
+        guarantors: BTreeSet::from([N2, N3]),
         acknowledgers: BTreeSet::from([N2, N3]),
         is_synchronous: true,
         doubtful: BTreeSet::new(),
@@ -393,7 +393,7 @@ fn copy_is_promoted_only_with_every_acknowledged_commit() {
     let demoted = || report(Purpose::Demote, Condition::Stopped { position: None });
     let both = vacant(demoted(), &[(N2, 5), (N3, 7)]);
     assert_eq!([N1, N2, N3].map(|node| broken(&both, start(node))), [9, 9, 0]);
-    assert_eq!(broken(&vacant(demoted(), &[(N3, 7)]), start(N3)), 9, "a witness has not reported");
+    assert_eq!(broken(&vacant(demoted(), &[(N3, 7)]), start(N3)), 9, "a guarantor has not reported");
     assert_eq!(broken(&vacant(demoted(), &[(N1, 7), (N3, 7)]), start(N3)), 0, "the old primary has reported");
     let still_runs = report(Purpose::Demote, Condition::Failed("it does not stop".into()));
     assert_eq!(broken(&vacant(still_runs, &[(N2, 5), (N3, 7)]), start(N3)), 9);
@@ -430,22 +430,22 @@ fn history_that_the_cluster_did_not_create_is_promoted_only_by_an_operator_and_o
 }
 
 #[test]
-fn witness_is_dropped_only_when_another_has_everything() {
+fn guarantor_is_dropped_only_when_another_has_everything() {
     let running = |is_settled| {
         let leads =
             report(Purpose::Lead(roster().version), Condition::Primary { is_settled, standbys: BTreeMap::new() });
         let replication = Replication { reports: BTreeMap::from([(N1, leads)]), ..Replication::default() };
         with_database(ServiceState::Started, Some(N1), replication)
     };
-    let change = |witnesses: &[NodeId], acknowledgers: &[NodeId]| {
-        let [witnesses, acknowledgers] = [witnesses, acknowledgers].map(|nodes| nodes.iter().copied().collect());
-        let change = Box::new(RosterChange { witnesses, acknowledgers, ..RosterChange::none(&roster()) });
+    let change = |guarantors: &[NodeId], acknowledgers: &[NodeId]| {
+        let [guarantors, acknowledgers] = [guarantors, acknowledgers].map(|nodes| nodes.iter().copied().collect());
+        let change = Box::new(RosterChange { guarantors, acknowledgers, ..RosterChange::none(&roster()) });
         Decision::Roster { service: web(), epoch: Epoch(0), change }
     };
     assert_eq!(broken(&running(false), change(&[N2, N3], &[N2])), 0);
     assert_eq!(broken(&running(false), change(&[N1], &[])), 0);
     assert_eq!(broken(&running(true), change(&[N2], &[N2])), 9, "n3 may have confirmed commits alone");
-    assert_eq!(broken(&running(true), change(&[N1], &[N2])), 9, "n2 would confirm without being a witness");
+    assert_eq!(broken(&running(true), change(&[N1], &[N2])), 9, "n2 would confirm without being a guarantor");
     assert_eq!(broken(&running(true), change(&[N2, N3], &[])), 9, "the primary would acknowledge alone");
     let mut unfenced = running(true);
     unfenced.members.remove(&N3);

@@ -70,7 +70,7 @@ pub(super) fn status(world: &World, conf: Option<&Conf>, service: &Service) -> O
         CopyStatus {
             node: node.clone(),
             role,
-            is_witness: follows,
+            is_guarantor: follows,
             can_take_over: follows,
             lag_bytes: follows.then_some(0),
             lag_us: follows.then_some(400),
@@ -84,7 +84,7 @@ pub(super) fn status(world: &World, conf: Option<&Conf>, service: &Service) -> O
         kind: database.kind,
         mode: database.mode,
         term: 1,
-        protection: match (&primary, copies.iter().any(|copy| copy.is_witness)) {
+        protection: match (&primary, copies.iter().any(|copy| copy.is_guarantor)) {
             (None, _) => Protection::NoPrimary,
             (Some(_), true) => Protection::TwoNodes,
             (Some(_), false) => Protection::Alone,

@@ -51,7 +51,8 @@ pub struct CopyStatus {
     pub node: NodeName,
     pub role: CopyRole,
     /// A failover needs the report of this copy, because it may be the only standby that has some commit.
-    pub is_witness: bool,
+    #[serde(rename = "is_witness")]
+    pub is_guarantor: bool,
     /// The node can become the primary now. Only with asynchronous replication can that lose commits.
     pub can_take_over: bool,
     /// How far the standby is behind, as measured by the primary.

@@ -63,7 +63,7 @@ pub enum Moment {
     Offer,
     Stored,
     Goodbye,
-    /// The witnesses of a database change.
+    /// The guarantors of a database change.
     Roster,
     RosterSaved,
     /// A copy of a database reports.

@@ -83,7 +83,7 @@ impl Sim {
             lines.extend(copies.map(|copy| format!("copy on {}: {}", copy.node, copy.sentence())));
             if let Some(database) = &service.database {
                 let copy = |it: &CopyStatus| {
-                    format!("{} {:?}{}", it.node, it.role, if it.is_witness { " (witness)" } else { "" })
+                    format!("{} {:?}{}", it.node, it.role, if it.is_guarantor { " (guarantor)" } else { "" })
                 };
                 let copies = database.copies.iter().map(copy).collect::<Vec<_>>().join(", ");
                 let offer = if database.can_accept_loss { "; a loss can be accepted" } else { "" };

@@ -31,7 +31,7 @@ use tokio::task::JoinSet;
 pub(super) use self::exchange::Update;
 pub(super) use self::protocols::{MysqlSession, read_answer};
 use self::tracker::{Duty, Phase, Report, Role};
-use self::verdict::{Situation, Witness};
+use self::verdict::{NodeReport, Situation};
 use crate::clock::Clock;
 
 /// Messages that wait for the next task. A full channel delays only the sender.
@@ -189,9 +189,10 @@ impl ClientChecks {
             let mut checks = Vec::new();
             for entry in entries {
                 let reports = known.iter().filter_map(|(node, reports)| Some((*node, reports.get(&entry.key)?)));
-                let reports: Vec<Witness<'_>> = reports.collect();
+                let reports: Vec<NodeReport<'_>> = reports.collect();
                 let (check, must_recover) = verdict::judge(&entry.check, situation, &reports);
-                let peer = situation.witness(if role == Role::Owner { Role::Observer } else { Role::Owner }, &reports);
+                let peer =
+                    situation.report_of(if role == Role::Owner { Role::Observer } else { Role::Owner }, &reports);
                 let duty = Duty {
                     check: Arc::clone(&entry.check),
                     role,

@@ -10,7 +10,7 @@ use super::protocols::{Fault, FaultKind};
 use super::tracker::{Report, Role, counts};
 
 /// A report and its node.
-pub(super) type Witness<'a> = (&'a NodeName, &'a Report);
+pub(super) type NodeReport<'a> = (&'a NodeName, &'a Report);
 
 /// What is known about the service of a check.
 #[derive(Debug, Clone, Copy)]
@@ -26,20 +26,20 @@ pub(super) struct Situation<'a> {
 
 impl Situation<'_> {
     /// The report of the owner or the observer on the present start of the service.
-    pub(super) fn witness<'r>(&self, role: Role, reports: &[Witness<'r>]) -> Option<Witness<'r>> {
+    pub(super) fn report_of<'r>(&self, role: Role, reports: &[NodeReport<'r>]) -> Option<NodeReport<'r>> {
         let node = if role == Role::Owner { self.owner } else { self.observer }?;
         reports.iter().copied().find(|(from, it)| *from == node && it.role == role && it.owner.as_ref() == self.owner)
     }
 }
 
 /// The confirmed failure of a node.
-fn failure(witness: Option<Witness<'_>>) -> Option<(Witness<'_>, &Fault)> {
-    let (node, report) = witness.filter(|(_, report)| report.is_confirmed)?;
+fn failure(found: Option<NodeReport<'_>>) -> Option<(NodeReport<'_>, &Fault)> {
+    let (node, report) = found.filter(|(_, report)| report.is_confirmed)?;
     Some(((node, report), report.fault.as_ref()?))
 }
 
 /// Whether the first node got a good answer after the check began to fail on the second.
-fn passes_despite(passing: Option<Witness<'_>>, failing: Witness<'_>) -> bool {
+fn passes_despite(passing: Option<NodeReport<'_>>, failing: NodeReport<'_>) -> bool {
     passing
         .is_some_and(|(_, report)| report.passed_despite.is_some() && report.passed_despite == failing.1.failing_since)
 }
@@ -48,10 +48,10 @@ fn passes_despite(passing: Option<Witness<'_>>, failing: Witness<'_>) -> bool {
 pub(super) fn judge(
     check: &ClientCheck,
     situation: Situation<'_>,
-    reports: &[Witness<'_>],
+    reports: &[NodeReport<'_>],
 ) -> (ClientCheckStatus, bool) {
-    let (own, other) = (situation.witness(Role::Owner, reports), situation.witness(Role::Observer, reports));
-    let has_passed = |witness: Option<Witness<'_>>| witness.is_some_and(|(_, report)| report.has_passed);
+    let (own, other) = (situation.report_of(Role::Owner, reports), situation.report_of(Role::Observer, reports));
+    let has_passed = |found: Option<NodeReport<'_>>| found.is_some_and(|(_, report)| report.has_passed);
     // Clients are served even if the owner cannot reach its own address.
     let own_failure = failure(own).filter(|(failing, _)| !passes_despite(other, *failing));
     let failed = own_failure.or(failure(other));
@@ -73,7 +73,7 @@ pub(super) fn judge(
         _ => Reaction::Recover,
     });
     let is_overdue = own_failure.is_some_and(|((_, report), _)| report.is_overdue);
-    let probe = |(node, report): Witness<'_>| {
+    let probe = |(node, report): NodeReport<'_>| {
         let failure = report.fault.clone().map(|fault| fault.text.into());
         Some(ProbeStatus { node: node.clone(), at: report.at?, response_us: report.response_us, failure })
     };
@@ -95,7 +95,7 @@ pub(super) fn judge(
 }
 
 /// Of the nodes that saw the latest gap, the one that was most like a client.
-fn gap(reports: &[Witness<'_>], passes: bool) -> Option<Gap> {
+fn gap(reports: &[NodeReport<'_>], passes: bool) -> Option<Gap> {
     let end = |gap: &Gap| gap.first_answer.unwrap_or(Time(u64::MAX));
     let seen = reports.iter().filter_map(|(_, report)| Some((report.gap?, report.is_gap_remote)));
     let seen = seen.filter(|(gap, is_remote)| *is_remote || !passes || gap.first_answer.is_some());

@@ -143,7 +143,7 @@ mod tests {
             version: RosterVersion::default(),
             term,
             primary: NodeId(1),
-            witnesses: [NodeId(2)].into(),
+            guarantors: [NodeId(2)].into(),
             acknowledgers: [NodeId(2)].into(),
             is_synchronous: true,
             doubtful: [].into(),

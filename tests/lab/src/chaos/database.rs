@@ -117,7 +117,7 @@ fn indulge(
     commands: &mut Vec<Running>,
 ) -> Result<()> {
     let is_postgresql = db.dialect.kind == POSTGRESQL.kind;
-    let is_noticed = || db.wait(primary, "one witness", |it| (!it.copies[standby - 1].is_witness).then_some(()));
+    let is_noticed = || db.wait(primary, "one guarantor", |it| (!it.copies[standby - 1].is_guarantor).then_some(()));
     match habit {
         "promotion by hand" => {
             let written = "stop slave; set global read_only = 0; create or replace table stray (n int);";

@@ -50,7 +50,7 @@ fn stray_copy_loses_nothing(
     let rule = format!("ipproto tcp dport {port} prohibit");
     db.sh(stray, &format!("ip rule add {rule}"))?;
     db.explained(promote(stray))?;
-    db.wait(good, "one witness", |status| (!status.copies[stray - 1].is_witness).then_some(()))?;
+    db.wait(good, "one witness", |status| (!status.copies[stray - 1].is_guarantor).then_some(()))?;
     wait_commits(db, writer, 200)?;
     let acknowledged = writer.acknowledged();
     lab.power_off(primary)?;
@@ -339,7 +339,7 @@ fn mariadb_standby_that_keeps_diverging_is_not_copied_in_a_loop() -> Result<()> 
         db.wait_answer(standby, "select count(*) from numbers;", &(round - 1).to_string())?;
         db.local(standby, &format!("set sql_log_bin = 0; insert into numbers values ({round});"))?;
         db.local(primary, &format!("insert into numbers values ({round});"))?;
-        db.wait(primary, "the standby to fail", |status| (!status.copies[standby - 1].is_witness).then_some(()))?;
+        db.wait(primary, "the standby to fail", |status| (!status.copies[standby - 1].is_guarantor).then_some(()))?;
     }
     wait_problem(&db, primary, "2 new copies within an hour have not helped", true)?;
     db.sh(primary, &format!("clusvcadm --rebuild db -m node{standby}"))?;

@@ -111,12 +111,12 @@ fn relay_log_is_applied_and_only_unconfirmed_commits_are_taken_back() -> Result<
 }
 
 #[test]
-fn only_witnesses_confirm_and_a_restarted_standby_is_not_promoted() -> Result<()> {
+fn only_guarantors_confirm_and_a_restarted_standby_is_not_promoted() -> Result<()> {
     let db = boot(3)?;
     let (primary, writer) = (db.healthy()?, db.writer()?);
     let (lab, standbys) = (&db.cluster.lab, db.cluster.others(primary));
 
-    // A standby that lags is no witness, and continues with the account that cannot confirm.
+    // A standby that lags is no guarantor, and continues with the account that cannot confirm.
     let (slow, confirming) = (standbys[0], "show global status like 'Rpl_semi_sync_master_clients';");
     wait_answer(&db, slow, "select count(*) > 0 from numbers;", "1")?;
     wait_answer(&db, primary, confirming, "Rpl_semi_sync_master_clients\t2")?;

@@ -122,7 +122,7 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     db.local(first, "checkpoint;")?;
     ensure!(db.local(second, timeline)? != db.local(first, timeline)?, "the standby has made a restartpoint");
     let since = db.cluster.lab.power_off(silent)?;
-    db.wait(first, "one witness", |status| (!status.copies[silent - 1].is_witness).then_some(()))?;
+    db.wait(first, "one guarantor", |status| (!status.copies[silent - 1].is_guarantor).then_some(()))?;
     check_gap(&db, &writer, ("one of two standbys switched off", since), 3)?;
     db.sh(first, POSTGRESQL.kill)?;
     writer.wait_commit(SystemTime::now(), db.limit)?;

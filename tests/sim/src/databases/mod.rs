@@ -20,15 +20,15 @@ pub use trouble::{DATABASE, DatabaseSpec};
 /// A simplification of the protocol that loses commits. The simulator must detect each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, clap::ValueEnum)]
 pub enum Shortcut {
-    /// The primary accepts the confirmation of a standby before the standby is a witness.
+    /// The primary accepts the confirmation of a standby before the standby is a guarantor.
     AcceptFirst,
-    /// The witnesses are narrowed before a remaining one has caught up.
+    /// The guarantors are narrowed before a remaining one has caught up.
     NoBarrier,
-    /// A copy is promoted when only some witnesses have reported.
-    SomeWitnesses,
+    /// A copy is promoted when only some guarantors have reported.
+    SomeGuarantors,
     /// Positions are compared without their timeline.
     NoTimeline,
-    /// A witness without data reports a position.
+    /// A guarantor without data reports a position.
     WipedWitness,
     /// After a total outage, the newest roster of the present nodes is used.
     TrustDisks,

@@ -205,11 +205,11 @@ impl Sim {
         let habits = self.databases.habits;
         let has_stray = habits.shortcut == Some(Shortcut::TrustStrays) || (habits.has_strays && self.rng.chance(400));
         let mut cascade = match self.rng.below(3) {
-            // The stray may or may not have left the witnesses.
+            // The stray may or may not have left the guarantors.
             _ if has_stray => vec![(Cut(slow), (0, 1_500)), (PromotionByHand(slow), (0, 4_000))],
-            // The standby that has confirmed the last commits leaves the witnesses.
+            // The standby that has confirmed the last commits leaves the guarantors.
             0 => vec![(Cut(slow), (600, 1_300)), (Crash(fast), (50, 700))],
-            // A standby that has just returned is ahead of the witness.
+            // A standby that has just returned is ahead of the guarantor.
             1 => vec![(Crash(fast), (1_000, 4_000)), (Cut(slow), (600, 1_500)), (Crash(fast), (0, 0))],
             // The previous primary has a longer log than its successor.
             _ => vec![(Cut(primary), (0, 0)), (Crash(primary), (1_000, 4_000))],
@@ -315,13 +315,13 @@ impl Sim {
 
     /// Two of the shortcuts are what an operator may do: the engine is made to do it without the world's consent.
     fn take_shortcut(&mut self) {
-        let Some(shortcut @ (Shortcut::SomeWitnesses | Shortcut::TrustDisks)) = self.databases.habits.shortcut else {
+        let Some(shortcut @ (Shortcut::SomeGuarantors | Shortcut::TrustDisks)) = self.databases.habits.shortcut else {
             return;
         };
         let Some((on, status)) = self.database_status().filter(|(_, status)| status.can_accept_loss) else { return };
-        let has_witness = status.copies.iter().any(|copy| copy.is_witness && copy.role == CopyRole::Waiting);
+        let has_guarantor = status.copies.iter().any(|copy| copy.is_guarantor && copy.role == CopyRole::Waiting);
         let applies = match status.waits_for {
-            Some(DatabaseReason::MissingCopies { .. }) => shortcut == Shortcut::SomeWitnesses && has_witness,
+            Some(DatabaseReason::MissingCopies { .. }) => shortcut == Shortcut::SomeGuarantors && has_guarantor,
             Some(DatabaseReason::NewerRecord { .. }) => shortcut == Shortcut::TrustDisks,
             _ => false,
         };

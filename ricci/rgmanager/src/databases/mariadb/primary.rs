@@ -18,7 +18,7 @@ use crate::databases::server::{Context, Follower, Outcome};
 
 /// How long a look waits for a standby that has a session. A later answer counts in the next look.
 const REPORT_WAIT: Duration = Duration::from_millis(100);
-/// How long the first look of a new daemon waits. A standby that it misses stops being a witness.
+/// How long the first look of a new daemon waits. A standby that it misses stops being a guarantor.
 const FIRST_REPORT_WAIT: Duration = Duration::from_secs(1);
 /// A standby needs up to this time to connect with its other account.
 const RECONNECT_WAIT: Duration = Duration::from_secs(2);
@@ -175,7 +175,7 @@ impl Mariadb {
         }
         self.admit(ctx, files).await?;
         if waits && !self.semi_sync(files, ANSWER_WAIT).await?.0 {
-            // The primary is still a witness, so commits need not wait while the first standby changes its account.
+            // The primary is still a guarantor, so commits need not wait while the first standby changes its account.
             let query =
                 format!("SELECT id {SESSIONS} WHERE command = 'Binlog Dump' AND user RLIKE '^rgmanager_.*_sync$'");
             let patience = Patience::new(RECONNECT_WAIT, "get a standby");
