@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::app::{App, AppError};
 use crate::ids::ClusterId;
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Polling interval for a cluster without changes.
 const EVERY: Duration = Duration::from_secs(30);
 
-/// The last revision handled for each cluster, and when it was handled.
+/// The last revision handled for each cluster, and when the cluster is handled again without a change.
 type Handled = HashMap<ClusterId, (u64, Instant)>;
 
 /// Runs until luci stops.
@@ -29,12 +29,14 @@ pub async fn run(app: App) {
             tracing::warn!(error = shared::chain(&error), "cannot read the clusters");
         }
         sleep(PAUSE).await;
+        let next = handled.values().map(|(_, again)| *again).min().unwrap_or_else(|| Instant::now() + EVERY);
         // A timeout is not an error; it triggers the periodic confirmation.
-        let _ = timeout(EVERY, changes.changed()).await;
+        let _ = timeout_at(next, changes.changed()).await;
     }
 }
 
-async fn follow(app: &App, cluster: &Cluster) -> Result<(), AppError> {
+/// Returns the time until a message that is held back is due.
+async fn follow(app: &App, cluster: &Cluster) -> Result<Option<Duration>, AppError> {
     app.follow_renames(cluster).await?;
     app.refresh_health(cluster).await?;
     // A fence device that has failed is queried again as soon as it is changed.
@@ -49,17 +51,21 @@ async fn follow(app: &App, cluster: &Cluster) -> Result<(), AppError> {
 }
 
 async fn pass(app: &App, handled: &mut Handled) -> Result<(), RepoError> {
+    let earlier = std::mem::take(handled);
     for cluster in app.repo.clusters().await? {
         let Some(revision) = app.watchers.snapshot(cluster.id).map(|snapshot| snapshot.revision) else { continue };
-        let before = handled.get(&cluster.id);
-        if before.is_some_and(|(same, at)| *same == revision && at.elapsed() < EVERY) {
+        if let Some(same) =
+            earlier.get(&cluster.id).filter(|(same, again)| *same == revision && Instant::now() < *again)
+        {
+            handled.insert(cluster.id, *same);
             continue;
         }
         // An error in one cluster does not block the others.
-        if let Err(error) = follow(app, &cluster).await {
+        let held = follow(app, &cluster).await.unwrap_or_else(|error| {
             tracing::warn!(cluster = cluster.name, error = shared::chain(&error), "cannot record the incidents");
-        }
-        handled.insert(cluster.id, (revision, Instant::now()));
+            None
+        });
+        handled.insert(cluster.id, (revision, Instant::now() + held.map_or(EVERY, |held| held.min(EVERY))));
     }
     Ok(())
 }

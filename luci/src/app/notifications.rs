@@ -1,6 +1,7 @@
 //! Notifications: channels, and the messages that an incident triggers. `notify` delivers them.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use lettre::message::Mailbox;
 use reqwest::Url;
@@ -115,6 +116,12 @@ fn is_due(channel: &Channel, incident: &Incident, written: &Written, work: Optio
     }
 }
 
+/// How much longer the first message of an incident is held back.
+fn held_for(incident: &Incident, now: i64) -> Option<Duration> {
+    let left_ms = u64::try_from(incident.from + HOLD_MS - now).ok().filter(|left_ms| *left_ms > 0);
+    left_ms.filter(|_| incident.until.is_none()).map(Duration::from_millis)
+}
+
 impl App {
     /// The channel with this ID.
     pub async fn channel(&self, id: ChannelId) -> Result<Channel, AppError> {
@@ -215,18 +222,19 @@ impl App {
         Ok(())
     }
 
-    /// Queues the notifications for a cluster's incidents, each once.
-    pub(crate) async fn notice_incidents(&self, cluster: &Cluster) -> Result<(), AppError> {
+    /// Queues the notifications for a cluster's incidents, each once. Returns the time until one that is held back is
+    /// due: a service that stays down causes no further event.
+    pub(crate) async fn notice_incidents(&self, cluster: &Cluster) -> Result<Option<Duration>, AppError> {
         let mut channels = self.repo.channels().await?;
         channels.retain(|channel| channel.covers(cluster.id));
         let snapshot = self.watchers.snapshot_or_unknown(cluster);
-        let (false, Some(status)) = (channels.is_empty(), snapshot.live()) else { return Ok(()) };
+        let (false, Some(status)) = (channels.is_empty(), snapshot.live()) else { return Ok(None) };
         let now = clock::now_ms();
         let mut incidents = self.recent_incidents(cluster).await?;
         incidents.retain(|incident| incident.until.is_none_or(|until| now - until < NEWS_MS));
         // A failing client check is a problem, which has its own messages.
         incidents.retain(|incident| !incident.is_only_of_clients());
-        let Some(first) = incidents.iter().map(Incident::id).min() else { return Ok(()) };
+        let Some(first) = incidents.iter().map(Incident::id).min() else { return Ok(None) };
         let written: Written = self.repo.noticed(&cluster.name, first).await?.into_iter().collect();
         let work = self.repo.planned_work(cluster.id).await?;
         for incident in &incidents {
@@ -238,7 +246,7 @@ impl App {
                 self.write_notice(&due, &subject.of_incident(incident, status, &problems, now)).await?;
             }
         }
-        Ok(())
+        Ok(incidents.iter().filter_map(|incident| held_for(incident, now)).min())
     }
 }
 
@@ -308,6 +316,8 @@ mod tests {
         };
         use NoticeKind::{Begun, Over};
         assert!(!due(&lasting, &[], 10 * MINUTE + 5_000));
+        assert_eq!(held_for(&lasting, 10 * MINUTE + 5_000), Some(Duration::from_secs(15)));
+        assert_eq!((held_for(&lasting, 11 * MINUTE), held_for(&over, 10 * MINUTE + 5_000)), (None, None));
         assert!(due(&lasting, &[], 11 * MINUTE) && !due(&lasting, &[Begun], 11 * MINUTE));
         assert!(due(&over, &[], 12 * MINUTE) && due(&over, &[Begun], 12 * MINUTE));
         assert!(!due(&over, &[Over], 12 * MINUTE) && !due(&over, &[Begun, Over], 12 * MINUTE));
