@@ -49,6 +49,7 @@ impl App {
                 })
                 .collect(),
             acceptances: self.repo.acceptances(cluster.id, clock::now_ms()).await?,
+            ..Records::default()
         };
         self.watchers.set_records(cluster.id, Arc::new(records));
         Ok(())

@@ -412,7 +412,7 @@ pub fn advice(node: &NodeStatus, fencing: &FencingStatus) -> Text {
 
 /// The advice about a failed node without its command.
 pub fn beside_button(mut advice: Sentence) -> Text {
-    advice.id = advice.id.replace("run: fence_ack_manual {name}", "confirm it").into();
+    advice.id = advice.id.replace("run: fence_ack_manual {name}", "confirm it.").into();
     advice.into()
 }
 

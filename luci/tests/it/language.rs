@@ -220,8 +220,9 @@ fn all_sentences() -> BTreeSet<String> {
 
 /// The advice about failed nodes, as pages reword it.
 fn advice_beside_button() -> Vec<String> {
-    let advice = sentences(&read(&root().join("shared/src/status/fencing.rs")));
-    advice.into_iter().map(|text| text.replace("run: fence_ack_manual {name}", "confirm it")).collect()
+    let files = ["shared/src/status/fencing.rs", "shared/management/src/judgement/health/nodes.rs"];
+    let advice = files.into_iter().flat_map(|file| sentences(&read(&root().join(file))));
+    advice.map(|text| text.replace("run: fence_ack_manual {name}", "confirm it.")).collect()
 }
 
 #[test]
@@ -334,7 +335,7 @@ fn is_sentence(text: &str) -> bool {
 const NOT_SHOWN: &[&str] = &[
     // The command in the engine's advice, and its replacement.
     "run: fence_ack_manual {name}",
-    "confirm it",
+    "confirm it.",
     // Searched for in the output of fence agents.
     "connection refused",
     "permission denied",

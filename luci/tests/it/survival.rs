@@ -81,6 +81,7 @@ pub(crate) fn sample(cluster: ClusterId) -> Drill {
         services,
         last_event: 0,
         detected_ms: Some(1_300),
+        estimated_ms: Some(200),
         error: None,
     };
     let (id, user, at) = ("drill-1".to_owned(), "admin".to_owned(), luci::clock::now_ms());

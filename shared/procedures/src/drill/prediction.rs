@@ -2,6 +2,8 @@
 
 use calls::RicciError;
 use management::wire::api::ProblemCode;
+use shared::conf::model::{Conf, Node};
+use shared::forecast::{Circumstances, FencedAfter, NodeFailure};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::status::{ClusterStatus, FactKind, Membership, ServiceStatus, Subject};
@@ -60,6 +62,14 @@ fn running(status: &ClusterStatus) -> impl Iterator<Item = (&ServiceStatus, &Nod
     started.filter_map(|service| Some((service, service.owner.as_ref()?)))
 }
 
+/// The part of the forecast for a hanging node that a drill measures: from the decision until the node is fenced.
+fn fencing_ms(conf: &Conf, node: &Node, status: &ClusterStatus) -> Option<i64> {
+    let watchdog_wait_ms = status.node(&node.name)?.watchdog.as_ref().map(|watchdog| watchdog.wait_ms);
+    let given = Circumstances { remaining: conf.nodes.len() - 1, delay_ms: 0, watchdog_wait_ms };
+    let estimate = FencedAfter::estimate(conf, node, NodeFailure::Hang, given)?;
+    i64::try_from(estimate.fenced_ms - estimate.detected_ms).ok()
+}
+
 /// The prediction for a drill that could start now. Changes nothing. An accepted risk is not a problem.
 pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<DrillReport> {
     let view = cluster.view().await;
@@ -77,19 +87,23 @@ pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<Dril
     if let Some(refusal) = prediction.refused {
         return Err(Failure::refused(refusal.text));
     }
+    let mut estimated_ms = None;
     if let DrillTarget::Node(node) = target {
         if prediction.steps.iter().any(|step| step.kind == FactKind::QuorumLost) {
             return Err(Failure::refused(sentence!("the cluster would lose quorum without {node}", node)));
         }
-        if model(&cluster.conf().await?)?.node(node).is_none_or(|node| node.methods.is_empty()) {
+        let conf = model(&cluster.conf().await?)?;
+        let Some(configured) = conf.node(node).filter(|node| !node.methods.is_empty()) else {
             return Err(Failure::refused(sentence!("{name} has no fence method; add one first", name = node)));
-        }
+        };
+        estimated_ms = fencing_ms(&conf, configured, status);
     }
     let last_event = cluster.last_event().await?;
     Ok(DrillReport {
         placement: running(status).map(|(one, owner)| (one.name.clone(), owner.clone())).collect(),
         services: affected(status, &prediction),
         last_event,
+        estimated_ms,
         ..DrillReport::unpredicted(target.clone())
     })
 }

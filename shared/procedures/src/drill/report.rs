@@ -61,6 +61,9 @@ pub struct DrillReport {
     pub last_event: i64,
     /// From the failure until the node was fenced, or the failed resource was detected.
     pub detected_ms: Option<i64>,
+    /// The estimate for the fencing of a node that is running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub estimated_ms: Option<i64>,
     /// Why the drill failed.
     pub error: Option<Text>,
 }
@@ -113,7 +116,15 @@ impl DrillService {
 impl DrillReport {
     /// For a drill that is predicted when its turn comes.
     pub fn unpredicted(target: DrillTarget) -> Self {
-        Self { target, placement: BTreeMap::new(), services: Vec::new(), last_event: 0, detected_ms: None, error: None }
+        Self {
+            target,
+            placement: BTreeMap::new(),
+            services: Vec::new(),
+            last_event: 0,
+            detected_ms: None,
+            estimated_ms: None,
+            error: None,
+        }
     }
 }
 

@@ -45,7 +45,7 @@ fn device_that_reports_a_running_node_as_off_is_not_believed_until_it_is_proven(
     wire(&cluster, 4);
     sh(&cluster, 1, "clusvcadm -r web -m node2");
     cluster.lab.freeze(2).unwrap();
-    shows(&cluster, 3, "clustat --problems", "Fencing node2 failed");
+    shows(&cluster, 3, "clustat --problems", "node2 cannot be fenced");
     assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
     cluster.lab.power_off(2).unwrap();
     sh(&cluster, 1, "fence_ack_manual -O node2");

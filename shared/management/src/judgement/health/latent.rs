@@ -7,6 +7,7 @@ use shared::ids::{NodeName, Time};
 use shared::sentence;
 
 use super::problem::{Acceptance, Kind, Problem, Remedy, list};
+use super::work::Work;
 use crate::judgement::checks::{self, Check, Finding};
 
 /// What the console has stored about a cluster.
@@ -22,6 +23,12 @@ pub struct Records {
     pub channels: Vec<FailingChannel>,
     /// By the key of the problem.
     pub acceptances: BTreeMap<String, Acceptance>,
+    /// When the failures of the open incidents began, by node or service. A loss of quorum has the empty name.
+    pub failures: BTreeMap<String, Time>,
+    /// The addresses of the fence devices, by name.
+    pub device_addresses: BTreeMap<String, String>,
+    /// For `Health::during`.
+    pub work: Option<Work>,
 }
 
 /// A fence method without a valid proof.
@@ -42,7 +49,7 @@ pub struct FailingChannel {
 }
 
 /// `present`: the problems in the status. Fencing that is failing right now, or has an alarm, is not reported twice.
-pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
+pub(super) fn problems(records: &Records, present: &[Problem], now: Time) -> Vec<Problem> {
     let is_of_fencing = |problem: &&Problem| {
         problem.kind == Kind::NodeFailed || matches!(problem.remedies[..], [Remedy::TestFencing { .. }])
     };
@@ -51,8 +58,8 @@ pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
     // The nodes report a dead link themselves.
     problems.retain(|found| present.iter().all(|one| one.summary != found.summary));
     let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
-    if let Some(first) = unprotected.first() {
-        let nodes = list(&unprotected);
+    for unprotected in by_acceptance(Kind::NoFenceMethod, unprotected, records, now) {
+        let (first, nodes) = (&unprotected[0], list(&unprotected));
         let problem = Problem::new(Kind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
             .next(sentence!("If such a node fails, its services stay down."))
             .advice(sentence!("Add a fence device, then add a fence method on the page of each node."))
@@ -67,8 +74,8 @@ pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
             None => untested.push(node.clone()),
         }
     }
-    if let Some(first) = untested.first() {
-        let nodes = list(&untested);
+    for untested in by_acceptance(Kind::FencingUntested, untested, records, now) {
+        let (first, nodes) = (&untested[0], list(&untested));
         let problem = Problem::new(Kind::FencingUntested, &nodes, sentence!("Fencing is untested on {nodes}", nodes))
             .advice(sentence!("Test fencing on the page of each node."))
             .remedies([Remedy::TestFencing { node: first.clone() }]);
@@ -77,6 +84,22 @@ pub(super) fn problems(records: &Records, present: &[Problem]) -> Vec<Problem> {
     problems.extend(unpaired(&records.unpaired));
     problems.extend(records.channels.iter().map(channel));
     problems
+}
+
+/// Whether the key of a risk of several nodes names this node.
+pub(super) fn names(key: &str, kind: Kind, node: &NodeName) -> bool {
+    let nodes = key.split_once('/').filter(|(of, _)| *of == kind.key());
+    nodes.is_some_and(|(_, nodes)| nodes.split(", ").any(|one| one == node.as_str()))
+}
+
+/// Groups nodes by the acceptance of their risk, so that a further node does not reopen it for all. No group is empty.
+fn by_acceptance(kind: Kind, nodes: Vec<NodeName>, records: &Records, now: Time) -> Vec<Vec<NodeName>> {
+    let mut groups: BTreeMap<Option<&String>, Vec<NodeName>> = BTreeMap::new();
+    for node in nodes {
+        let acceptance = records.acceptances.iter().find(|(key, one)| one.until > now && names(key, kind, &node));
+        groups.entry(acceptance.map(|(key, _)| key)).or_default().push(node);
+    }
+    groups.into_values().collect()
 }
 
 /// One problem per finding, but only one per fence device, however many nodes use it.
@@ -120,7 +143,7 @@ fn method_failed(node: &NodeName, method: &str, at: Time) -> Problem {
     let summary = sentence!("Fence method {method} of {node} failed when it was last used or tested", method, node);
     let problem = Problem::new(Kind::FenceMethodFailed, &format!("{node}/{method}"), summary)
         .since(at)
-        .advice(sentence!("Correct the fence method, then test it."))
+        .advice(sentence!("Test the fence method, and correct it if the test fails."))
         .remedies([Remedy::TestFencing { node: node.clone() }]);
     Problem { nodes: vec![node.clone()], ..problem }
 }

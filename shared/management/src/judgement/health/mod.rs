@@ -6,10 +6,12 @@
 mod client_checks;
 mod database_copies;
 mod databases;
+mod fence_failures;
 mod latent;
 mod nodes;
 mod problem;
 mod services;
+mod work;
 
 use shared::ids::{NodeName, Time};
 use shared::sentence;
@@ -20,8 +22,9 @@ use shared::text::ServiceState;
 pub(crate) use client_checks::advice as client_check_advice;
 pub use latent::{FailingChannel, Records, UnprovenMethod};
 pub use nodes::telling_line;
-pub use problem::{Acceptance, Kind, Problem, Remedy, Severity};
+pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
 pub use services::{is_down, why};
+pub use work::{Work, WorkKind};
 
 /// What is known about the state of a cluster.
 #[derive(Debug, Clone)]
@@ -49,8 +52,9 @@ pub struct Health {
     pub problems: Vec<Problem>,
     /// Problems that an administrator has accepted. They do not count.
     pub accepted: Vec<Problem>,
-    /// The most serious problem or, without one, what is running.
+    /// The leading problem; without one, the work in progress, or what is running.
     pub headline: Text,
+    pub work: Option<Work>,
 }
 
 impl Health {
@@ -58,12 +62,61 @@ impl Health {
     pub fn severity(&self) -> Option<Severity> {
         self.problems.first().map(|problem| problem.severity)
     }
+
+    /// The health while luci itself works on the cluster.
+    pub fn during(mut self, work: &Work) -> Self {
+        for problem in self.problems.iter_mut().filter(|problem| work.causes(problem)) {
+            (problem.planned, problem.advice, problem.remedies) = (true, None, Vec::new());
+        }
+        self.problems.sort_by_key(|problem| (std::cmp::Reverse(problem.severity), problem.planned));
+        self.work = Some(work.clone());
+        self.headline = match self.leading() {
+            Some(problem) if problem.planned => work.titled(&problem.summary),
+            Some(problem) => problem.summary.clone(),
+            None => work.titled(&work.activity),
+        };
+        self
+    }
+
+    /// The problem of the headline. During planned work, only a failure takes that place.
+    pub fn leading(&self) -> Option<&Problem> {
+        let is_failure = |problem: &&Problem| {
+            let is_of_membership = matches!(problem.kind, Kind::Stopped | Kind::NodeFailed | Kind::NodeAbsent);
+            problem.severity == Severity::Error || (is_of_membership && !problem.planned)
+        };
+        self.problems.iter().find(|problem| self.work.is_none() || is_failure(problem))
+    }
+
+    /// Whether something is down, missing or being worked on. Risks wait meanwhile: their tests reboot nodes.
+    pub fn is_disturbed(&self) -> bool {
+        let disturbs = |problem: &Problem| {
+            problem.severity == Severity::Error
+                || matches!(problem.kind, Kind::Stopped | Kind::NodeFailed | Kind::NodeAbsent)
+        };
+        self.work.is_some() || self.problems.iter().any(disturbs)
+    }
+
+    /// The risks that wait until the cluster is no longer disturbed.
+    pub fn waiting(&self) -> impl Iterator<Item = &Problem> {
+        let is_disturbed = self.is_disturbed();
+        self.problems.iter().filter(move |problem| is_disturbed && problem.kind.can_be_accepted())
+    }
+
+    /// The problems to show beside the leading one: no waiting risks, and nothing that the work in progress implies.
+    pub fn others(&self) -> impl Iterator<Item = &Problem> {
+        let (leading, is_disturbed) = (self.leading(), self.is_disturbed());
+        self.problems.iter().filter(move |problem| {
+            let is_implied = problem.planned && problem.kind != Kind::Replication;
+            let waits = is_disturbed && problem.kind.can_be_accepted();
+            Some(*problem) != leading && !is_implied && !waits
+        })
+    }
 }
 
 /// Evaluates everything that is known about a cluster. `clustat` has only the status.
 pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Records, now: Time) -> Health {
     let mut problems = match observation {
-        Observation::Live(status) => of_status(status, riccis),
+        Observation::Live(status) => of_status(status, riccis, records),
         Observation::Stopped { since } => vec![
             Problem::new(Kind::Stopped, "", sentence!("The cluster is stopped on all nodes"))
                 .since(*since)
@@ -78,7 +131,7 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
                 .advice(sentence!("Check the nodes and the network. To start ricci, run: systemctl start ricci")),
         ],
     };
-    let latent = latent::problems(records, &problems);
+    let latent = latent::problems(records, &problems, now);
     problems.extend(latent);
     for problem in problems.iter_mut().filter(|problem| problem.kind.can_be_accepted()) {
         if let Some((key, one)) = records.acceptances.iter().find(|(key, one)| one.until > now && covers(key, problem))
@@ -92,29 +145,37 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
     let headline = match (problems.as_slice(), observation) {
         ([], Observation::Live(status)) => running(status).into(),
         ([], _) => Text::default(),
-        ([only], _) => only.summary.clone(),
-        ([first, rest @ ..], _) => {
-            sentence!("{problem} (and {count} more)", problem = first.summary, count = rest.len()).into()
-        }
+        ([first, ..], _) => first.summary.clone(),
     };
-    Health { problems, accepted, headline }
+    Health { problems, accepted, headline, work: None }
 }
 
 /// Whether the acceptance with this key applies. A risk of several nodes stays accepted when fewer of them have it.
 fn covers(key: &str, problem: &Problem) -> bool {
     let is_of_nodes = matches!(problem.kind, Kind::NoFenceMethod | Kind::FencingUntested);
-    match key.split_once('/').filter(|(kind, _)| is_of_nodes && *kind == problem.kind.key()) {
-        Some((_, nodes)) => problem.nodes.iter().all(|node| nodes.split(", ").any(|one| one == node.as_str())),
-        None => key == problem.key,
-    }
+    key == problem.key || (is_of_nodes && problem.nodes.iter().all(|node| latent::names(key, problem.kind, node)))
 }
 
-fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Vec<Problem> {
-    let mut problems = nodes::problems(status, riccis);
+fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
+    let mut problems = nodes::problems(status, riccis, records);
     services::add_problems(status, &mut problems);
     problems.extend(client_checks::problems(status));
     databases::add_problems(status, &mut problems);
+    for problem in &mut problems {
+        problem.since = recorded_begin(problem, records).or(problem.since);
+    }
     problems
+}
+
+/// When the incident of a problem began. The status only has the time at which the cluster noticed the failure.
+fn recorded_begin(problem: &Problem, records: &Records) -> Option<Time> {
+    let begin = |subject: &str| records.failures.get(subject).copied();
+    match problem.kind {
+        Kind::NoQuorum => begin(""),
+        Kind::NodeFailed => begin(problem.nodes.first()?.as_str()),
+        Kind::ServiceDown | Kind::ClientCheck => problem.services.iter().filter_map(|one| begin(one.as_str())).min(),
+        _ => None,
+    }
 }
 
 /// What runs in a cluster without problems.

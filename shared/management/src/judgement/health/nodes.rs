@@ -2,17 +2,19 @@
 
 use shared::ids::NodeName;
 use shared::sentence;
+use shared::sentence::Sentence;
 use shared::status::{
-    Alarm, AlarmKind, ClusterStatus, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice,
+    Alarm, AlarmKind, ClusterStatus, FenceVerdict, FencingStatus, FencingStep, Membership, NodeStatus, Reason,
+    ServiceStatus, fencing_advice,
 };
 
-use super::Ricci;
 use super::problem::{Kind, Problem, Remedy, list};
+use super::{Records, Ricci, fence_failures};
 
-pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Vec<Problem> {
+pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
     let mut problems = Vec::new();
     if status.quorum.quorate {
-        problems.extend(status.nodes.iter().filter_map(|node| membership(node, riccis)));
+        problems.extend(status.nodes.iter().filter_map(|node| membership(node, status, riccis, records)));
         problems.extend(quorum_device(status));
     } else {
         problems.push(no_quorum(status, riccis));
@@ -50,19 +52,16 @@ fn join(node: &NodeStatus, riccis: &[Ricci<'_>]) -> Option<Remedy> {
     (responds && node.member == Membership::Absent).then(|| Remedy::Join { node: node.name.clone() })
 }
 
-fn membership(node: &NodeStatus, riccis: &[Ricci<'_>]) -> Option<Problem> {
+fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Option<Problem> {
     let name = &node.name;
     if let Some(fencing) = &node.fencing {
-        return Some(failed(node, fencing));
+        return Some(failed(node, fencing, records));
     }
     match node.member {
         Membership::Member => None,
         Membership::Absent if !node.configured => None,
         Membership::Absent => Some(match join(node, riccis) {
-            None if !node.online => {
-                Problem::of_node(Kind::NodeAbsent, name, sentence!("{name} is not in the cluster", name))
-                    .advice(sentence!("Power on {name} and start its cluster software.", name))
-            }
+            None if !node.online => offline(node, status),
             join => {
                 let summary = sentence!("The cluster software is not running on {name}", name);
                 let advice = sentence!("Join {name}, or run there: systemctl start rgmanager", name);
@@ -80,29 +79,88 @@ fn membership(node: &NodeStatus, riccis: &[Ricci<'_>]) -> Option<Problem> {
     }
 }
 
-fn failed(node: &NodeStatus, fencing: &FencingStatus) -> Problem {
+/// A node that is not online. If it was fenced, the summary says where its services are now.
+fn offline(node: &NodeStatus, status: &ClusterStatus) -> Problem {
+    let name = &node.name;
+    let Some(fenced) = node.last_fenced.as_ref().filter(|fenced| fenced.witnessed_reboot.is_none()) else {
+        return Problem::of_node(Kind::NodeAbsent, name, sentence!("{name} is not in the cluster", name))
+            .advice(sentence!("Power on {name} and start its cluster software.", name));
+    };
+    let moved: Vec<&ServiceStatus> = status
+        .services
+        .iter()
+        .filter(|service| service.owner.is_some() && is_taken_from(&service.reason, name))
+        .collect();
+    let mut owners: Vec<NodeName> = moved.iter().filter_map(|service| service.owner.clone()).collect();
+    owners.sort();
+    owners.dedup();
+    let nodes = list(&owners);
+    let summary = match moved.as_slice() {
+        [] => sentence!("{name} is offline", name),
+        [only] => sentence!("{name} is offline; {service} moved to {nodes}", name, service = only.name.bare(), nodes),
+        all => sentence!("{name} is offline; {count} services moved to {nodes}", name, count = all.len(), nodes),
+    };
+    Problem::of_node(Kind::NodeAbsent, name, summary)
+        .since(fenced.at)
+        .advice(sentence!("{name} was fenced. If it does not return by itself, power it on.", name))
+}
+
+fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {
+    match reason {
+        Reason::Placed { because, .. } => is_taken_from(because, failed),
+        Reason::OwnerFenced { node } | Reason::OwnerDown { node, .. } => node == failed,
+        _ => false,
+    }
+}
+
+/// A node that waits to be fenced. It has advice only if the cluster cannot fence it by itself.
+fn failed(node: &NodeStatus, fencing: &FencingStatus, records: &Records) -> Problem {
     let name = &node.name;
     let problem = |summary| Problem::of_node(Kind::NodeFailed, name, summary).since(fencing.since);
-    if let Some(next) = node.watchdog.as_ref().and_then(|watchdog| watchdog.advice(name, fencing.step)) {
-        return problem(sentence!("{name} stopped responding", name)).next(next);
+    let silent = || problem(sentence!("{name} stopped responding", name));
+    let failure = fencing.last.as_ref().filter(|last| !last.succeeded);
+    let run = failure.and_then(|attempt| attempt.devices.last());
+    let explained = |problem: Problem| {
+        let agent = run.map(|run| fence_failures::explain(run, records.device_addresses.get(&run.device)));
+        problem.cause(run.map_or("", |run| telling_line(&run.output))).agent(agent)
+    };
+    if let Some(next) = remaining_method(node, fencing) {
+        return explained(silent()).next(next);
     }
     let advice = fencing_advice(name, node.member, fencing.step, fencing.last.as_ref());
-    let blocked = match (fencing.step, fencing.last.as_ref().filter(|last| !last.succeeded)) {
+    let blocked = match (fencing.step, failure) {
         (FencingStep::NoMethod, _) => problem(sentence!("{name} stopped responding and has no fence method", name))
+            .advice(advice)
             .remedies([Remedy::AddFenceMethod { node: name.clone() }]),
-        (FencingStep::Unwitnessed, _) => problem(sentence!("{name} was fenced but has not rebooted", name)),
-        (FencingStep::NoQuorum, _) => problem(sentence!("{name} stopped responding", name)),
-        (FencingStep::Waiting | FencingStep::Running, Some(attempt)) => {
-            let run = attempt.devices.last();
-            problem(sentence!("Fencing {name} failed", name))
-                .cause(run.map_or("", |run| telling_line(&run.output)))
-                .remedies(run.map(|run| Remedy::EditFenceDevice { device: run.device.clone() }))
+        (FencingStep::Unwitnessed, _) => {
+            problem(sentence!("{name} was fenced but has not rebooted", name)).advice(advice)
         }
-        (FencingStep::Waiting | FencingStep::Running, None) => {
-            return problem(sentence!("{name} stopped responding", name)).next(advice);
-        }
+        (FencingStep::NoQuorum, _) => silent().advice(advice),
+        (FencingStep::Waiting | FencingStep::Running, Some(_)) => explained(problem(sentence!(
+            "{name} cannot be fenced",
+            name
+        )))
+        .advice(sentence!(
+            "Check the fence device and its login, or make sure that {name} is off and run: fence_ack_manual {name}",
+            name
+        ))
+        .remedies(run.map(|run| Remedy::EditFenceDevice { device: run.device.clone() })),
+        (FencingStep::Waiting | FencingStep::Running, None) => return silent().next(advice),
     };
-    blocked.error().advice(advice).remedies([Remedy::ConfirmOff { node: name.clone() }])
+    blocked.error().remedies([Remedy::ConfirmOff { node: name.clone() }])
+}
+
+/// What still fences a node without an operator: its watchdog, or a method that has not failed since the loss.
+fn remaining_method(node: &NodeStatus, fencing: &FencingStatus) -> Option<Sentence> {
+    let name = &node.name;
+    if node.watchdog.as_ref().is_some_and(|watchdog| watchdog.advice(name, fencing.step).is_some()) {
+        return Some(sentence!("No action needed: the watchdog fences {name}, then its services are recovered.", name));
+    }
+    let failed = fencing.last.as_ref().filter(|last| !last.succeeded)?;
+    let method = fencing.method.as_ref().filter(|method| **method != failed.method)?;
+    let proof = node.fence_proofs.iter().find(|proof| proof.method == *method)?;
+    let is_untried = proof.verdict != FenceVerdict::Disproved && proof.at.is_none_or(|at| at < fencing.since);
+    is_untried.then(|| sentence!("No action needed yet: the cluster tries the fence method {method}.", method))
 }
 
 /// Only the quorum device can have the missing votes if all nodes are online.

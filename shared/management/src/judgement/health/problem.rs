@@ -21,6 +21,9 @@ pub struct Problem {
     pub services: Vec<ServiceName>,
     /// Details, such as the message of an agent.
     pub cause: Option<Text>,
+    /// Set if an agent has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub agent: Option<AgentFailure>,
     pub since: Option<Time>,
     /// What happens without an operator.
     pub next: Option<Text>,
@@ -28,6 +31,18 @@ pub struct Problem {
     pub advice: Option<Text>,
     pub remedies: Vec<Remedy>,
     pub accepted: Option<Acceptance>,
+    /// A running maintenance, fencing test or drill has caused it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub planned: bool,
+}
+
+/// The failure of a fence agent or a resource agent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct AgentFailure {
+    /// The cause of the problem without the words of the agent.
+    pub meaning: Text,
+    /// The last lines that the agent printed.
+    pub output: String,
 }
 
 /// The kinds of problems. Among problems of equal severity, earlier kinds are listed first.
@@ -191,11 +206,13 @@ impl Problem {
             nodes: Vec::new(),
             services: Vec::new(),
             cause: None,
+            agent: None,
             since: None,
             next: None,
             advice: None,
             remedies: Vec::new(),
             accepted: None,
+            planned: false,
         }
     }
 
@@ -210,6 +227,15 @@ impl Problem {
 
     pub(super) fn cause(self, cause: impl Into<Text>) -> Self {
         Self { cause: Some(cause.into()).filter(|cause| !cause.is_empty()), ..self }
+    }
+
+    pub(super) fn agent(self, agent: impl Into<Option<AgentFailure>>) -> Self {
+        Self { agent: agent.into(), ..self }
+    }
+
+    /// The cause without the output of an agent.
+    pub fn plain_cause(&self) -> Option<&Text> {
+        self.agent.as_ref().map(|agent| &agent.meaning).or(self.cause.as_ref())
     }
 
     pub(super) fn since(self, since: impl Into<Option<Time>>) -> Self {

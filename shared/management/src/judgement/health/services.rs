@@ -9,7 +9,7 @@ use shared::status::{ClusterStatus, Failure, Reason, ServiceStatus};
 use shared::text::ServiceState;
 
 use super::nodes::telling_line;
-use super::problem::{Kind, Problem, Remedy, Severity};
+use super::problem::{AgentFailure, Kind, Problem, Remedy, Severity};
 
 /// Whether a service is down although it should run. Moves and restarts that somebody requested do not count.
 pub fn is_down(status: &ServiceStatus) -> bool {
@@ -94,7 +94,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
     for (place, problem) in problems.iter_mut().enumerate().filter(|(_, one)| one.severity == Severity::Error) {
         // Without a remedy of its own, a service's problem is what it waits for.
         let is_shared = place >= of_cluster && problem.remedies.is_empty();
-        let cause = problem.cause.as_ref().filter(|_| is_shared).unwrap_or(&problem.summary);
+        let cause = problem.plain_cause().filter(|_| is_shared).unwrap_or(&problem.summary);
         problem.summary = match problem.services.as_slice() {
             [] => continue,
             [_] if place >= of_cluster => continue,
@@ -142,6 +142,12 @@ fn failure_text(failure: &Failure) -> Sentence {
     }
 }
 
+/// `None` if the agent printed nothing.
+fn agent_failure(failure: &Failure, meaning: Sentence) -> Option<AgentFailure> {
+    let output = failure.output.trim();
+    (!output.is_empty()).then(|| AgentFailure { meaning: meaning.into(), output: output.to_owned() })
+}
+
 fn down(service: &ServiceStatus) -> Problem {
     let (name, full_name) = (service.name.bare(), service.name.clone());
     let cause = match &service.failure {
@@ -152,7 +158,10 @@ fn down(service: &ServiceStatus) -> Problem {
         nodes: service.failure.iter().map(|failure| failure.node.clone()).collect(),
         ..Problem::new(Kind::ServiceDown, subject, summary).cause(cause.clone()).since(service.last_transition)
     };
-    let own = |summary| problem(service.name.as_str(), summary);
+    let agent = service.failure.as_ref().and_then(|failure| {
+        agent_failure(failure, sentence!("{why} ({failure})", why = why(service), failure = failure.sentence()))
+    });
+    let own = |summary| problem(service.name.as_str(), summary).agent(agent.clone());
     let is_down = sentence!("{name} is down", name);
     match (service.state, &service.waits_for) {
         (ServiceState::Failed, _) => own(sentence!("{name} has failed", name))
@@ -189,7 +198,9 @@ fn degraded(service: &ServiceStatus) -> Option<Problem> {
         let problem = problem(sentence!("{name} is running without some of its resources", name))
             .advice(sentence!("Remove the cause, then run: clusvcadm -c {name}", name = service.name));
         return Some(match &service.failure {
-            Some(failure) => problem.cause(failure_text(failure)).since(failure.at),
+            Some(failure) => {
+                problem.cause(failure_text(failure)).agent(agent_failure(failure, failure.sentence())).since(failure.at)
+            }
             None => problem,
         });
     }
@@ -200,6 +211,7 @@ fn degraded(service: &ServiceStatus) -> Option<Problem> {
     };
     let problem = problem(summary)
         .cause(failure_text(failure))
+        .agent(agent_failure(failure, failure.sentence()))
         .since(failure.at)
         .advice(sentence!("Remove the cause on {node}; the node retries by itself.", node));
     Some(Problem { nodes: vec![node.clone()], ..problem })

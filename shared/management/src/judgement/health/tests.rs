@@ -70,11 +70,56 @@ fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its
     let node = NodeName::from("node3");
     let riccis = [Ricci { node: &node, failure: Some((Time(6), "timed out".into())) }];
     let health = evaluate(&status, &riccis, &Records { findings: vec![device_finding("node3")], ..Records::default() });
-    assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: Fencing node3 failed")]);
+    assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: node3 cannot be fenced")]);
     let problem = &health.problems[0];
     assert_eq!((problem.cause.as_deref(), problem.since), (Some("no login"), Some(Time(7))));
+    assert_eq!(problem.plain_cause().map(Text::as_str), Some("The fence agent of pdu failed."));
     assert!(problem.advice.as_ref().is_some_and(|advice| advice.ends_with("fence_ack_manual node3")));
     assert_eq!(problem.remedies, [Remedy::EditFenceDevice { device: "pdu".into() }, Remedy::ConfirmOff { node }]);
+}
+
+#[test]
+fn messages_of_fence_agents_are_explained() {
+    const NO_PLUG: &str = "Failed: Unable to obtain correct plug status or plug is not available";
+    for (agent, output, meaning) in [
+        ("fence_ipmilan", NO_PLUG, "does not answer, or rejects the login."),
+        ("fence_apc", NO_PLUG, "does not report the outlet of the node."),
+        ("fence_apc", "ERROR: Unable to connect/login to fencing device", "does not answer, or rejects the login."),
+        ("fence_apc", "ERROR: Connection timed out", "does not answer."),
+        ("fence_apc", "Failed: Timed out waiting to power OFF", "did not switch the node in time."),
+        ("fence_redfish", "ERROR: 401 Unauthorized", "rejects the login."),
+    ] {
+        let (device, agent, output) = ("pdu".into(), agent.into(), output.into());
+        let run = shared::status::FenceDeviceRun { device, agent, code: Some(1), output, duration_ms: 90 };
+        let told = fence_failures::explain(&run, Some(&"10.0.0.9".to_owned())).meaning;
+        assert_eq!(told.as_str(), format!("pdu at 10.0.0.9 {meaning}"));
+    }
+}
+
+#[test]
+fn planned_work_explains_its_own_node_and_no_other() {
+    let work = Work {
+        task: "1".into(),
+        kind: WorkKind::Maintenance,
+        activity: "node3 is rebooting".into(),
+        next: Text::default(),
+        since: Time(1),
+        node: Some("node3".into()),
+        service: None,
+    };
+    let (absent, lost) = (json!({ "online": false, "member": "absent" }), json!({ "online": false, "member": "lost" }));
+    for (place, state, headline, needs_action) in [
+        (2, &absent, "Maintenance: node3 is rebooting", false),
+        (1, &absent, "node2 is not in the cluster", true),
+        (2, &lost, "node3 stopped responding", false),
+    ] {
+        let status = status(|all| set(&mut all["nodes"][place], state));
+        let records = Records { unprotected: vec!["node1".into()], ..Records::default() };
+        let health = evaluate(&status, &[], &records).during(&work);
+        let of_node = health.problems.iter().find(|problem| !problem.kind.can_be_accepted()).unwrap();
+        assert_eq!((&*health.headline, of_node.advice.is_some()), (headline, needs_action));
+        assert_eq!((health.others().count(), health.waiting().count()), (0, 1));
+    }
 }
 
 #[test]
@@ -130,7 +175,7 @@ fn faults_beside_running_services_are_warnings() {
         "Notifications do not reach ops",
     ];
     assert_eq!(summaries(&health), expected.map(|summary| (Severity::Warning, summary)));
-    assert_eq!(&*health.headline, "web is running without some of its resources (and 7 more)");
+    assert_eq!(&*health.headline, "web is running without some of its resources");
 }
 
 #[test]
@@ -157,7 +202,8 @@ fn accepted_risk_of_nodes_stays_accepted_for_fewer_nodes_but_not_for_others() {
         let records = Records { unprotected, acceptances: [(key.to_owned(), acceptance)].into(), ..Records::default() };
         let health = evaluate(&status, &[], &records);
         assert_eq!(health.problems.is_empty(), is_accepted, "{nodes:?}");
-        assert!(health.accepted.iter().all(|problem| problem.key == key));
+        assert!(health.problems.iter().all(|problem| &*problem.summary == "No fence method for node3"));
+        assert_eq!(health.accepted.iter().map(|problem| problem.key.as_str()).collect::<Vec<_>>(), [key]);
     }
 }
 
