@@ -5,6 +5,16 @@
   const back = document.querySelector("[data-back]");
   if (back) back.addEventListener("click", () => history.back());
 
+  // Copies the text before the button. If the browser refuses, the text stays selected.
+  document.addEventListener("click", async ({ target }) => {
+    const button = target instanceof Element && target.closest("[data-copied]");
+    if (!button) return;
+    const text = button.previousElementSibling;
+    getSelection().selectAllChildren(text);
+    const copied = await navigator.clipboard?.writeText(text.textContent).then(() => true, () => false);
+    if (copied) button.textContent = button.dataset.copied;
+  });
+
   // The / key opens the search, unless a field has the focus.
   document.addEventListener("keydown", (event) => {
     const field = document.getElementById("find");

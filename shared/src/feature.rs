@@ -50,6 +50,10 @@ pub enum Feature {
     Databases,
     /// The roster of a database names its timeline, and copies report histories that the cluster did not create.
     StrayCopies,
+    /// `<access>` below a database.
+    AccessRules,
+    /// The attribute `restart` of a database.
+    RollingRestart,
     /// The watchdog as a fence method.
     Watchdog,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
@@ -88,7 +92,12 @@ impl Feature {
             | Self::PlacementRules
             | Self::Promotion
             | Self::UpgradeRequired => 8,
-            Self::StrayCopies | Self::FenceDoubts | Self::RecoveryMoves | Self::WeightedTargets => 9,
+            Self::StrayCopies
+            | Self::AccessRules
+            | Self::RollingRestart
+            | Self::FenceDoubts
+            | Self::RecoveryMoves
+            | Self::WeightedTargets => 9,
         }
     }
 
@@ -110,6 +119,8 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     let copies = Requirement { attribute: "copies", feature: Feature::Copies };
     let checks = Requirement { attribute: client_check::ELEMENT, feature: Feature::ClientChecks };
     let database = Requirement { attribute: crate::conf::database::ELEMENT, feature: Feature::Databases };
+    let access = Requirement { attribute: crate::conf::access::ELEMENT, feature: Feature::AccessRules };
+    let restart = Requirement { attribute: "restart", feature: Feature::RollingRestart };
     let renamed = Requirement { attribute: "instance", feature: Feature::Renaming };
     if conf.services.iter().any(|service| service.instance.is_some()) && !renamed.feature.is_in(protocol) {
         return Some(renamed);
@@ -137,6 +148,8 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
             service.copies.then_some(copies),
             (!service.checks.is_empty()).then_some(checks),
             service.database.is_some().then_some(database),
+            service.database.as_ref().filter(|it| !it.access.is_empty()).map(|_| access),
+            service.database.as_ref().filter(|it| it.restart() > 0).map(|_| restart),
         ];
         own.into_iter().flatten().chain(rules::requirements(service))
     });

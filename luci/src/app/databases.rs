@@ -6,6 +6,7 @@ use std::time::Duration;
 use management::setup::databases::{Invalid, NewDatabase, Review};
 use procedures::copy::{self, AddCopy};
 use procedures::database::AddDatabase;
+use procedures::rolling_restart::RollingRestart;
 use shared::conf::model::Conf;
 use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::sentence;
@@ -131,6 +132,22 @@ impl App {
         let message = sentence!("copy of {name} added on {node}", name = service.bare(), node = copy.node);
         let task = self.start(who, cluster, Start::new(copy, CHANGE, &cluster.name, message)).await?;
         Ok((review, Some(task)))
+    }
+
+    /// Fails if the copies of the database cannot restart now.
+    pub async fn plan_restart(&self, cluster: &Cluster, service: &ServiceName) -> Result<RollingRestart, AppError> {
+        Ok(RollingRestart::plan(&self.reach(cluster), service).await?)
+    }
+
+    /// Returns the ID of the task.
+    pub async fn restart_copies(
+        &self,
+        who: &Who,
+        cluster: &Cluster,
+        service: &ServiceName,
+    ) -> Result<String, AppError> {
+        let restart = self.plan_restart(cluster, service).await?;
+        self.start(who, cluster, Start::new(restart, "rolling-restart", service.as_str(), "")).await
     }
 
     /// The version in which the task of a new copy has saved it; `None` if it has not come so far in time. The task

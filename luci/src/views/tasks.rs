@@ -60,6 +60,7 @@ fn service_of(plan: &Plan) -> Option<&ServiceName> {
         Plan::Template(creation) => Some(&creation.service.name),
         Plan::Database(database) => Some(&database.creation.service.name),
         Plan::Copy(copy) => Some(&copy.service),
+        Plan::RollingRestart(restart) => Some(&restart.service),
         Plan::Rehearsal(rehearsal) => Some(&rehearsal.service),
         _ => None,
     }

@@ -74,7 +74,7 @@ pub(super) fn status(world: &World, conf: Option<&Conf>, service: &Service) -> O
             can_take_over: follows,
             lag_bytes: follows.then_some(0),
             lag_us: follows.then_some(400),
-            figures: CopyFigures { size_bytes: Some(40 << 20), ..CopyFigures::default() },
+            figures: CopyFigures { size_bytes: Some(40 << 20), restart: database.restart(), ..CopyFigures::default() },
             ..CopyStatus::default()
         }
     };

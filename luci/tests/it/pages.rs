@@ -75,6 +75,7 @@ const NO_PAGE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/database",
     "/clusters/{cluster}/services/{service}/add-copy",
     "/clusters/{cluster}/services/{service}/remove-copy",
+    "/clusters/{cluster}/services/{service}/rolling-restart",
     "/clusters/{cluster}/services/{service}/rebuild-copy",
     "/clusters/{cluster}/services/{service}/discard-data",
     "/clusters/{cluster}/services/{service}/accept-loss",

@@ -107,7 +107,9 @@ async fn valkey_is_added_only_after_the_warning_about_lost_writes_and_without_cl
     let task = accepted.location.clone().unwrap_or_else(|| panic!("{}", accepted.text()));
     stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
 
+    assert!(stage.browser.get(DB).await.text().contains("valkey-cli -h 10.0.0.83 -p 5432 --askpass"));
     let settings = format!("{DB}/database");
+    assert!(!stage.browser.get(&settings).await.body.contains("a-access"));
     stage.done(&settings, &settings, &[("a-mode", "async"), ("a-settings", "maxmemory 4gb")]).await;
     let conf = stage.conf("node1");
     for part in ["type=\"valkey\"", "mode=\"async\"", "user_password=\"secret:", "value=\"4gb\""] {
@@ -121,6 +123,9 @@ async fn copies_and_settings_are_changed_and_other_forms_keep_the_database() {
     stage.add_database(&[("a-read_address", "10.0.0.84")]).await;
     let page = stage.browser.get(DB).await.text();
     assert!(page.contains("Every commit is on two nodes") && page.contains("0.4 ms"), "{page}");
+    for part in ["psql -h 10.0.0.83 -p 5432 -U db_app db_app", "10.0.0.84", "/etc/cluster/secrets/db.password."] {
+        assert!(page.contains(part), "{part}: {page}");
+    }
 
     let form = format!("{DB}/database");
     let settings = |text| [("a-clients", "10.0.0.0/24, 10.9.0.0/16"), ("a-mode", "strict"), ("a-settings", text)];
@@ -157,6 +162,57 @@ async fn copies_and_settings_are_changed_and_other_forms_keep_the_database() {
     stage.done(&delete, &delete, &[]).await;
     let conf = stage.conf("node1");
     assert!(!conf.contains("<service") && !conf.contains("db-copies"), "{conf}");
+}
+
+#[tokio::test]
+async fn access_rules_keep_their_order_and_an_invalid_one_is_named() {
+    let mut stage = cluster().await;
+    stage.add_database(&[]).await;
+    let form = format!("{DB}/database");
+    let rules = |text| [("a-clients", "10.0.0.0/24"), ("a-mode", "sync"), ("a-access", text)];
+    let wrong = stage.browser.submit(&form, &form, &rules("local all all peer\r\nhost all ann 10.0.0.7 md5")).await;
+    assert!(wrong.status == 422 && wrong.body.contains("id=\"wrong-a-access\""), "{}", wrong.text());
+    assert!(
+        wrong.text().contains("line 2 is not valid: add the length of the prefix: 10.0.0.7/32"),
+        "{}",
+        wrong.text()
+    );
+    stage.done(&form, &form, &rules("hostssl all \"A <b>\"  all md5 # her\r\n\r\nhost all all all reject")).await;
+    let (mut script, db) =
+        (Script::new(&stage.luci, Role::Administrator).await, "/api/v1/clusters/alpha/services/db/database");
+    let shown = script.get(db).await;
+    assert_eq!(shown["access"], json!(["hostssl all \"A <b>\" all md5", "host all all all reject"]));
+    assert_eq!(script.ask("POST", db, json!({ "base": shown["version"], "mode": "strict" })).await.0, 201);
+    assert!(stage.browser.get(&form).await.body.contains("host all all all reject"));
+    let base = script.get(db).await["version"].take();
+    assert_eq!(script.ask("POST", db, json!({ "base": base, "access": [] })).await.0, 201);
+    assert!(!stage.conf("node1").contains("<access"));
+}
+
+#[tokio::test]
+async fn rolling_restart_is_advised_after_an_upgrade_and_needs_current_standbys() {
+    let mut stage = cluster().await;
+    stage.add_database(&[]).await;
+    let (mut script, api) = (
+        Script::new(&stage.luci, Role::Administrator).await,
+        "/api/v1/clusters/alpha/services/db/database/rolling-restart",
+    );
+    stage.report(|it| it.copies[1].role = CopyRole::CatchingUp);
+    stage.browser.wait_for(DB, "catching up").await;
+    let (status, refusal) = script.ask("POST", api, json!({})).await;
+    assert!(status == 409 && refusal.to_string().contains("the copy on node2 is not up to date"), "{refusal}");
+
+    stage.report(|it| it.copies[1].figures.replaced_program = Some("/usr/bin/postgres".into()));
+    stage.browser.wait_for(DB, "data-test=\"outdated-program\"").await;
+    stage.browser.wait_for("/clusters/alpha", "db still runs the previous program on node2").await;
+    let form = format!("{DB}/rolling-restart");
+    assert!(stage.browser.get(&form).await.text().contains("in this order: node2, node1."));
+    let task = stage.done(&form, &form, &[]).await.location.expect("task");
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
+    let (status, body) = script.ask("POST", api, json!({})).await;
+    assert_eq!(status, StatusCode::ACCEPTED, "{body}");
+    stage.browser.wait_for(&format!("/tasks/{}", body["id"].as_str().unwrap()), "data-test=\"task-done\"").await;
+    assert!(stage.conf("node1").contains("restart=\"2\""));
 }
 
 #[tokio::test]
@@ -272,6 +328,7 @@ async fn form_adds_a_mariadb_with_its_client_check() {
     let done = stage.browser.wait_for(&task, "data-test=\"task-done\"").await.text();
     assert!(done.contains("A client got an answer from 10.0.0.83:3306"), "{done}");
     let conf = stage.conf("node1");
+    assert!(stage.browser.get(DB).await.text().contains("mariadb -h 10.0.0.83 -P 3306 -u db_app -p db_app"));
     assert!(conf.contains("type=\"mariadb\"") && conf.contains("type=\"mysql\""), "{conf}");
 }
 

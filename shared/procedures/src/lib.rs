@@ -29,6 +29,7 @@ pub mod keepalived;
 pub mod leave;
 pub mod maintenance;
 pub mod rehearsal;
+pub mod rolling_restart;
 pub mod storage;
 pub mod take_over;
 pub mod template;
@@ -53,6 +54,7 @@ plans! {
     Template(template::Creation) is CreateService,
     Database(database::AddDatabase) is CreateService,
     Copy(copy::AddCopy) is AddCopy,
+    RollingRestart(rolling_restart::RollingRestart) is RollingRestart,
     Rehearsal(rehearsal::Rehearsal) is Rehearse,
     Drill(drill::Drill) is Drill,
     Witness(witness::Witness) is Witness,
@@ -76,6 +78,7 @@ named! {
         Maintenance = "maintenance",
         CreateService = "create-service",
         AddCopy = "add-copy",
+        RollingRestart = "rolling-restart",
         Rehearse = "rehearse",
         Drill = "drill",
         Witness = "witness",

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::access;
 use super::connectivity::words;
 use super::document::ElementId;
 use super::model::{Conf, Node, Service};
@@ -32,6 +33,9 @@ pub struct Database {
     pub source: Option<NodeName>,
     /// The networks from which clients may log in.
     pub clients: Vec<String>,
+    /// The valid lines of pg_hba.conf, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub access: Vec<String>,
     /// The settings of the server, for all copies.
     pub settings: BTreeMap<String, String>,
     /// All attributes that are not empty, as written.
@@ -124,6 +128,11 @@ impl Database {
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes.get(name).map(String::as_str)
     }
+
+    /// The number of the last request for a rolling restart; 0 if there was none.
+    pub fn restart(&self) -> u64 {
+        self.attribute("restart").and_then(|number| number.parse().ok()).unwrap_or(0)
+    }
 }
 
 /// Whether a text can be the name of a database: it becomes a part of the names of files and units.
@@ -154,7 +163,10 @@ impl Reader<'_> {
         let settings = document.children_named(element, SETTING).filter_map(|setting| {
             Some((self.text(setting, "name")?.to_owned(), self.text(setting, "value").unwrap_or_default().to_owned()))
         });
+        let rules = document.children_named(element, access::ELEMENT).filter_map(|rule| self.text(rule, "rule"));
+        let rules = rules.filter_map(|rule| access::parse(rule).ok()).filter(|rule| !rule.is_empty()).collect();
         Some(Database {
+            access: rules,
             name: self.text(element, "name").filter(|name| is_valid_name(name))?.to_owned(),
             kind,
             mode: if kind.is_like_redis() { ReplicationMode::Async } else { mode },

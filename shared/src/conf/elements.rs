@@ -337,6 +337,7 @@ pub const DATABASE: Element = element(
         text("password", "The password of the replication account."),
         text("user", "An account for clients. It is created with a database of the same name, if it is missing."),
         text("user_password", "The password of that account."),
+        attribute("restart", COUNT, "A higher number restarts the copies one by one. ccs --restartdatabase sets it."),
     ],
 );
 
@@ -345,6 +346,14 @@ pub const DATABASE_SETTING: Element = element(
     database::SETTING,
     "A setting of the database server, for all copies. If it needs a restart, the copies restart one by one.",
     &[text("name", "As in the manual of the server.").required(), text("value", "Without quotes.").example("64MB")],
+)
+.repeats();
+
+/// `<access>` below a database.
+pub const DATABASE_ACCESS: Element = element(
+    super::access::ELEMENT,
+    "An access rule of PostgreSQL, for all copies. The first rule that matches a connection applies.",
+    &[text("rule", "A line of pg_hba.conf.").required().example("hostssl shop ann 192.0.2.0/24 scram-sha-256")],
 )
 .repeats();
 

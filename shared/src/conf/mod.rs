@@ -4,6 +4,7 @@
 //! `load` is the entry point: it turns text into a document, a view and all findings. Call `Loaded::accept` before
 //! writing or using a configuration; it fails if there is an error. `load_view` skips the checks.
 
+pub mod access;
 pub mod addresses;
 pub mod check;
 pub mod client_check;

@@ -118,6 +118,14 @@ pub struct CopyFigures {
     pub uses: Option<BTreeSet<String>>,
     /// Settings that were changed on this copy only, with `ALTER SYSTEM` or `SET GLOBAL`.
     pub local_settings: Vec<LocalSetting>,
+    /// Access rules that its server refuses, each with the cause. They are left out.
+    pub refused_rules: Vec<String>,
+    /// The program of its server, if that file was replaced after the server started.
+    pub replaced_program: Option<String>,
+    /// The number of the last rolling restart that its server has had.
+    pub restart: u64,
+    /// Its server restarts when its turn comes.
+    pub awaits_restart: bool,
 }
 
 /// A setting of one copy that is not in cluster.conf.

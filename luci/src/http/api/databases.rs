@@ -15,7 +15,7 @@ use shared::ids::{ConfVersion, NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 
-use super::bodies::clusters::{ActionBody, ask, begun};
+use super::bodies::clusters::{ActionBody, Begun, ask, begun};
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
 use crate::app::conf::Changed;
@@ -51,6 +51,8 @@ pub(super) fn routes() -> Vec<Route> {
             .doc(changes("Check a node, and give it a copy of a database").takes::<NewCopy>()),
         post("/api/v1/clusters/{cluster}/services/{service}/database/remove-copy", ADMINISTRATOR, remove_copy)
             .doc(changes("Remove the copy of a database on a node").takes::<CopyRemoval>()),
+        post("/api/v1/clusters/{cluster}/services/{service}/database/rolling-restart", ADMINISTRATOR, restart)
+            .doc(says("Restart the copies of a database one by one", 202).gives_as::<Begun>("Task")),
         post(
             "/api/v1/clusters/{cluster}/services/{service}/database/actions/{action}",
             Rule::Service(Role::Operator),
@@ -114,6 +116,8 @@ struct ConfiguredDatabase {
     mode: ReplicationMode,
     port: u16,
     clients: Vec<String>,
+    /// Lines of pg_hba.conf.
+    access: Vec<String>,
     /// The nodes that have a copy.
     nodes: Vec<NodeName>,
     /// Only administrators see values that may contain a password.
@@ -142,6 +146,7 @@ async fn show(
         mode: database.mode,
         port: database.port,
         clients: database.clients.clone(),
+        access: database.access.clone(),
         nodes: conf.copy_nodes(own).map(|node| node.name.clone()).collect(),
         settings,
     }))
@@ -157,6 +162,9 @@ struct DatabaseChange {
     clients: Option<Vec<String>>,
     #[serde(default)]
     mode: Option<String>,
+    /// Lines of pg_hba.conf. They replace all access rules.
+    #[serde(default)]
+    access: Option<Vec<String>>,
     /// `null` removes a setting.
     #[serde(default)]
     settings: BTreeMap<String, Option<String>>,
@@ -167,15 +175,20 @@ async fn change(
     who: Who,
     cluster: Cluster,
     Path((_, service)): Service,
-    Body(DatabaseChange { base, clients, mode, settings }): Body<DatabaseChange>,
+    Body(DatabaseChange { base, clients, mode, access, settings }): Body<DatabaseChange>,
 ) -> Answer<Response> {
     let name = ServiceName::parse(&service);
-    let change = Change { clients: clients.map(|networks| networks.join(" ")), mode, settings };
+    let (clients, access) = (clients.map(|networks| networks.join(" ")), access.map(|rules| rules.join("\n")));
+    let change = Change { clients, mode, settings, access, restart: None };
     let message = sentence!("database settings of {name} changed", name = name.bare());
     let done = app.edit_conf(&who, &cluster, ConfVersion(base), message, |current| {
         Ok(vec![edits::change(&current.loaded.document, model(current)?, &name, &change)?])
     });
     Ok(changed(&cluster, &done.await?))
+}
+
+async fn restart(State(app): State<App>, who: Who, cluster: Cluster, Path((_, service)): Service) -> Answer<Response> {
+    Ok(begun(app.restart_copies(&who, &cluster, &ServiceName::parse(&service)).await?))
 }
 
 #[derive(Deserialize, JsonSchema)]

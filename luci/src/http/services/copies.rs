@@ -1,10 +1,12 @@
-//! The confirmations for the copies of a replicated database: remove, rebuild or discard one, and accept a loss.
+//! The confirmations for the copies of a replicated database: remove, rebuild or discard one, restart all, and
+//! accept a loss.
 
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
+use axum::response::{IntoResponse, Redirect};
 use management::formats::commands;
 use management::setup::databases::{edits, words};
-use shared::ids::ServiceName;
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::DatabaseStatus;
@@ -63,6 +65,55 @@ pub(super) async fn remove(
     });
     let done = done.await?;
     changed(&app, &who, &service_address(&cluster, name.as_str()), &message, &done).await
+}
+
+pub(super) async fn restart_form(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    let service = ServiceName::parse(&service);
+    let (restart, name) = (app.plan_restart(&cluster, &service).await?, service.bare());
+    let nodes: Vec<&str> = restart.nodes.iter().map(NodeName::as_str).collect();
+    let mut paragraphs: Vec<Text> = vec![
+        sentence!("The servers restart in this order: {nodes}.", nodes = nodes.join(", ")).into(),
+        "The primary is the last one, and stays on its node. Clients lose their connections when it restarts.".into(),
+    ];
+    if nodes.len() < 3 {
+        paragraphs
+            .push("While the only standby restarts, the primary is alone, or commits wait for that standby.".into());
+    }
+    let back = service_address(&cluster, service.as_str());
+    let heading = Text::from(sentence!("Restart the copies of {name}", name));
+    render(&ConfirmPage {
+        shell: form_shell(&app, who, &cluster, &heading, "services").await?,
+        button: heading.clone(),
+        heading,
+        paragraphs,
+        action: format!("{back}/rolling-restart"),
+        danger: false,
+        type_name: None,
+        base: None,
+        hidden: Vec::new(),
+        commands: nodes
+            .last()
+            .map(|node| commands::line(["ccs", "-h", node, "--restartdatabase", name]))
+            .into_iter()
+            .collect(),
+        back,
+        error: None,
+    })
+}
+
+pub(super) async fn restart(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+    Posted { who, .. }: Posted,
+) -> Page {
+    let task = app.restart_copies(&who, &cluster, &ServiceName::parse(&service)).await?;
+    Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
 }
 
 /// The routes differ in their last part, and in the role that they require.

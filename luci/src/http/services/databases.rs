@@ -40,6 +40,8 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         post("/clusters/{cluster}/services/{service}/add-copy", ADMIN, add_copy),
         get("/clusters/{cluster}/services/{service}/remove-copy", ADMIN, copies::remove_form),
         post("/clusters/{cluster}/services/{service}/remove-copy", ADMIN, copies::remove),
+        get("/clusters/{cluster}/services/{service}/rolling-restart", ADMIN, copies::restart_form),
+        post("/clusters/{cluster}/services/{service}/rolling-restart", ADMIN, copies::restart),
         get("/clusters/{cluster}/services/{service}/rebuild-copy", OPERATOR, copies::repair_form),
         post("/clusters/{cluster}/services/{service}/rebuild-copy", OPERATOR, copies::repair),
         get("/clusters/{cluster}/services/{service}/discard-data", ADMIN, copies::repair_form),
@@ -131,10 +133,13 @@ async fn settings_page(
     let missing = |_| AppError::NoSuch { what: "service", name: name.bare().to_owned() };
     let (_, database, offer) = edits::find(&known.conf, name).map_err(missing)?;
     let values = match sent {
-        Some(fields) => ["a-clients", "a-mode", "a-settings"].map(|name| fields.text(name).to_owned()),
-        None => {
-            [database.clients.join(", "), database.mode.name().to_owned(), edits::write_settings(&database.settings)]
-        }
+        Some(fields) => ["a-clients", "a-mode", "a-settings", "a-access"].map(|name| fields.text(name).to_owned()),
+        None => [
+            database.clients.join(", "),
+            database.mode.name().to_owned(),
+            edits::write_settings(&database.settings),
+            edits::write_access(&database.access),
+        ],
     };
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
     Ok(DatabaseSettingsPage {
@@ -166,6 +171,8 @@ fn change_of(fields: &Fields, current: &Current, name: &ServiceName) -> Result<C
         clients: Some(fields.text("a-clients").to_owned()),
         mode: fields.optional("a-mode"),
         settings: removed.chain(kept).collect(),
+        access: Some(fields.text("a-access").to_owned()),
+        restart: None,
     })
 }
 

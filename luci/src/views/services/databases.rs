@@ -3,13 +3,14 @@
 use askama::Template;
 use management::judgement::checks::Severity;
 use management::setup::databases::{Offer, Review, words};
-use shared::conf::database::ReplicationMode;
+use shared::conf::database::{DatabaseKind, ReplicationMode};
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
 
+use super::connect::ConnectCard;
 use crate::app::Who;
 use crate::app::databases::digest;
 use crate::language::filters;
@@ -53,6 +54,9 @@ pub struct CopiesCard {
     pub primary: Option<CopyCard>,
     pub others: Vec<CopyCard>,
     pub can_accept_loss: bool,
+    /// Some server runs a program that has been replaced.
+    pub is_outdated: bool,
+    pub connect: Option<ConnectCard>,
     /// The nodes without a copy.
     pub free: Vec<NodeName>,
     /// Path of the service's page.
@@ -133,6 +137,8 @@ impl CopiesCard {
             primary: database.copies.iter().find(is_primary).map(card),
             others: database.copies.iter().filter(|copy| !is_primary(copy)).map(card).collect(),
             can_accept_loss: database.can_accept_loss,
+            is_outdated: database.copies.iter().any(|copy| copy.figures.replaced_program.is_some()),
+            connect: conf.and_then(|conf| ConnectCard::new(conf, name)),
             free: nodes.filter(|node| database.copies.iter().all(|copy| copy.node != *node)).collect(),
             path: path.clone(),
             administrator,
@@ -218,18 +224,26 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
 
 /// Without the fields that the server has no use for.
 fn offered(offer: &Offer, fields: Vec<Field>) -> Vec<Field> {
-    fields.into_iter().filter(|field| field.name != "clients" || !offer.kind.is_like_redis()).collect()
+    let is_used = |field: &Field| match field.name.as_str() {
+        "clients" => !offer.kind.is_like_redis(),
+        "access" => offer.kind == DatabaseKind::Postgresql,
+        _ => true,
+    };
+    fields.into_iter().filter(is_used).collect()
 }
 
 /// The fields of an existing database.
-pub fn settings_fields(offer: &Offer, [clients, mode, settings]: [String; 3]) -> Vec<Field> {
+pub fn settings_fields(offer: &Offer, [clients, mode, settings, access]: [String; 4]) -> Vec<Field> {
     let help =
         "One name = value per line, for all copies. If a setting needs a restart, the copies restart one by one.";
     let settings = field("settings", "Server settings", (help, ""), settings);
+    let help = "Lines of pg_hba.conf, for all copies: type, database, user, address, method. The first match applies, \
+        before the client networks. Replication is always allowed.";
     let fields = vec![
         clients_field("They log in with a password.", clients),
         mode_field(offer, mode),
         Field { widget: Widget::Lines, ..settings },
+        Field { widget: Widget::Lines, ..field("access", "Access rules", (help, ""), access) },
     ];
     offered(offer, fields)
 }

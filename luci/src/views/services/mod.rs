@@ -1,6 +1,7 @@
 //! Service groups: the list, and a single service with its state, its resource tree and its forms.
 
 pub mod client_checks;
+pub mod connect;
 pub mod databases;
 pub mod effect;
 pub mod form;

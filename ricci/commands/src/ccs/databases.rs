@@ -14,7 +14,7 @@ use super::remote::QUICK;
 use super::target::{Source, Target, Terms};
 use crate::rgmanager_status;
 
-pub(super) const EDITS: [&str; 4] = ["setdatabase", "setparameter", "rmcopy", "rmdatabase"];
+pub(super) const EDITS: [&str; 6] = ["setdatabase", "setparameter", "lsaccess", "setaccess", "rmcopy", "rmdatabase"];
 
 impl From<Invalid> for Fault {
     fn from(Invalid { field, text }: Invalid) -> Self {
@@ -64,6 +64,10 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
             let given = attributes(rest)?.into_iter();
             let settings = given.map(|(name, value)| (name, Some(value).filter(|value| !value.is_empty()))).collect();
             vec![edits::change(document, conf, &name, &Change { settings, ..Change::default() })?]
+        }
+        ("lsaccess", []) => return Ok(edits::write_access(&edits::find(conf, &name)?.1.access)),
+        ("setaccess", [_, ..]) => {
+            vec![edits::change(document, conf, &name, &Change { access: Some(rest.join("\n")), ..Change::default() })?]
         }
         ("rmcopy", [node]) => {
             edits::remove_copy(document, conf, (&name, node.as_str()), owner(&target, &name).as_ref())?

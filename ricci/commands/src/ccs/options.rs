@@ -137,6 +137,8 @@ Replicated databases (--adddatabase and --addcopy require -h):
                 [mode=sync|strict|async] [replace=NODE,...]
   --setdatabase NAME [clients=NETWORK,...] [mode=MODE]  --rmdatabase NAME
   --setparameter NAME [OPTIONS] (settings of the server, for all copies)
+  --lsaccess NAME  --setaccess NAME RULE... (lines of pg_hba.conf)
+  --restartdatabase NAME (one copy after the other; requires -h)
   --addcopy NAME NODE [replace=NODE]  --rmcopy NAME NODE
 Shared storage (requires -h):
   --lsstorage  --loginiscsi SERVER [TARGET [user=NAME]]
@@ -276,6 +278,9 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("setdatabase", "SERVICE", SERVICE, "change the clients or the mode of a database").then("OPTIONS"),
     long_value("setparameter", "SERVICE", SERVICE, "list or change the server settings of a database")
         .then("[OPTIONS]"),
+    long_value("lsaccess", "SERVICE", SERVICE, "list the access rules of a PostgreSQL database"),
+    long_value("setaccess", "SERVICE", SERVICE, "replace the access rules of a PostgreSQL database").then("RULES"),
+    long_value("restartdatabase", "SERVICE", SERVICE, "restart the copies of a database one by one"),
     long_value("addcopy", "SERVICE", SERVICE, "give a node a copy of a database").then("NODE [OPTIONS]"),
     long_value("rmcopy", "SERVICE", SERVICE, "remove the copy of a database on a node").then("NODE"),
     long_value("rmdatabase", "SERVICE", SERVICE, "remove a database from the cluster; its data stays"),

@@ -8,6 +8,7 @@ use procedures::fence_test::FenceTest;
 use procedures::leave::DestroyCluster;
 use procedures::maintenance::Maintenance;
 use procedures::rehearsal::Rehearsal;
+use procedures::rolling_restart::RollingRestart;
 use procedures::template::{self, ServiceTemplate, Wanted};
 use procedures::{Cluster as _, Plan};
 use serde_json::Value;
@@ -33,6 +34,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("destroycluster", destroy, false),
     ("hand-back", take_over::hand_back, false),
     ("rehearse", rehearse, false),
+    ("restartdatabase", restart_database, false),
     ("retry", continue_task, false),
     ("rmwitness", witness::remove, false),
     ("rollingmaintenance", maintain, false),
@@ -117,6 +119,13 @@ fn add_copy(options: &Options, host: Remote, words: &[String]) -> Result<String,
     let (review, copy) = block_on(AddCopy::plan(&nodes, &ServiceName::parse(name), node, &replace))?;
     announce(&review)?;
     start(options, &nodes, copy.ok_or_else(|| Fault::new("the node cannot hold a copy"))?, None)
+}
+
+fn restart_database(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let nodes = Nodes::of_host(options, host)?.without_draft()?;
+    let restart = block_on(RollingRestart::plan(&nodes, &ServiceName::parse(name)))?;
+    start(options, &nodes, restart, None)
 }
 
 /// The options have the names of the API's fields.

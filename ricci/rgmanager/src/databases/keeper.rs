@@ -14,7 +14,7 @@ use super::folder::{self, Folder, Holds, STRAY_SUFFIX};
 use super::lags::Lags;
 use super::reporter::Reporter;
 use super::server::{Context, Fit, Outcome, Seen, Server, State, Surroundings, run_folder};
-use super::unit;
+use super::{restarts, unit};
 
 /// Between two looks while the cluster waits for a change, and for how long after a new job.
 const QUICK: Duration = Duration::from_millis(20);
@@ -51,6 +51,8 @@ pub(super) struct Keeper<S> {
     surroundings: Surroundings,
     lags: Lags,
     measured: Option<Instant>,
+    /// Compares the server with its installed program, and ends when that is due again.
+    program_check: Option<tokio::task::JoinHandle<()>>,
     disk: Option<DiskWatch>,
     /// The term and the time of each new copy that replaced data without a request.
     rebuilds: Vec<(u64, Instant)>,
@@ -58,7 +60,16 @@ pub(super) struct Keeper<S> {
 
 impl<S: Server> Keeper<S> {
     pub(super) fn new(server: S, reporter: Reporter, surroundings: Surroundings) -> Self {
-        Self { server, reporter, surroundings, lags: Lags::default(), measured: None, disk: None, rebuilds: Vec::new() }
+        Self {
+            server,
+            reporter,
+            surroundings,
+            lags: Lags::default(),
+            measured: None,
+            program_check: None,
+            disk: None,
+            rebuilds: Vec::new(),
+        }
     }
 
     /// Runs until `orders` is closed and a release is complete.
@@ -209,7 +220,20 @@ impl<S: Server> Keeper<S> {
         let is_stray = folder.is_stray() || seen.has_local_writes;
         let kept = folder.kept_stray().map(|path| path.display().to_string());
         ctx.reporter.note(|figures| (figures.is_stray, figures.stray_folder) = (is_stray, kept));
-        Ok(Seen { has_local_writes: is_stray, ..seen })
+        let (restart, runs) = (restarts::fulfilled(&ctx.job.database), seen.state != State::Down);
+        let needs_restart = seen.needs_restart || (runs && restart < ctx.job.database.restart());
+        ctx.reporter.note(|figures| {
+            (figures.restart, figures.awaits_restart) = (restart, needs_restart);
+            figures.replaced_program.take_if(|_| !runs);
+        });
+        Ok(Seen { has_local_writes: is_stray, needs_restart, ..seen })
+    }
+
+    async fn start(&mut self, ctx: &Context) -> Outcome<()> {
+        self.program_check.take().inspect(tokio::task::JoinHandle::abort);
+        ctx.reporter.note(|figures| figures.replaced_program = None);
+        restarts::note_start(&ctx.job.database);
+        self.server.start(ctx).await
     }
 
     /// `stopped`: the end of the log after a clean stop.
@@ -380,7 +404,7 @@ impl<S: Server> Keeper<S> {
                 State::Standby { .. } if has_started => return Ok(seen),
                 State::Standby { .. } => {
                     self.server.configure(ctx).await?;
-                    if !may_restart || !self.server.look(ctx).await?.needs_restart {
+                    if !may_restart || !self.look(ctx).await?.needs_restart {
                         return Ok(seen);
                     }
                 }
@@ -399,7 +423,7 @@ impl<S: Server> Keeper<S> {
             }
             ctx.reporter.tell(Condition::Starting);
             self.server.claim(ctx).await?;
-            let started = self.server.start(ctx).await;
+            let started = self.start(ctx).await;
             // systemd starts nothing during a shutdown. That is no failure of the copy.
             if started.is_err() && unit::is_shutting_down().await {
                 ctx.reporter.tell(Condition::Stopped { position: None });
@@ -498,7 +522,7 @@ impl<S: Server> Keeper<S> {
             ctx.reporter.note(|figures| figures.set_aside = Some(kept.display().to_string()));
         }
         unit::relabel(&folder.path).await?;
-        self.server.start(ctx).await?;
+        self.start(ctx).await?;
         folder.set_unfinished(false).await
     }
 
@@ -580,8 +604,16 @@ impl<S: Server> Keeper<S> {
         Err(if self.server.look(ctx).await?.state == State::Down { ended(ctx) } else { why })
     }
 
-    /// Updates the size in the background.
+    /// Updates the size and the state of the program in the background.
     fn measure(&mut self, ctx: &Context) {
+        if self.program_check.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {
+            let (unit, reporter) = (unit::name(&ctx.job.database), ctx.reporter.clone());
+            self.program_check = Some(tokio::spawn(async move {
+                let program = restarts::replaced_program(&unit).await;
+                reporter.note(|figures| figures.replaced_program = program);
+                tokio::time::sleep(TEND_EVERY / 2).await;
+            }));
+        }
         if self.measured.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {
             return;
         }

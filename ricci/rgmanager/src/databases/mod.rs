@@ -11,6 +11,7 @@ mod mariadb;
 mod postgresql;
 mod redis;
 mod reporter;
+mod restarts;
 mod server;
 mod store;
 mod unit;

@@ -85,6 +85,12 @@ pub(super) async fn is_active(unit: &str) -> Outcome<bool> {
     Ok(!matches!(state.trim(), "inactive" | "failed"))
 }
 
+/// The server itself, if it runs.
+pub(super) async fn main_pid(unit: &str) -> Option<u32> {
+    let pid = systemctl(&["show", "--value", "--property=MainPID", "--", unit], COMMAND_WAIT).await.ok()?;
+    pid.trim().parse().ok().filter(|pid| *pid != 0)
+}
+
 /// Whether the machine is shutting down or rebooting.
 pub(super) async fn is_shutting_down() -> bool {
     run("systemctl", &["is-system-running"], "", COMMAND_WAIT).await.is_ok_and(|it| it.stdout.trim() == "stopping")

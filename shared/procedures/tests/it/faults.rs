@@ -5,8 +5,8 @@ use management::setup::databases::NewDatabase;
 use procedures::drill::DrillTarget;
 use procedures::take_over::{Source, TakeOver};
 use procedures::{
-    End, Plan, copy, database, fence_test, hand_back, join, keepalived, leave, maintenance, rehearsal, storage,
-    template, witness,
+    End, Plan, copy, database, fence_test, hand_back, join, keepalived, leave, maintenance, rehearsal, rolling_restart,
+    storage, template, witness,
 };
 use serde_json::json;
 use shared::ids::{NodeName, ServiceName};
@@ -208,12 +208,22 @@ fn database_is_added() {
     withstands(three, |fake| new_database(fake).into(), is_right);
 }
 
+fn with_database() -> World {
+    let fake = Fake::new(three());
+    assert!(carry_through(&fake, &Job::new(&fake, "first", new_database(&fake))));
+    std::mem::replace(&mut *fake.world(), three())
+}
+
+#[test]
+fn rolling_restart_is_requested_once() {
+    let plan = |fake: &Fake| fake.get(rolling_restart::RollingRestart::plan(fake, &ServiceName::parse("db"))).into();
+    withstands(with_database, plan, |world| world.text.contains("restart=\"1\""));
+}
+
 #[test]
 fn copy_is_added() {
     let world = || {
-        let fake = Fake::new(three());
-        assert!(carry_through(&fake, &Job::new(&fake, "first", new_database(&fake))));
-        let mut world = std::mem::replace(&mut *fake.world(), three());
+        let mut world = with_database();
         world.node("n3").secrets.clear();
         world
     };

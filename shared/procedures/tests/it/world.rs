@@ -188,11 +188,12 @@ impl World {
     }
 
     fn database(&self, service: &Service) -> Option<DatabaseStatus> {
-        service.database.as_ref()?;
+        let restart = service.database.as_ref()?.restart();
         let primary = self.owners.get(&service.name).cloned();
         let copy = |node: &NodeName| {
             let role = if primary.as_ref() == Some(node) { CopyRole::Primary } else { CopyRole::Streaming };
-            CopyStatus { node: node.clone(), role, ..CopyStatus::default() }
+            let figures = shared::status::CopyFigures { restart, ..Default::default() };
+            CopyStatus { node: node.clone(), role, figures, ..CopyStatus::default() }
         };
         let copies = self.conf.copy_nodes(service).map(|node| copy(&node.name)).collect();
         Some(DatabaseStatus { primary, protection: Protection::TwoNodes, copies, ..DatabaseStatus::default() })

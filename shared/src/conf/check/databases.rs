@@ -6,6 +6,7 @@ use super::services::services;
 use super::spelling::hint_of;
 use super::{Context, Rule};
 use crate::agents::footprint::parse_address;
+use crate::conf::access;
 use crate::conf::connectivity::words;
 use crate::conf::database::{DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
 use crate::conf::document::ElementId;
@@ -27,11 +28,13 @@ fn check_elements(ctx: &mut Context<'_>) {
             let (name, parent) = (document.name(element), document.parent(element).unwrap_or(rm));
             let is_in_place = match name {
                 ELEMENT => document.name(parent) == "service" && document.parent(parent) == Some(rm),
-                _ => (name == SETTING) == (document.name(parent) == ELEMENT),
+                _ => matches!(name, SETTING | access::ELEMENT) == (document.name(parent) == ELEMENT),
             };
             if !is_in_place {
                 let text = sentence!("<{name}> cannot be inside <{parent}>", name, parent = document.name(parent));
-                let hint = sentence!("put <database> directly under a <service> in <rm>, and only <setting> into it");
+                let hint = sentence!(
+                    "put <database> directly under a <service> in <rm>, and only <setting> and <access> into it"
+                );
                 ctx.error(RULE, document.place(element), text, hint);
             } else if name == ELEMENT && document.child(parent, ELEMENT) != Some(element) {
                 let text = sentence!("a service can have only one database");
@@ -39,6 +42,7 @@ fn check_elements(ctx: &mut Context<'_>) {
             } else if name == ELEMENT {
                 check_attributes(ctx, element);
                 check_settings(ctx, element);
+                check_access(ctx, element);
                 databases.push(element);
             }
         }
@@ -118,6 +122,20 @@ fn check_settings(ctx: &mut Context<'_>, database: ElementId) {
     }
 }
 
+fn check_access(ctx: &mut Context<'_>, database: ElementId) {
+    let document = ctx.document;
+    let kind = ctx.text(database, "type").and_then(DatabaseKind::parse).unwrap_or_default();
+    for element in document.children_named(database, access::ELEMENT) {
+        let hint = match access::parse(ctx.text(element, "rule").unwrap_or_default()) {
+            _ if kind != DatabaseKind::Postgresql => sentence!("only PostgreSQL has access rules"),
+            Ok(rule) if rule.is_empty() => sentence!("{parameter} is required", parameter = "rule"),
+            Ok(_) => continue,
+            Err(hint) => hint,
+        };
+        ctx.error(RULE, document.place(element), sentence!("the access rule is not valid"), hint);
+    }
+}
+
 fn check_services(ctx: &mut Context<'_>) {
     let (document, reading) = (ctx.document, ctx.reading);
     let Some(conf) = &reading.conf else { return };
@@ -183,6 +201,18 @@ mod tests {
     }
 
     #[test]
+    fn access_rules_and_restarts_are_refused_while_a_member_would_ignore_them() {
+        for (inside, attribute) in [
+            ("<database name='db' type='postgresql'><access rule='host all ann all reject'/></database>", "access"),
+            ("<database name='db' type='redis' restart='1'/>", "restart"),
+        ] {
+            assert_eq!(errors(inside), [""; 0]);
+            let missing = [8, 9].map(|protocol| crate::feature::missing(&loaded(inside).conf.unwrap(), protocol));
+            assert_eq!(missing.map(|it| it.map(|it| it.attribute)), [Some(attribute), None]);
+        }
+    }
+
+    #[test]
     fn invalid_databases_are_refused() {
         for (inside, error) in [
             ("<database name='db'/>", "<database> has no type attribute"),
@@ -192,6 +222,8 @@ mod tests {
             ("<database name='db' type='mariadb' clients='10.0.0.0/33'/>", "clients=\"10.0.0.0/33\" is not valid"),
             ("<database name='db' type='valkey' clients='10.0.0.0/24'/>", "clients=\"10.0.0.0/24\" is not valid"),
             ("<database name='db' type='redis'><setting name='a' value='1&#10;b'/></database>", "the setting \"a\""),
+            ("<database name='db' type='postgresql'><access rule='host all'/></database>", "the access rule"),
+            ("<database name='db' type='mariadb'><access rule='local all all peer'/></database>", "the access rule"),
             ("<setting name='a' value='1'/>", "<setting> cannot be inside <service>"),
             ("<database name='a' type='redis'/><database name='b' type='redis'/>", "a service can have only one"),
             (

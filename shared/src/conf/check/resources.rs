@@ -60,8 +60,12 @@ fn definitions(ctx: &Context<'_>) -> Vec<ElementId> {
 /// Resource elements of all services' trees.
 fn tree_elements(ctx: &Context<'_>) -> Vec<ElementId> {
     let elements = services(ctx).into_iter().flat_map(|service| ctx.document.descendants(service));
-    let is_other =
-        |name: &str| matches!(name, "action" | client_check::ELEMENT | database::ELEMENT | database::SETTING);
+    let is_other = |name: &str| {
+        matches!(
+            name,
+            "action" | client_check::ELEMENT | database::ELEMENT | database::SETTING | crate::conf::access::ELEMENT
+        )
+    };
     let is_rule = |element: ElementId| {
         crate::conf::placement::is_condition(ctx.document.name(element))
             && ctx.document.parent(element).is_some_and(|parent| is_service(ctx.document.name(parent)))

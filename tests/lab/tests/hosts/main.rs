@@ -11,6 +11,7 @@ mod copies;
 mod corosync;
 mod database_commands;
 mod database_habits;
+mod database_upkeep;
 mod diagnose;
 mod fast_detection;
 mod faults;

@@ -210,7 +210,7 @@ impl Files {
         self.generate("postgresql.conf", settings::MAIN)?;
         Ok(self.yield_auto_conf(&ctx.job.database, &settings).await?
             | self.generate("settings.conf", &settings)?
-            | self.generate("pg_hba.conf", &settings::rules(&ctx.job, &earlier("pg_hba.conf")))?
+            | self.write_rules(&settings::rules(&ctx.job, &earlier("pg_hba.conf")))?
             | self.generate("pg_ident.conf", &format!("{}{}", settings::IDENT, earlier("pg_ident.conf")))?
             | self.clean_auto_conf(&ctx.job.database).await?)
     }

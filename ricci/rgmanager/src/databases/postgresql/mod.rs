@@ -3,6 +3,7 @@
 //! The role of a running server is in role.conf, which is replaced and reloaded. Every change is confirmed by a query
 //! before it is reported.
 
+mod access;
 mod alter_system;
 mod closed;
 mod files;
@@ -257,6 +258,11 @@ impl Postgresql {
         let command: Vec<&str> =
             [program.as_str(), "-D", &data, "-c", &config].iter().chain(options).copied().collect();
         self.has_own_limits = false;
+        unit::start(&files.unit, &properties, &command).await?;
+        let Err(why) = self.await_start(files).await else { return Ok(()) };
+        if unit::is_active(&files.unit).await? || !files.suspend_rules(&why)? {
+            return Err(why);
+        }
         unit::start(&files.unit, &properties, &command).await?;
         self.await_start(files).await
     }
@@ -594,6 +600,9 @@ impl Server for Postgresql {
         let files = self.files(&ctx.job.database).await?;
         if self.closed_at(&files).is_some() {
             return Ok(());
+        }
+        if let Err(why) = self.check_rules(ctx, &files).await {
+            tracing::warn!("database {}: cannot check the access rules: {why}", ctx.job.database.name);
         }
         ctx.reporter.note(|figures| figures.local_settings = files.local_settings());
         if self.survey.as_ref().is_none_or(JoinHandle::is_finished) {

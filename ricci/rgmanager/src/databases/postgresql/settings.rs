@@ -128,13 +128,19 @@ impl Sources<'_> {
     }
 }
 
-/// pg_hba.conf. The server now listens on all addresses, so earlier rules that trust other machines are left out.
-pub(super) fn rules(job: &Job, earlier: &str) -> String {
-    let mut text = format!(
+/// The first lines of pg_hba.conf, so that no other rule locks out this daemon or the other copies.
+pub(super) fn own_rules() -> String {
+    format!(
         "local postgres postgres peer map=rgmanager\n\
         hostssl replication,postgres {REPLICATOR} all scram-sha-256\n\
         host replication,all {REPLICATOR} all reject\n"
-    );
+    )
+}
+
+/// pg_hba.conf. The server now listens on all addresses, so earlier rules that trust other machines are left out.
+pub(super) fn rules(job: &Job, earlier: &str) -> String {
+    let mut text = own_rules();
+    text.extend(job.database.access.iter().flat_map(|rule| [rule.as_str(), "\n"]));
     for rule in earlier.lines() {
         let _ = writeln!(text, "{}{rule}", if trusts_the_network(rule) { "# " } else { "" });
     }

@@ -15,6 +15,8 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         }
         problems.extend(unprotected(service, database));
         problems.extend(warning(service, database));
+        problems.extend(refused_rules(service, database));
+        problems.extend(replaced_program(service, database));
         problems.extend(database.copies.iter().filter_map(|copy| unusable(service, database, copy)));
         super::database_copies::add_problems(service, database, problems);
     }
@@ -78,6 +80,33 @@ fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem
         .cause(text)
         .advice(sentence!("Check the database settings of {name}, and the log of its server.", name));
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}
+
+fn refused_rules(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let copy = database.copies.iter().find(|copy| !copy.figures.refused_rules.is_empty())?;
+    let (name, node) = (service.name.bare(), &copy.node);
+    let summary = sentence!("An access rule of {name} is ignored, because the server on {node} refuses it", name, node);
+    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/access", service.name), summary)
+        .cause(copy.figures.refused_rules.join("; "))
+        .advice(sentence!("Correct the rule in the database settings, or with: ccs --setaccess {name}", name));
+    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}
+
+/// A package upgrade does not restart the servers of the cluster.
+fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let outdated = || database.copies.iter().filter_map(|it| Some((&it.node, it.figures.replaced_program.as_ref()?)));
+    let ((first, program), name) = (outdated().next()?, service.name.bare());
+    let all: Vec<_> = outdated().map(|(node, _)| node.clone()).collect();
+    let nodes = super::problem::list(&all);
+    let summary = sentence!("{name} still runs the previous program on {nodes}", name, nodes);
+    let problem = Problem::new(Kind::ServiceDegraded, &format!("{}/program", service.name), summary)
+        .cause(sentence!("{program} was replaced after the server started", program))
+        .advice(sentence!(
+            "Upgrade all nodes, then restart the copies one by one: ccs -h {first} --restartdatabase {name}",
+            first,
+            name
+        ));
+    Some(Problem { nodes: all.clone(), services: vec![service.name.clone()], ..problem })
 }
 
 fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatus) -> Option<Problem> {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::Document;
-use shared::conf::database::{self, Database};
+use shared::conf::database::{self, Database, DatabaseKind};
 use shared::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
 use shared::conf::model::{Conf, Service};
+use shared::conf::{Document, access};
 use shared::ids::{DomainName, NodeName, ServiceName};
 use shared::sentence;
 
@@ -14,6 +14,8 @@ use super::wanted::{self, Invalid, invalid};
 
 /// Maximum number of server settings in a text.
 const SETTINGS_MAX: usize = 200;
+/// Maximum number of access rules in a text.
+const RULES_MAX: usize = 500;
 
 /// What to change. `None` and absent names stay as they are.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,6 +24,10 @@ pub struct Change {
     pub mode: Option<String>,
     /// `None` as a value removes the setting.
     pub settings: BTreeMap<String, Option<String>>,
+    /// All access rules, as the text of a pg_hba.conf.
+    pub access: Option<String>,
+    /// The number of a rolling restart.
+    pub restart: Option<u64>,
 }
 
 pub(super) fn attributes(pairs: &[(&str, &str)]) -> Attributes {
@@ -47,6 +53,12 @@ pub(super) fn reader(service: &ServiceSpec, address: &str) -> ServiceSpec {
 /// The services that read from the database of this one.
 pub fn readers<'a>(conf: &'a Conf, name: &'a ServiceName) -> impl Iterator<Item = &'a Service> {
     conf.services.iter().filter(move |service| service.needs.contains(name))
+}
+
+/// The readers that consist only of an address.
+pub fn read_services<'a>(conf: &'a Conf, name: &'a ServiceName) -> impl Iterator<Item = &'a Service> {
+    readers(conf, name)
+        .filter(|it| it.tree.iter().all(|resource| resource.kind == "ip" && resource.children.is_empty()))
 }
 
 /// A new failover domain for the copies.
@@ -126,9 +138,30 @@ pub fn write_settings(settings: &BTreeMap<String, String>) -> String {
     settings.iter().map(line).collect()
 }
 
+/// Reads access rules as they stand in pg_hba.conf, one per line.
+pub fn read_access(text: &str) -> Result<Vec<String>, Invalid> {
+    let mut rules = Vec::new();
+    for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        let number = index + 1;
+        let rule = access::parse(line.trim_end()).map_err(|hint| {
+            invalid("access", sentence!("the rule in line {number} is not valid: {hint}", number, hint))
+        })?;
+        rules.extend(Some(rule).filter(|rule| !rule.is_empty()));
+        if rules.len() > RULES_MAX {
+            return Err(invalid("access", sentence!("at most {max} access rules are allowed", max = RULES_MAX)));
+        }
+    }
+    Ok(rules)
+}
+
+/// The text that `read_access` reads.
+pub fn write_access(rules: &[String]) -> String {
+    rules.iter().flat_map(|rule| [rule.as_str(), "\n"]).collect()
+}
+
 /// The edit for changed options and settings.
 pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &Change) -> Result<Edit, Invalid> {
-    let (_, _, offer) = find(conf, name)?;
+    let (_, present, offer) = find(conf, name)?;
     let mut resources = ServiceSpec::read(document, name).map(|service| service.resources).unwrap_or_default();
     let own = resources.iter_mut().find(|child| child.kind == database::ELEMENT).ok_or_else(|| no_database(name))?;
     let clients = change.clients.as_ref().map(|text| wanted::clients(offer, text)).transpose()?;
@@ -137,6 +170,15 @@ pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &Cha
     }
     if let Some(text) = &change.mode {
         own.attributes.insert("mode".into(), wanted::mode(offer, text)?.name().into());
+    }
+    own.attributes.extend(change.restart.map(|number| ("restart".to_owned(), number.to_string())));
+    // Unchanged rules keep their place among the settings.
+    if let Some(rules) = change.access.as_deref().map(read_access).transpose()?.filter(|it| *it != present.access) {
+        if offer.kind != DatabaseKind::Postgresql {
+            return Err(invalid("access", sentence!("only PostgreSQL has access rules")));
+        }
+        own.children.retain(|child| child.kind != access::ELEMENT);
+        own.children.extend(rules.iter().map(|rule| element(access::ELEMENT, &[("rule", rule)])));
     }
     for (setting, value) in &change.settings {
         let place = own.children.iter().position(|child| child.attributes.get("name") == Some(setting));
@@ -213,10 +255,7 @@ pub fn remove_copy(
 /// The edits that remove a database with its service, its second address and its own failover domain.
 pub fn remove(conf: &Conf, name: &ServiceName) -> Result<Vec<Edit>, Invalid> {
     let (service, ..) = find(conf, name)?;
-    let is_address =
-        |it: &&Service| it.tree.iter().all(|resource| resource.kind == "ip" && resource.children.is_empty());
-    let services =
-        readers(conf, name).filter(is_address).chain([service]).map(|it| Edit::RemoveService { name: it.name.clone() });
+    let services = read_services(conf, name).chain([service]).map(|it| Edit::RemoveService { name: it.name.clone() });
     let domain = unshared_domain(conf, service).map(|name| Edit::RemoveDomain { name: name.clone() });
     Ok(services.chain(domain).collect())
 }

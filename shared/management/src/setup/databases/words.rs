@@ -101,6 +101,9 @@ pub fn details(copy: &CopyStatus) -> Vec<Text> {
     all.extend(copy.lag_us.map(|us| Text::from(sentence!("lag {time}", time = delay_text(us)))));
     let behind = copy.lag_bytes.filter(|bytes| *bytes > 0);
     all.extend(behind.map(|bytes| Text::from(sentence!("{size} behind", size = bytes_text(bytes)))));
+    if copy.figures.awaits_restart && matches!(copy.role, CopyRole::Primary | CopyRole::Streaming) {
+        all.push(sentence!("restart pending").into());
+    }
     all.extend(copy.figures.warning.iter().map(Text::from));
     all
 }
