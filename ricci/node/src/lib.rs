@@ -14,6 +14,7 @@ pub mod guests;
 pub mod lock_managers;
 pub mod machines;
 pub mod managers;
+pub mod parameters;
 pub mod process;
 pub mod refusal;
 pub mod sbd;

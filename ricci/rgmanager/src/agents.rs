@@ -593,7 +593,7 @@ enum Refused {
     Word(String),
     #[error("")]
     NothingToRun(i32),
-    #[error("invalid agent parameter {0:?}: use letters, digits and _ in the name, and no zero bytes in the value")]
+    #[error("invalid agent parameter {0:?}: use letters, digits and _-. in the name, and no zero bytes in the value")]
     Parameter(String),
     #[error(transparent)]
     Secret(SecretError),
@@ -618,10 +618,7 @@ fn check_word(word: &str) -> Result<(), Refused> {
 }
 
 fn check_parameter(name: &str, value: &str) -> Result<(), Refused> {
-    // The name becomes an environment variable, and shells accept no other characters.
-    let spellable = name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
-    let fine = !name.is_empty() && spellable && !value.contains('\0');
-    if fine { Ok(()) } else { Err(Refused::Parameter(name.to_owned())) }
+    if node::parameters::is_passable(name, value) { Ok(()) } else { Err(Refused::Parameter(name.to_owned())) }
 }
 
 fn check_executable(path: &Path) -> Result<(), Refused> {

@@ -288,6 +288,15 @@ async fn agent_gets_the_ocf_environment_and_inherits_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn parameter_with_a_hyphen_reaches_the_agent() {
+    let mut stage = Stage::new();
+    stage.agent("tr '\\0' '\\n' < /proc/$$/environ | grep base-url");
+    let parameters = BTreeMap::from([("base-url".to_owned(), "x".to_owned())]);
+    let finished = stage.run(RunSpec { parameters, ..spec(Operation::Monitor) }).await;
+    assert_eq!(finished.output.trim(), "OCF_RESKEY_base-url=x");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn agent_sees_the_configured_instance() {
     let mut stage = Stage::new();
     stage.agent("echo $OCF_RESOURCE_INSTANCE");

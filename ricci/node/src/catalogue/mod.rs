@@ -106,8 +106,7 @@ impl Catalogue {
     /// Validates the parameters of a resource agent against its schema and with the agent itself.
     pub async fn validate(&self, name: &str, parameters: &[(String, String)]) -> Result<Validated, CatalogueError> {
         let told = self.ask(AgentClass::Resource, name).await?;
-        let spellable = |name: &str| name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
-        if let Some((name, _)) = parameters.iter().find(|(name, value)| !spellable(name) || value.contains('\0')) {
+        if let Some((name, _)) = parameters.iter().find(|(name, value)| !crate::parameters::is_passable(name, value)) {
             return Err(CatalogueError::ParameterName(name.clone()));
         }
         let complaints = check(&told.schema, parameters);

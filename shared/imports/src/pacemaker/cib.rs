@@ -260,14 +260,12 @@ impl Cib {
         if xml.document.name(element) == "primitive" {
             let text = |name: &str| xml.text(template.unwrap_or(element), name).to_owned();
             let holders = template.into_iter().chain([element]);
-            let is_passed = |(name, _): &(String, String)| text("class") != "ocf" || is_variable(name);
+            let is_script = text("provider") == "heartbeat" && SHELL_AGENTS.contains(&text("type").as_str());
+            let is_passed = |(name, _): &(String, String)| text("class") != "ocf" || is_variable(name, is_script);
             let (parameters, others): (Values, Values) = own.parameters.into_iter().partition(is_passed);
             if !others.is_empty() {
                 let names = Vec::from_iter(others.keys().take(10).map(|name| short(name))).join(", ");
-                ledger.changed(
-                    item,
-                    sentence!("left out, because shell scripts cannot read such a name: {names}", names),
-                );
+                ledger.changed(item, sentence!("left out, because the agent cannot read such a name: {names}", names));
             }
             self.primitives.push(Primitive {
                 item,
@@ -298,9 +296,26 @@ impl Cib {
     }
 }
 
+/// Shell scripts that have a type in cluster.conf. A parameter that they cannot read would cost them that type.
+const SHELL_AGENTS: [&str; 12] = [
+    "Filesystem",
+    "IPaddr",
+    "IPaddr2",
+    "LVM",
+    "LVM-activate",
+    "SAPDatabase",
+    "SAPInstance",
+    "VirtualDomain",
+    "apache",
+    "db2",
+    "mysql",
+    "named",
+];
+
 /// The parameters of OCF agents become environment variables.
-fn is_variable(name: &str) -> bool {
-    name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+fn is_variable(name: &str, is_for_shell: bool) -> bool {
+    let others = if is_for_shell { "_" } else { "_-." };
+    name.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c))
 }
 
 /// The values of a resource, over those of its parent.

@@ -481,7 +481,14 @@ fn current_name_of_an_option_wins_over_the_old_one_in_any_order() {
 }
 
 #[test]
-fn parameter_with_a_hyphen_is_left_out_and_its_resource_stays() {
+fn parameter_with_a_hyphen_is_kept() {
+    let import = import(&small_with(&primitive("app", "shop", &[("base-url", "a"), ("log.level", "b")]), ""));
+    assert_values(&import, &[("rm/service/ocf", "base-url", &["a"]), ("rm/service/ocf", "log.level", &["b"])]);
+    assert_whole(&import);
+}
+
+#[test]
+fn parameter_that_a_known_agent_cannot_read_is_left_out_and_its_resource_stays() {
     let address = primitive("vip", "IPaddr2", &[("ip", "192.0.2.80"), ("migration-threshold", "2")]);
     let import = import(&small_with(&address, ""));
     assert_values(&import, &[("rm/service/ip", "address", &["192.0.2.80"])]);
