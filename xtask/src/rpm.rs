@@ -169,6 +169,7 @@ mod tests {
             "/usr/lib/systemd/system/drbd@.service.d/ricci.conf",
             "/usr/libexec/ricci/fence_dlm",
             "/usr/libexec/ricci/fence_drbd",
+            "/usr/libexec/ricci/ipmitool",
             "/usr/lib/ocf/resource.d/ricci/Filesystem",
             "/usr/lib/ocf/resource.d/ricci/drbd",
             "/etc/pam.d/ricci",

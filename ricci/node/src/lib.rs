@@ -11,6 +11,7 @@ pub mod distribution;
 pub mod fence_addresses;
 pub mod files;
 pub mod guests;
+pub mod ipmi_password;
 pub mod lock_managers;
 pub mod machines;
 pub mod managers;

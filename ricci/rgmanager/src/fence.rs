@@ -23,6 +23,7 @@ use super::clock::millis;
 use super::masking::mask;
 use super::output::telling;
 use node::fence_addresses::FenceAddresses;
+use node::ipmi_password::{self, AgentInput};
 use node::process::{self, Finished, How, Program};
 use node::secrets::{Resolved, Secrets};
 
@@ -51,6 +52,7 @@ const EARLY_LIFE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 struct Early {
     path: PathBuf,
+    environment: Vec<(String, String)>,
     since: Instant,
     input: oneshot::Sender<Vec<u8>>,
     stop: CancellationToken,
@@ -101,6 +103,11 @@ impl FenceAgents {
         Self { addresses: Some(FenceAddresses::in_folder(corosync_dir)), ..self }
     }
 
+    /// Whether this node can run an agent.
+    pub fn is_installed(&self, agent: &str) -> bool {
+        self.find(agent).is_some()
+    }
+
     /// Whether an agent is built on the library of fence-agents.
     pub(crate) fn uses_library(&self, agent: &str) -> bool {
         self.find(agent).is_some_and(|path| reads_quotes(&path))
@@ -113,25 +120,30 @@ impl FenceAgents {
         let Some(path) = device.and_then(|device| self.find(&device.agent)).filter(|path| reads_quotes(path)) else {
             return;
         };
+        let resolved = device.and_then(|device| self.secrets.resolve(&device.arguments).ok()).unwrap_or_default();
+        let variable = ipmi_password::hide(&path, &resolved.arguments).variable;
+        let program = program(path.clone(), Vec::new(), variable);
+        let environment = program.environment.clone();
         let (input, arguments) = oneshot::channel();
         let arguments =
             async { tokio::time::timeout(EARLY_LIFE, arguments).await.ok().and_then(Result::ok).unwrap_or_default() };
         let stop = CancellationToken::new();
-        let ended = tokio::spawn(process::run_with_input(program(path.clone(), Vec::new()), arguments, stop.clone()));
-        let early = Early { path, since: Instant::now(), input, stop, ended };
+        let ended = tokio::spawn(process::run_with_input(program, arguments, stop.clone()));
+        let early = Early { path, environment, since: Instant::now(), input, stop, ended };
         *self.early.lock().unwrap_or_else(PoisonError::into_inner) = Some(early);
     }
 
     /// Runs an agent, or continues the one that was started early.
-    async fn run_agent(&self, path: PathBuf, stdin: Vec<u8>, may_be_early: bool, stop: CancellationToken) -> Finished {
+    async fn run_agent(&self, program: Program, may_be_early: bool, stop: CancellationToken) -> Finished {
         let is_usable = |early: &mut Early| {
-            may_be_early && early.path == path && early.since.elapsed() < EARLY_LIFE / 2 && !early.ended.is_finished()
+            let is_same = early.path == program.path && early.environment == program.environment;
+            may_be_early && is_same && early.since.elapsed() < EARLY_LIFE / 2 && !early.ended.is_finished()
         };
         let early = self.early.lock().unwrap_or_else(PoisonError::into_inner).take_if(is_usable);
-        let Some(mut early) = early else { return process::run(program(path, stdin), stop).await };
+        let Some(mut early) = early else { return process::run(program, stop).await };
         let begun = Instant::now();
         // If the agent has ended meanwhile, its exit code reports the failure.
-        drop(early.input.send(stdin));
+        drop(early.input.send(program.stdin.unwrap_or_default()));
         let ended = tokio::select! {
             ended = &mut early.ended => ended,
             () = stop.cancelled() => {
@@ -198,13 +210,15 @@ impl FenceAgents {
             }
             return told(None, output, Duration::ZERO);
         };
-        let Some(stdin) = render_stdin(&arguments, reads_quotes(&path)) else {
+        let AgentInput { arguments: passed, variable } = ipmi_password::hide(&path, &arguments);
+        let Some(stdin) = render_stdin(&passed, reads_quotes(&path)) else {
             return told(None, "an argument contains a line break".to_owned(), Duration::ZERO);
         };
         // The library counts a `delay` from the start of the agent.
         let may_be_early = action == FenceAction::Fence && arguments.iter().all(|(name, _)| name != "delay");
         let stop = abort.child_token();
-        let mut run = std::pin::pin!(self.run_agent(path.clone(), stdin, may_be_early, stop.clone()));
+        let mut run =
+            std::pin::pin!(self.run_agent(program(path.clone(), stdin, variable), may_be_early, stop.clone()));
         let (ended, limit) = tokio::select! {
             ended = &mut run => (ended, None),
             limit = self.time_is_over(path, &arguments) => {
@@ -247,8 +261,10 @@ pub fn succeeded(devices: &[FenceInstance], runs: &[FenceDeviceRun]) -> bool {
     !devices.is_empty() && runs.len() == devices.len() && runs.iter().all(|run| run.code == Some(0))
 }
 
-fn program(path: PathBuf, stdin: Vec<u8>) -> Program {
-    Program { path, arguments: Vec::new(), environment: environment(), stdin: Some(stdin), timeout: None }
+fn program(path: PathBuf, stdin: Vec<u8>, variable: Option<(&str, String)>) -> Program {
+    let mut environment = environment();
+    environment.extend(variable.map(|(name, value)| (name.to_owned(), value)));
+    Program { path, arguments: Vec::new(), environment, stdin: Some(stdin), timeout: None }
 }
 
 fn is_program(path: &Path) -> bool {

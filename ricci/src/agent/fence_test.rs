@@ -32,11 +32,14 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     render_arguments(test)?;
     let (secrets, arguments) = (app.secrets.clone(), test.arguments.clone());
     let Resolved { arguments, secrets } = off_loop(move || secrets.resolve(&arguments)).await?;
-    let input = render_arguments(&FenceTest { arguments: arguments.clone(), ..test.clone() })?;
+    let (agent, given) = (program.clone(), arguments.clone());
+    let hidden = off_loop(move || node::ipmi_password::hide(&agent, &given)).await;
+    let input = render_arguments(&FenceTest { arguments: hidden.arguments, ..test.clone() })?;
+    let environment = Vec::from_iter(hidden.variable.map(|(name, value)| (name, value.into())));
     let Ok(_place) = app.fence_tests.try_acquire() else {
         return Err(ApiError::refused("other fence tests are running on this node; try again later"));
     };
-    let run = Run { program: &program, arguments: &[], environment: &[], stdin: input.as_bytes(), wait: WAIT };
+    let run = Run { program: &program, arguments: &[], environment: &environment, stdin: input.as_bytes(), wait: WAIT };
     let mut ended = run.end().await?;
     let mut output = mask(&format!("{}{}", ended.stdout, ended.stderr), &arguments, &secrets);
     if test.action == FenceTestAction::Status && ended.code == Some(STATUS_OFF) {

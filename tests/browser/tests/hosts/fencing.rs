@@ -166,9 +166,7 @@ async fn secrets_that_went_through_luci_are_found_only_on_the_nodes() -> Result<
             let (Seen::Arguments(program) | Seen::Environment(program)) = seen;
             ensure!(!ours.contains(&program.as_str()), "{canary}: a program of ours, {seen:?}");
         }
-        // fence_ipmilan calls ipmitool with the password as an argument, which is out of our control.
-        let told = |seen: &Seen| matches!(seen, Seen::Arguments(program) if !program.starts_with("ipmitool") && program != "sh");
-        ensure!(!seen.iter().any(told), "{canary} in arguments: {seen:?}");
+        ensure!(!seen.iter().any(|seen| matches!(seen, Seen::Arguments(_))), "{canary} in arguments: {seen:?}");
     }
     ensure!(told > 60, "only {told} pages, answers and outputs were looked at");
     println!(

@@ -118,15 +118,9 @@ fn secrets_are_found_only_where_they_must_be() {
         let (Seen::Arguments(program) | Seen::Environment(program)) = seen;
         assert!(!ours.contains(&program.as_str()), "a program of ours: {seen:?}");
     }
-    // We never pass a password in a fence agent's arguments. The agent's own use is out of our control: fence_ipmilan
-    // passes it to ipmitool as an argument.
-    let foreign = |program: &str| program.starts_with("ipmitool") || program == "sh";
-    let arguments = |seen: &Seen| matches!(seen, Seen::Arguments(program) if !foreign(program));
-    assert!(!of_device.iter().any(arguments), "{of_device:?}");
-    assert!(!of_resource.iter().any(|seen| matches!(seen, Seen::Arguments(_))), "{of_resource:?}");
-    assert!(
-        of_resource.iter().any(|seen| matches!(seen, Seen::Environment(_))),
-        "the agent was never seen: {of_resource:?}"
-    );
+    for found in [&of_device, &of_resource] {
+        assert!(!found.iter().any(|seen| matches!(seen, Seen::Arguments(_))), "{found:?}");
+        assert!(found.iter().any(|seen| matches!(seen, Seen::Environment(_))), "the agent was never seen: {found:?}");
+    }
     println!("secrets: {told} outputs of commands, all files of 3 hosts, processes {of_device:?} {of_resource:?}");
 }
