@@ -313,10 +313,11 @@ impl Detector {
         }
     }
 
-    /// When to call [`Detector::query_if_due`] between two ticks.
+    /// When to call [`Detector::find_switched_off`] and [`Detector::query_if_due`] between two ticks.
     pub(super) fn next_silence(&self, now: Time) -> Option<Time> {
-        let silences = self.watched.values().filter_map(|watched| Some(watched.heard?.plus_ms(SILENCE_MS)));
-        silences.filter(|at| *at > now).min()
+        let switched_off = self.switched_off.and_then(|node| self.heard.get(&node).copied());
+        let heard = self.watched.values().filter_map(|watched| watched.heard).chain(switched_off);
+        heard.map(|at| at.plus_ms(SILENCE_MS)).filter(|at| *at > now).min()
     }
 
     /// Sends a message to the member that watches this one.
@@ -348,9 +349,12 @@ impl Detector {
         }
     }
 
+    fn is_awake(&self, now: Time) -> bool {
+        now >= self.awake_at && now.since_ms(self.ticked) <= 2 * BEAT_MS
+    }
+
     pub(super) fn query_if_due(&mut self, now: Time) {
-        let is_awake = now >= self.awake_at && now.since_ms(self.ticked) <= 2 * BEAT_MS;
-        if !is_awake || self.query.is_some() || !matches!(self.stage, Stage::Watching) {
+        if !self.is_awake(now) || self.query.is_some() || !matches!(self.stage, Stage::Watching) {
             return;
         }
         let Some(view) = self.view.clone().filter(|view| !view.is_fencing) else { return };
@@ -415,9 +419,10 @@ impl Detector {
         }
     }
 
-    fn find_switched_off(&mut self, now: Time) {
+    /// Called after the packets that have arrived.
+    pub(super) fn find_switched_off(&mut self, now: Time) {
         let last = self.switched_off.and_then(|node| Some((node, *self.heard.get(&node)?)));
-        if let Some((node, at)) = last.filter(|(_, at)| now >= self.awake_at && now.since_ms(*at) >= SILENCE_MS) {
+        if let Some((node, at)) = last.filter(|(_, at)| self.is_awake(now) && now.since_ms(*at) >= SILENCE_MS) {
             self.find(now, Failure { node, evidence: Evidence::PowerOff, at });
         }
     }

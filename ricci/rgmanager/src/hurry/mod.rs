@@ -128,6 +128,7 @@ impl Thread {
                 }
             }
             self.receive(now);
+            self.detector.find_switched_off(now);
             if now >= beat_at {
                 beat_at = now.plus_ms(BEAT_MS);
                 self.detector.tick(now);

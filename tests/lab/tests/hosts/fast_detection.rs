@@ -8,7 +8,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
-use lab::{Place, host_name, wait_for};
+use lab::{Place, epoch_s, host_name, wait_for};
 use shared::ids::RequestId;
 use shared::socket::{Ask, PutConf, Reply};
 use shared::status::{Command, Request};
@@ -147,9 +147,13 @@ fn node_that_is_switched_off_on_order_is_not_waited_for() {
             cluster.lab.sh_ok(Place::Host(by), &format!("fence_node {name}")).unwrap();
         }
         let answer = poller.wait_page(at, SOON, |page| page != name).unwrap();
+        // The agent confirms a little later.
+        let off = cluster.fencings().unwrap().into_iter().rfind(|line| line.trim_end_matches('"').ends_with('0'));
+        let (off, back): (f64, f64) = (off.unwrap().split(' ').next().unwrap().parse().unwrap(), epoch_s(answer.ended));
         println!(
-            "drill {is_drill}: back {:.2} s after the order",
-            answer.ended.duration_since(at).unwrap().as_secs_f64()
+            "drill {is_drill}: back {:.2} s after the order, {:.2} s after the power cut",
+            back - epoch_s(at),
+            back - off
         );
         let is_back = || cluster.lab.is_up(owner).then_some(());
         wait_for("the node to be switched on", SOON, is_back).unwrap();
