@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod fingerprint;
-mod version1;
+pub mod version1;
 
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 

@@ -7,7 +7,7 @@ const INTEGER: u8 = 0x02;
 const VERSION_3: [u8; 5] = [0xa0, 3, INTEGER, 1, 2];
 
 /// The same certificate with the version 3. Its own signature no longer fits, so it serves only as a public key.
-pub(crate) fn upgraded(certificate: &[u8]) -> Option<CertificateDer<'static>> {
+pub fn upgraded(certificate: &[u8]) -> Option<CertificateDer<'static>> {
     let (signed, signature) = split_sequence(split_sequence(certificate)?.0)?;
     // Version 1 begins with the serial number.
     (signed.first() == Some(&INTEGER)).then_some(())?;

@@ -4,6 +4,7 @@
 //! `cargo xtask fuzz` runs the targets in `fuzz/`. Messages between members are tested in `sim::nonsense`.
 
 mod answers;
+mod certificate;
 mod conf;
 mod crm;
 mod heartbeat;
@@ -39,7 +40,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 18] = [
+pub const PARSERS: [Parser; 19] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -166,6 +167,13 @@ pub const PARSERS: [Parser; 18] = [
         samples: witness::samples,
         large: witness::large,
         sources: &["shared/management/src/setup/witness.rs"],
+    },
+    Parser {
+        name: "server-certificate",
+        check: certificate::check,
+        samples: certificate::samples,
+        large: certificate::large,
+        sources: &["shared/pinning/src"],
     },
     Parser {
         name: "values",
