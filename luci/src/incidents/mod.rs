@@ -6,6 +6,7 @@
 
 mod assembly;
 mod clients;
+mod missed;
 mod progress;
 mod scan;
 
@@ -19,6 +20,7 @@ use shared::sentence::Text;
 use crate::repo::events::Event;
 pub use crate::repo::events::Timing;
 pub use clients::has_no_failing_checks;
+pub use missed::Break;
 pub use progress::{BATCH, Found, Progress};
 
 /// What a part of an outage was spent on.

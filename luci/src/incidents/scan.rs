@@ -181,7 +181,9 @@ impl Scan {
     fn node_lost(&mut self, event: &Event) {
         let timing = event.data.timing.unwrap_or_default();
         let early = Detection::of(&event.said());
-        let from = event.at.saturating_sub(early.map_or(timing.detection_ms, |early| early.after_ms.cast_signed()));
+        let unseen_ms = super::missed::unseen_ms(&event.said());
+        let usual_ms = timing.detection_ms.min(unseen_ms.unwrap_or(i64::MAX));
+        let from = event.at.saturating_sub(early.map_or(usual_ms, |early| early.after_ms.cast_signed()));
         match self.open_loss(&event.subject) {
             Some(index) if self.losses[index].requested => self.losses[index].trace.add(event),
             // By another member's clock, the decision to fence can be earlier than the loss.
@@ -193,7 +195,9 @@ impl Scan {
             }
             None => self.begin_loss(event, from, false),
         }
-        if let Some(index) = self.open_loss(&event.subject).filter(|index| !self.losses[*index].requested) {
+        if let Some(index) =
+            self.open_loss(&event.subject).filter(|index| !self.losses[*index].requested && unseen_ms.is_none())
+        {
             self.losses[index].detected = Some(match early.map(|early| early.evidence) {
                 None => Detected::Timeout,
                 Some(Evidence::PowerOff) => Detected::PowerOff,

@@ -10,11 +10,12 @@ use futures_util::stream::FuturesUnordered;
 use management::wire::api::ProblemCode;
 use shared::ids::{ConfDigest, NodeName};
 use shared::sentence;
-use shared::status::{ClusterStatus, Phase, StreamItem, StreamPosition};
+use shared::status::{ClusterStatus, Fact, Phase, StreamItem, StreamPosition};
 use tokio::time::Instant;
 
 use super::{Link, Watcher};
 use crate::clock;
+use crate::incidents::Break;
 use crate::repo::clusters::StoredStatus;
 use crate::repo::events::Told;
 use crate::repo::nodes::Node;
@@ -50,6 +51,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
         learned: HashSet::new(),
         told: Told::default(),
         unstored: false,
+        interrupted: None,
     };
     loop {
         match follower.open().await {
@@ -79,6 +81,8 @@ struct Follower {
     /// Events of the current stream.
     told: Told,
     unstored: bool,
+    /// Until the member that is followed has quorum.
+    interrupted: Option<Break>,
 }
 
 impl Follower {
@@ -163,6 +167,11 @@ impl Follower {
         let node = ricci.node().clone();
         tracing::info!(cluster = %self.watcher.cluster, member = %node, "following");
         self.last = Some(node.clone());
+        if self.interrupted.is_none() {
+            let snapshot = self.watcher.snapshot.borrow();
+            let before = snapshot.status.as_deref().filter(|status| is_good_view(status)).zip(snapshot.status_at);
+            self.interrupted = before.map(|(status, at)| Break::new(status.clone(), clock::time(at)));
+        }
         let mut item = first;
         let mut next_store = Instant::now() + STORE_EVERY;
         let mut poor_until = Instant::now() + POOR_VIEW;
@@ -232,7 +241,24 @@ impl Follower {
             snapshot.link = Link::Live { from: from.clone() };
         });
         self.unstored = true;
+        self.store_missed(&facts).await;
         self.learn_conf(ricci).await;
+    }
+
+    /// `facts`: those that the member has just reported.
+    async fn store_missed(&mut self, facts: &[Fact]) {
+        self.interrupted.iter_mut().for_each(|interrupted| interrupted.read(facts));
+        let status = self.watcher.snapshot.borrow().status.clone().filter(|status| is_good_view(status));
+        let Some(status) = status else { return };
+        let missed = self.interrupted.take().map(|interrupted| interrupted.end(&status)).unwrap_or_default();
+        if missed.is_empty() {
+            return;
+        }
+        // The member may have reported some of them.
+        match self.watcher.repo.store_facts(self.watcher.cluster, &missed, &mut Told::default()).await {
+            Ok(_) => self.watcher.update(|_| {}),
+            Err(error) => tracing::error!(error = shared::chain(&error), "events cannot be stored"),
+        }
     }
 
     fn is_live_from(&self, from: &NodeName) -> bool {

@@ -1,8 +1,9 @@
 //! Incidents are stored when they happen, and the history of earlier releases is converted.
 
 use serde_json::Value;
+use shared::status::{FenceOutcome, FencedHow};
 
-use crate::fake::Fake;
+use crate::fake::{Fake, now};
 use crate::stage::stage;
 
 const API: &str = "/api/v1/clusters/alpha/incidents";
@@ -42,4 +43,35 @@ async fn incident_is_stored_with_its_phases_and_outlives_its_events() {
     browser.wait_for("/api/v1/clusters/alpha", "\"known\":\"live\"").await;
     assert_eq!(browser.get(API).await.body, before);
     assert!(browser.get("/clusters/alpha").await.text().contains("was down for"));
+}
+
+#[tokio::test]
+async fn failure_of_the_only_paired_node_becomes_an_incident_when_it_is_back() {
+    let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
+    stage.add_service("web").await;
+    stage.luci.execute("UPDATE nodes SET paired_at = NULL WHERE name <> 'node1'").await.expect("unpaired");
+    stage.browser.wait_for("/api/v1/clusters/alpha/services/web", "\"owner\":\"node1\"").await;
+    stage.fake.change(|world| world.nodes.get_mut("node1").expect("node").running = false);
+    stage.browser.wait_for("/api/v1/clusters/alpha", "\"known\":\"not-running\"").await;
+    let at = stage.fake.change(|world| {
+        let (at, how) = (now(), FencedHow::Agent { by: "node2".into(), method: "power".into() });
+        let outcome = FenceOutcome { at, how, witnessed_gone: true, witnessed_reboot: Some(true) };
+        world.fenced.insert("node1".into(), outcome);
+        world.recover("node1", "node2");
+        world.services.get_mut("service:web").expect("service").at = at.plus_ms(1);
+        // A node that has rebooted has no earlier events.
+        world.facts.clear();
+        world.nodes.get_mut("node1").expect("node").running = true;
+        at
+    });
+    let told = stage.browser.wait_for(API, "\"phase\":\"started\"").await.body;
+    let told: Value = serde_json::from_str(&told).expect("JSON");
+    let (loss, outage) = (&told[0]["losses"][0], &told[0]["outages"][0]);
+    assert_eq!(
+        (&loss["node"], &loss["until"], &loss["detected"]),
+        (&"node1".into(), &at.0.into(), &Value::Null),
+        "{told}"
+    );
+    assert_eq!((&outage["service"], &outage["until"]), (&"service:web".into(), &(at.0 + 1).into()), "{told}");
+    assert_eq!(told.as_array().map(Vec::len), Some(1), "{told}");
 }

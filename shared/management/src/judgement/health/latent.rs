@@ -133,7 +133,7 @@ fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> boo
 fn unpaired(all: &[NodeName]) -> Option<Problem> {
     let (first, nodes) = (all.first()?, list(all));
     let problem = Problem::new(Kind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
-        .next(sentence!("If the paired nodes fail, luci loses the cluster and records no incident."))
+        .next(sentence!("If the paired nodes fail, luci loses the cluster until one of them is back."))
         .advice(sentence!("Pair each node on its page."))
         .remedies([Remedy::Pair { node: first.clone() }]);
     Some(Problem { nodes: all.to_vec(), ..problem })

@@ -1,0 +1,89 @@
+//! The events of node failures that luci has missed, because it reached no member meanwhile. The only paired node, for
+//! example, reports nothing about its own failure. The status still has the fencing, and the services that started then.
+
+use shared::ids::{NodeName, Time};
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::status::{
+    ClusterStatus, Fact, FactKind, FactSeverity, FenceOutcome, FencedHow, Membership, Reason, ServiceStatus, Subject,
+};
+use shared::text::ServiceState;
+
+/// The time from the last status before a break of the stream, until a quorate member reports again.
+#[derive(Debug)]
+pub struct Break {
+    before: ClusterStatus,
+    since: Time,
+    /// The nodes whose failure a member has reported since.
+    reported: Vec<Subject>,
+}
+
+impl Break {
+    /// `confirmed`: when a member last confirmed the status.
+    pub fn new(before: ClusterStatus, confirmed: Time) -> Self {
+        Self { since: confirmed.max(before.at), before, reported: Vec::new() }
+    }
+
+    pub fn read(&mut self, facts: &[Fact]) {
+        let is_failure = |fact: &&Fact| matches!(fact.kind, FactKind::NodeLost | FactKind::FenceDecided);
+        let failures = facts.iter().filter(is_failure).filter(|fact| fact.at >= self.before.at);
+        self.reported.extend(failures.map(|fact| fact.subject.clone()));
+    }
+
+    pub fn end(self, now: &ClusterStatus) -> Vec<Fact> {
+        let mut facts = Vec::new();
+        for old in self.before.nodes.iter().filter(|node| node.member == Membership::Member) {
+            let (name, subject) = (&old.name, Subject::Node(old.name.clone()));
+            let is_new = |fenced: &&FenceOutcome| old.last_fenced.as_ref().is_none_or(|old| old.at != fenced.at);
+            let fenced = now.node(name).and_then(|node| node.last_fenced.as_ref()).filter(is_new);
+            let Some(FenceOutcome { at, how, .. }) = fenced.filter(|_| !self.reported.contains(&subject)) else {
+                continue;
+            };
+            let text = lost(name, at.since_ms(self.since));
+            facts.push(fact(Time(at.0.saturating_sub(1)), &subject, FactSeverity::Error, FactKind::NodeLost, text));
+            facts.push(fact(*at, &subject, FactSeverity::Info, FactKind::Fenced, fencing(name, how)));
+            let owned = self.before.services.iter().filter(|service| service.owner.as_ref() == Some(name));
+            facts.extend(owned.filter_map(|it| now.service(&it.name)).flat_map(|it| recovery(it, name, *at)));
+        }
+        facts
+    }
+}
+
+/// For the event of a missed failure: the time since luci last saw the node running.
+pub(super) fn unseen_ms(text: &Text) -> Option<i64> {
+    let sentence = text.sentence().filter(|sentence| sentence.id == lost(&NodeName::default(), 0).id)?;
+    sentence.args.get("ms")?.to_string().parse().ok()
+}
+
+fn lost(name: &NodeName, ms: u64) -> Sentence {
+    sentence!("{name} failed while luci had no contact with the cluster; the last report was {ms} ms earlier", name, ms)
+}
+
+fn fencing(name: &NodeName, how: &FencedHow) -> Sentence {
+    match how {
+        FencedHow::Agent { by, method } => {
+            sentence!("{name} was fenced from {by} with method {method}", name, by, method)
+        }
+        FencedHow::Acknowledged { origin } => sentence!("{origin} confirmed that {name} is off", origin, name),
+        FencedHow::Rebooted => sentence!("{name} rebooted; no fencing needed", name),
+        FencedHow::Assumed => sentence!("{name} is assumed to be off, as configured in cluster.conf", name),
+    }
+}
+
+/// If the service has moved again since, its last start is all that is known.
+fn recovery(status: &ServiceStatus, failed: &NodeName, at: Time) -> Vec<Fact> {
+    let (service, subject) = (&status.name, Subject::Service(status.name.clone()));
+    let state = ServiceState::Recovering.name();
+    let text = sentence!("Service {service} is {state}, was on {node}", service, state, node = failed);
+    let taken = fact(at, &subject, FactSeverity::Warning, FactKind::ServiceRecovering, text);
+    let mut facts = vec![Fact { reason: Some(Reason::OwnerFenced { node: failed.clone() }), ..taken }];
+    if let (ServiceState::Started, Some(node), Some(started)) = (status.state, &status.owner, status.last_transition) {
+        let text = sentence!("Service {service} is now running on {node}", service, node);
+        facts.push(fact(started.max(at), &subject, FactSeverity::Info, FactKind::ServiceStarted, text));
+    }
+    facts
+}
+
+fn fact(at: Time, subject: &Subject, severity: FactSeverity, kind: FactKind, text: Sentence) -> Fact {
+    Fact { at, subject: subject.clone(), severity, kind, text: text.into(), reason: None }
+}
