@@ -24,6 +24,9 @@ pub const ACCEPT_LIMIT: Duration = Duration::from_secs(30);
 /// After this delay, a command prints what it is waiting for.
 pub const NOTICE_AFTER: Duration = Duration::from_secs(12);
 
+/// Time limit for finding out what that is.
+pub const NOTICE_QUERY_LIMIT: Duration = Duration::from_secs(2);
+
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
@@ -100,7 +103,9 @@ impl Client {
     pub fn put_conf(&mut self, ask: &Ask) -> Result<Reply, AskError> {
         match self.ask(ask, NOTICE_AFTER) {
             Err(AskError::Late { .. }) => {
-                complain("Waiting for all members to save the configuration…");
+                let status = crate::rgmanager_status::ask(NOTICE_QUERY_LIMIT).ok();
+                let members = status.as_ref().and_then(crate::clustat::waiting::of_change);
+                complain(members.as_deref().unwrap_or("Waiting for all members to save the configuration…"));
                 self.next_reply(STORE_LIMIT)
             }
             result => result,

@@ -90,7 +90,7 @@ pub(super) fn corosync_answers(limit: Duration) -> bool {
 
 pub(super) fn block_on<T>(question: impl Future<Output = Result<T, QueryError>>) -> Result<T, NoMembers> {
     let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
+        .enable_all()
         .build()
         .map_err(|error| NoMembers { errno_text: "Cannot allocate memory", text: error.to_string() })?;
     runtime

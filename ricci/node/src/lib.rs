@@ -20,6 +20,7 @@ pub mod process;
 pub mod refusal;
 pub mod sbd;
 pub mod secrets;
+pub mod silent_devices;
 #[expect(unsafe_code, reason = "the ioctls of watchdogs have no safe wrapper")]
 pub mod watchdog;
 

@@ -117,16 +117,13 @@ pub(super) fn is_handwritten(corosync_conf: &Path) -> bool {
     std::fs::read(corosync_conf).is_ok_and(|text| !text.starts_with(MADE.as_bytes()))
 }
 
+const RESTART: &str = "systemctl restart corosync rgmanager";
+
 /// How to make corosync use cluster.conf and the key on disk.
 pub(super) fn remedy(node: &str, corosync_conf: &Path) -> Sentence {
-    if !is_handwritten(corosync_conf) {
-        return sentence!("If cluster.conf is right, run on {node}: systemctl restart corosync rgmanager", node);
-    }
-    sentence!(
-        "If cluster.conf is right, run on {node}: mv {file} {file}.old && systemctl restart corosync rgmanager",
-        node,
-        file = corosync_conf.display().to_string()
-    )
+    let file = corosync_conf.display();
+    let aside = if is_handwritten(corosync_conf) { format!("mv {file} {file}.old && ") } else { String::new() };
+    Alarm::remedy_with(sentence!("If cluster.conf is right, run on {host}:", host = node), format!("{aside}{RESTART}"))
 }
 
 /// Whether corosync reads its key from `authkey` beside corosync.conf.
@@ -146,9 +143,9 @@ pub(super) fn missing_key(node: &str, key: &Path, at: Time) -> Alarm {
 pub(super) fn replaced_key(node: &str, key: &Path, at: Time) -> Alarm {
     let file = key.display().to_string();
     let cause = sentence!("The cluster key {file} on {node} was replaced after corosync started", file, node);
-    let remedy = sentence!(
-        "Make sure that all nodes have this key, then run on {node}: systemctl restart corosync rgmanager",
-        node
+    let remedy = Alarm::remedy_with(
+        sentence!("Make sure that all nodes have this key, then run on {host}:", host = node),
+        RESTART.to_owned(),
     );
     Alarm::new(AlarmKind::CorosyncDiffers, cause, remedy, at)
 }

@@ -16,7 +16,7 @@ use tokio::runtime::Runtime;
 use super::fault::Fault;
 use super::home::{Home, Identity};
 use super::options::{Credentials, Options};
-use crate::client::NOTICE_AFTER;
+use crate::client::{NOTICE_AFTER, NOTICE_QUERY_LIMIT};
 use crate::console::{complain, read_line};
 
 /// Timeout for queries that are answered from memory.
@@ -119,13 +119,21 @@ impl Remote {
     fn block_on(&self, exchange: Exchange) -> Result<Vec<u8>, RicciError> {
         let runtime = runtime().map_err(|fault| RicciError::silent(self.ricci.node(), &fault.text))?;
         runtime.block_on(async {
+            let is_change = exchange.spec == calls::PUT_CONF.spec;
             let mut work = std::pin::pin!(self.exchange(exchange));
             if let Ok(done) = tokio::time::timeout(NOTICE_AFTER, &mut work).await {
                 return done;
             }
-            complain(&format!("Waiting for {}…", self.host));
+            let members = if is_change { self.awaited_members().await } else { None };
+            complain(&members.unwrap_or_else(|| format!("Waiting for {}…", self.host)));
             work.await
         })
+    }
+
+    async fn awaited_members(&self) -> Option<String> {
+        let query = Box::pin(self.exchange(calls::STATUS.encode(&())));
+        let body = tokio::time::timeout(NOTICE_QUERY_LIMIT, query).await.ok()?.ok()?;
+        crate::clustat::waiting::of_change(&calls::STATUS.decode(self.ricci.node(), &body).ok()?)
     }
 
     pub(super) async fn exchange(&self, exchange: Exchange) -> Result<Vec<u8>, RicciError> {

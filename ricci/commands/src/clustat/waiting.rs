@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use node::corosync::query::{self, NodeLinks};
 use shared::ids::NodeName;
+use shared::status::{AlarmKind, ClusterStatus};
 
 use crate::members::{self, Members};
 
@@ -34,7 +35,8 @@ fn answering(absent: &[&NodeName]) -> Option<NodeName> {
     let mut nodes = members::block_on(query::link_status(LIMIT)).ok()?;
     nodes.retain(|node| node.name.as_ref().is_some_and(|name| absent.contains(&name)));
     let address = |node: &NodeLinks| node.links.first()?.to_address.parse::<IpAddr>().ok();
-    let up = node::machines::answering(&Vec::from_iter(nodes.iter().filter_map(address)));
+    let addresses = Vec::from_iter(nodes.iter().filter_map(address));
+    let up = members::block_on(async { Ok(node::machines::up(addresses).await) }).ok()?;
     nodes.into_iter().find(|node| node.reachable || address(node).is_some_and(|it| up.contains(&it)))?.name
 }
 
@@ -51,4 +53,11 @@ pub(crate) fn or(message: String) -> String {
 /// Adds the nodes that this one is waiting for to the reason of a refusal.
 pub(crate) fn after(message: String) -> String {
     now().map_or_else(|| message.clone(), |waiting| format!("{message}\n{waiting}"))
+}
+
+/// For which members a new configuration waits, and why.
+pub(crate) fn of_change(status: &ClusterStatus) -> Option<String> {
+    let alarms = status.nodes.iter().flat_map(|node| &node.alarms).filter(|it| it.kind == AlarmKind::ChangeWaits);
+    let lines = Vec::from_iter(alarms.map(|alarm| format!("{}. {}", alarm.cause, alarm.remedy)));
+    (!lines.is_empty()).then(|| lines.join("\n"))
 }

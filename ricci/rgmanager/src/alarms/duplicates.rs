@@ -227,6 +227,9 @@ fn unit_alarm(node: &str, unit: &str, (service, owner): (&ServiceStatus, &NodeNa
     let name = service.name.bare();
     let cause =
         sentence!("{unit} is running on {node}, but its service {name} runs on {owner}", unit, node, name, owner);
-    let remedy = sentence!("Run on {node}: systemctl disable --now {unit}", node, unit);
+    let remedy = Alarm::remedy_with(
+        sentence!("Run on {host}:", host = node),
+        format!("systemctl disable --now {}", shared::text::shell_word(unit)),
+    );
     Alarm { service: Some(service.name.clone()), ..Alarm::new(AlarmKind::DuplicateUnit, cause, remedy, at) }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{DoubtCause, Event, MethodFinding};
+use node::silent_devices::{self, SilentDevice};
 use shared::conf::model::{Conf, FenceInstance, FenceMethod, Node};
 use shared::ids::NodeId;
 use shared::sentence;
@@ -40,6 +41,8 @@ pub(super) struct FenceChecks {
     /// The configuration that was last compared with the management board, and when.
     board: Option<(Arc<Conf>, Instant)>,
     note: Option<Note>,
+    /// As last saved for the diagnosis.
+    silent: Option<Vec<SilentDevice>>,
 }
 
 /// A method of a member that this node would fence first.
@@ -48,6 +51,8 @@ struct Watched {
     method: FenceMethod,
     due: Instant,
     pause: Duration,
+    /// Its last query failed.
+    is_silent: bool,
 }
 
 impl FenceChecks {
@@ -59,7 +64,7 @@ impl FenceChecks {
         self.query.iter().for_each(CancellationToken::cancel);
     }
 
-    pub(super) fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power) {
+    fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power) {
         for watched in self.watched.iter_mut().filter(|it| it.node == node && it.method == *method) {
             watched.pause = match power {
                 Power::On => QUERY_EVERY,
@@ -67,7 +72,7 @@ impl FenceChecks {
                 Power::Off => LOOK_EVERY * 5,
                 Power::Unknown => (watched.pause * 2).clamp(QUERY_EVERY, PAUSE_MAX),
             };
-            watched.due = Instant::now() + watched.pause;
+            (watched.due, watched.is_silent) = (Instant::now() + watched.pause, power == Power::Unknown);
         }
     }
 
@@ -76,7 +81,13 @@ impl FenceChecks {
         for (node, method) in methods {
             if !self.watched.iter().any(|known| known.node == node && known.method == *method) {
                 let due = Instant::now() + LOOK_EVERY;
-                self.watched.push(Watched { node, method: method.clone(), due, pause: Duration::ZERO });
+                self.watched.push(Watched {
+                    node,
+                    method: method.clone(),
+                    due,
+                    pause: Duration::ZERO,
+                    is_silent: false,
+                });
             }
         }
     }
@@ -97,6 +108,7 @@ impl Driver {
             methods.filter(|(node, method)| !method.power_devices().is_empty() && is_believed(*node, *method));
         let methods = methods.collect();
         self.fence_checks.watch(methods);
+        self.save_silent_devices();
         self.report_note();
         self.check_board(&conf, now);
         let is_querying = self.fence_checks.query.as_ref().is_some_and(|query| !query.is_cancelled());
@@ -110,6 +122,27 @@ impl Driver {
                 check.await;
             });
         }
+    }
+
+    pub(super) fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power) {
+        self.fence_checks.take_power(node, method, power);
+        self.save_silent_devices();
+    }
+
+    fn save_silent_devices(&mut self) {
+        let silent = self.fence_checks.watched.iter().filter(|watched| watched.is_silent);
+        let silent = Vec::from_iter(
+            silent.map(|it| SilentDevice { node: self.name_of(it.node), device: it.method.device_list() }),
+        );
+        if self.fence_checks.silent.replace(silent.clone()).as_ref() == Some(&silent) {
+            return;
+        }
+        let socket = self.options.socket.clone();
+        self.tasks.spawn(async move {
+            if let Err(error) = node::files::off_loop(move || silent_devices::write(&socket, &silent)).await {
+                tracing::debug!("{}", shared::chain(&error));
+            }
+        });
     }
 
     /// Queries the power of a node, passes it to `on_power` and cancels `abort`. Returns whether the node kept running

@@ -447,7 +447,7 @@ impl Driver {
             }
             Woken::Beside(Beside::WatchdogDue) => self.retry_watchdog(),
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
-            Woken::Beside(Beside::Power { node, method, power }) => self.fence_checks.take_power(node, &method, power),
+            Woken::Beside(Beside::Power { node, method, power }) => self.take_power(node, &method, power),
             Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
             Woken::LinksDue => self.ask_links(),
             Woken::Beside(Beside::Links(nodes)) => self.take_links(&nodes),

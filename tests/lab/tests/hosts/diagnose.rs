@@ -85,6 +85,13 @@ impl Day {
         self.wait_served(code);
     }
 
+    /// For advice that begins with "Correct that".
+    fn correct(&self, code: &str, correction: &str) {
+        let command = self.cause(2, code)["command"].take();
+        self.sh(2, &format!("{correction} && {}", command.as_str().unwrap()));
+        self.wait_served(code);
+    }
+
     /// Stops node2, damages it, and tries to start it.
     fn damage(&self, line: &str) {
         self.sh(2, &format!("{STOP} && {line} && {{ systemctl start --no-block rgmanager || true; }}"));
@@ -95,7 +102,7 @@ impl Day {
 fn diagnose_names_each_cause_and_its_command_repairs_it() {
     let day = Day::begin();
     let watch = day.cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
-    day.sh(1, "clustat --diagnose | grep '^No problem found'");
+    day.sh(1, "clustat --diagnose web | grep '^No problem found'");
 
     day.sh(1, "clusvcadm -d web");
     day.repair(&[1], "service-disabled");
@@ -146,5 +153,68 @@ fn diagnose_names_each_cause_and_its_command_repairs_it() {
     let command = day.cause(2, "fencing-fails")["command"].take();
     day.sh(2, &format!("echo absolutely | {}", command.as_str().unwrap()));
     day.wait_served("fencing-fails");
+    watch.finish().unwrap();
+}
+
+/// Starts corosync alone, with a file that an administrator or the package wrote.
+fn lone_corosync(name: &str, address: &str) -> String {
+    format!(
+        "{STOP} && printf 'totem {{\nversion: 2\ncluster_name: {name}\ncrypto_cipher: none\ncrypto_hash: none\n}}\n\
+         quorum {{\nprovider: corosync_votequorum\n}}\nnodelist {{\nnode {{\nname: node2\nnodeid: 1\n\
+         ring0_addr: {address}\n}}\n}}\n' > /etc/corosync/corosync.conf && systemctl start corosync"
+    )
+}
+
+const FIREWALL: &str = "nft 'add table inet guard; add chain inet guard in { type filter hook input priority 0; }; \
+    add rule inet guard in udp dport 5405 drop; add rule inet guard in tcp dport 11111 drop'";
+
+#[test]
+fn diagnose_names_faults_of_corosync_and_of_the_network_and_its_command_repairs_them() {
+    let day = Day::begin();
+    let watch = day.cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    day.sh(2, &lone_corosync("debian", "127.0.0.1"));
+    day.repair(&[1, 2], "corosync-stock");
+    day.sh(2, &lone_corosync("other", "10.79.0.12"));
+    day.repair(&[2, 1], "corosync-foreign");
+    let renamed = format!("sed -i.right 's/\"lab\"/\"old\"/' {CONF} && systemctl start corosync");
+    day.sh(2, &format!("{STOP} && {renamed} && mv {CONF}.right {CONF}"));
+    day.repair(&[2, 1], "corosync-outdated");
+    day.damage("cp /etc/corosync/authkey /root && head -c 256 /dev/urandom > /etc/corosync/authkey");
+    day.sh(2, "until clustat 2>&1 | grep -q Inquorate; do sleep 0.3; done; cp /root/authkey /etc/corosync");
+    day.repair(&[2, 1], "key-replaced");
+
+    day.sh(2, &format!("{STOP} ricci"));
+    day.repair(&[1], "ricci-unreachable");
+    day.sh(
+        2,
+        &format!("{STOP} && mv /var/lib/corosync /root && touch /var/lib/corosync && ! systemctl start corosync"),
+    );
+    day.correct("daemon-failed", "rm /var/lib/corosync && mv /root/corosync /var/lib");
+    day.sh(2, &format!("{STOP} && ip address del 10.77.0.12/24 dev eth0"));
+    day.correct("address-missing", "ip address add 10.77.0.12/24 dev eth0");
+    let forget = "rm -f /etc/corosync/addresses.json /etc/corosync/corosync.conf";
+    day.sh(2, &format!("{STOP} && {forget} && cp /etc/hosts /root && grep -vw node1 /root/hosts > /etc/hosts"));
+    day.correct("name-unresolved", "cat /root/hosts > /etc/hosts");
+
+    // Both nodes have a firewall that also hides their ricci. node2 must not start a cluster of its own.
+    day.sh(2, STOP);
+    day.sh(1, FIREWALL);
+    day.damage(FIREWALL);
+    day.follow(&[2], "link-blocked");
+    day.sh(2, "clustat 2>&1 | grep 'Waiting for node1, which is up'");
+    assert_eq!(day.cause(2, "node-filtered")["run_on"], "node1");
+    day.repair(&[1], "link-blocked");
+
+    // The rgmanager of node2 stays away for too long, and the password of the fence device is wrong.
+    day.sh(1, "clusvcadm -d web");
+    day.sh(2, "systemctl kill --kill-who=main -s KILL rgmanager && systemctl stop rgmanager");
+    let has_failed = || day.cluster.log(1).contains("fence node2 failed").then_some(());
+    wait_for("the failed fencing", SOON, has_failed).unwrap();
+    day.sh(2, "systemctl start rgmanager");
+    let reboot = day.cause(2, "must-reboot")["command"].take();
+    // The command may end with its node.
+    drop(day.cluster.lab.sh(Place::Host(2), reboot.as_str().unwrap()));
+    day.cluster.wait_members(1, &[1, 2], SOON).unwrap();
+    day.repair(&[1], "service-disabled");
     watch.finish().unwrap();
 }

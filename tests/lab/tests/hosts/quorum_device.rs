@@ -6,6 +6,8 @@ use lab::cluster::{Cluster, ClusterOptions};
 use lab::{Place, wait_for};
 use shared::socket::{Ask, PutConf, Reply};
 
+use crate::advice::{cause, follow};
+
 const SOON: Duration = Duration::from_secs(120);
 
 #[test]
@@ -30,6 +32,15 @@ fn setting_that_changes_while_a_node_is_away_applies_when_it_returns() {
         wait_for(script, SOON, || sh(host, script).ok())
             .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(host)));
     }
+    cluster.wait_witness().unwrap();
+
+    sh(2, "systemctl stop corosync-qdevice").unwrap();
+    follow(&cluster, 2, "qdevice-stopped");
+    cluster.wait_witness().unwrap();
+    cluster.lab.sh_ok(Place::Luci, "systemctl stop corosync-qnetd").unwrap();
+    let silent = cause(&cluster, 1, "qdevice-silent");
+    assert_eq!(silent["run_on"], "luci");
+    cluster.lab.sh_ok(Place::Luci, silent["command"].as_str().unwrap()).unwrap();
     cluster.wait_witness().unwrap();
     assert_eq!(cluster.owner(1, "web"), Some(1));
     assert!(cluster.fencings().unwrap().is_empty());

@@ -26,10 +26,12 @@ fn node_that_reaches_only_one_of_two_others_withdraws_and_returns() {
     wait_for("the fencing of node1", SOON, || cluster.log(2).contains("node1 is switched on again").then_some(()))
         .unwrap();
     shows(&cluster, 1, "clustat", "it reaches node3 but not node2");
-    assert_eq!(cause(&cluster, 3, "withdrawn")["node"], "node1");
+    let withdrawn = cause(&cluster, 3, "withdrawn");
+    assert_eq!(withdrawn["run_on"], "node1");
     sh(&cluster, 2, "clusvcadm -r web -m node2");
     watch.wait_holder(2, SOON).unwrap();
     sh(&cluster, 2, "nft delete table inet lab");
+    sh(&cluster, 1, withdrawn["command"].as_str().unwrap());
     no_problem(&cluster);
 
     sh(&cluster, 1, "clusvcadm -r web -m node1");
@@ -75,9 +77,17 @@ fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
     no_problem(&cluster);
 
     sh(&cluster, 3, "systemctl kill --kill-who=main -s STOP rgmanager");
-    sh(&cluster, 1, "ccs --incversion >/dev/null 2>&1 &");
-    shows(&cluster, 2, "clustat --problems", "Configuration version 2 waits for node3, which has not saved it");
+    sh(&cluster, 1, "ccs --incversion >/run/said 2>&1 &");
+    for (host, line) in [(2, "clustat --problems"), (1, "cat /run/said")] {
+        shows(&cluster, host, line, "Configuration version 2 waits for node3, which has not saved it");
+    }
     follow(&cluster, 2, "daemon-silent");
+    no_problem(&cluster);
+    sh(&cluster, 2, "echo ricci:westos | chpasswd");
+    sh(&cluster, 3, "systemctl kill --kill-who=main -s STOP rgmanager");
+    sh(&cluster, 1, "ccs -h node2 -p westos --incversion >/run/said 2>&1 &");
+    shows(&cluster, 1, "cat /run/said", "Configuration version 3 waits for node3");
+    sh(&cluster, 3, "systemctl kill --kill-who=main -s CONT rgmanager");
     no_problem(&cluster);
 
     // The only node of the new domain is in standby.
@@ -87,7 +97,7 @@ fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
          </failoverdomain></failoverdomains>{}",
         web_service(" domain=\"second\"")
     );
-    cluster.put_conf(1, 3).unwrap();
+    cluster.put_conf(1, 4).unwrap();
     assert_eq!(cause(&cluster, 3, "outside-domain")["service"], "service:web");
     sh(&cluster, 1, "clusvcadm --unstandby node2");
     cluster.wait_owner(1, "web", 2, SOON).unwrap();

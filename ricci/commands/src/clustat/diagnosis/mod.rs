@@ -2,6 +2,7 @@
 //! corosync. Changes nothing, and every source has a time limit.
 
 mod files;
+mod lacks;
 mod names;
 pub mod peers;
 mod ring;
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use management::judgement::diagnosis::facts::{Facts, NodeFacts};
+use management::judgement::diagnosis::facts::{ConfFile, Facts, NodeFacts};
 use management::wire::api::PORT;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
@@ -73,7 +74,7 @@ pub async fn gather(places: &Places, service: Option<&ServiceName>) -> Facts {
 /// The facts of this node.
 pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
     let (here, socket) = (places.clone(), places.socket.clone());
-    let (files, status, (ring, in_use), units, other_manager, firewall, unwritable) = tokio::join!(
+    let (files, status, (ring, in_use), units, other_manager, (firewall, accepted), unwritable) = tokio::join!(
         within(move || files::read(&here)),
         within(move || ask_status(&socket)),
         ring::read(),
@@ -83,7 +84,9 @@ pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
         system::unwritable(places),
     );
     let files = files.unwrap_or_else(files::Files::late);
-    let facts = NodeFacts {
+    let port_accepted =
+        matches!(&files.state, ConfFile::Usable(it) if accepted.iter().any(|ports| ports.contains(&it.port)));
+    let mut facts = NodeFacts {
         hostname: rustix::system::uname().nodename().to_string_lossy().into_owned(),
         release: crate::VERSION.to_owned(),
         units,
@@ -94,11 +97,21 @@ pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
         addresses: names::resolve(files.nodes, &in_use).await,
         unwritable,
         firewall,
+        port_accepted,
         ring,
         rgmanager_hangs: matches!(status, None | Some(Err(AskError::Late { .. }))),
         status: status.and_then(Result::ok).flatten(),
         refusal: node::refusal::read(&places.socket),
+        silent_devices: node::silent_devices::read(&places.socket),
+        ..NodeFacts::default()
     };
+    let name = facts.name();
+    if let Some((conf, node)) =
+        files.conf.as_ref().and_then(|conf| Some((conf, conf.node(&name)?))).filter(|_| places.systemd)
+    {
+        let address = facts.addresses.iter().find(|it| it.node == name).and_then(|it| it.known.clone());
+        (facts.lacks, facts.interface) = tokio::join!(Box::pin(lacks::find(conf, node)), system::interface(address));
+    }
     (facts, files.conf)
 }
 

@@ -16,8 +16,8 @@ use shared::ids::NodeName;
 
 use super::{LIMIT, Places, within};
 
-/// The other node gathers its facts in two rounds.
-const ANSWER_LIMIT: Duration = Duration::from_secs(8);
+/// The other node gathers its facts in several rounds.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// Facts without services have some kilobytes.
 const ANSWER_MAX_BYTES: usize = 1024 * 1024;
 
@@ -55,7 +55,10 @@ pub(super) async fn ask_all(places: &Places, local: &NodeFacts) -> Vec<(NodeName
     let (own, key) = (local.name(), read_key(places).await);
     let mut asked = Vec::new();
     for other in local.addresses.iter().filter(|other| other.node != own) {
-        asked.push((other.node.clone(), tokio::spawn(ask_any(addresses_of(other, places.port), key.clone()))));
+        let is_reached =
+            local.ring.iter().flat_map(|ring| ring.members.iter().chain(&ring.reached)).any(|it| *it == other.node);
+        let peer = ask_any(addresses_of(other, places.port), key.clone(), is_reached);
+        asked.push((other.node.clone(), tokio::spawn(peer)));
     }
     let mut peers = Vec::new();
     for (node, task) in asked {
@@ -66,22 +69,25 @@ pub(super) async fn ask_all(places: &Places, local: &NodeFacts) -> Vec<(NodeName
 
 /// Where the ricci of a node may listen.
 pub(in crate::clustat) fn addresses_of(node: &NodeAddress, port: u16) -> Vec<SocketAddr> {
-    let known = node.resolved.iter().chain(&node.known).filter_map(|address| address.parse::<IpAddr>().ok());
+    let resolved = node.resolved.iter().filter(|_| !node.is_only_loopback());
+    let known = resolved.chain(&node.known).filter_map(|address| address.parse::<IpAddr>().ok());
     let mut addresses: Vec<SocketAddr> = known.map(|address| SocketAddr::new(address, port)).collect();
     addresses.dedup();
     addresses.truncate(2);
     addresses
 }
 
-async fn ask_any(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>) -> Peer {
-    for address in addresses {
+/// `is_reached`: the corosync of the node answers.
+async fn ask_any(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>, is_reached: bool) -> Peer {
+    for &address in &addresses {
         match tokio::time::timeout(LIMIT, tokio::net::TcpStream::connect(address)).await {
             Ok(Ok(_)) => return ask(address, key.as_deref()).await.unwrap_or(Peer::NoFacts),
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => return Peer::NoRicci,
             _ => {}
         }
     }
-    Peer::Silent
+    let addresses = addresses.iter().map(SocketAddr::ip).collect();
+    if is_reached || node::machines::up(addresses).await.is_empty() { Peer::Silent } else { Peer::Filtered }
 }
 
 /// The certificate of the ricci at this address.

@@ -1,10 +1,12 @@
-//! Facts from the operating system: units, the packet filter, and disks that cannot be written.
+//! Facts from the operating system: units, the packet filter, the interface, and disks that cannot be written.
 
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use management::judgement::diagnosis::facts::{Firewall, OtherManager, Unit, Units, Unwritable};
+use management::judgement::diagnosis::facts::{Firewall, Interface, OtherManager, Unit, Units, Unwritable};
 use node::process::Run;
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use serde_json::Value;
 
@@ -12,9 +14,12 @@ use super::{LIMIT, Places};
 
 /// corosync saves the number of each membership here, and exits if it cannot.
 const COROSYNC_STATE: &str = "/var/lib/corosync";
+/// corosync puts the buffers of each client here, and refuses clients if it cannot.
+const SHARED_MEMORY: &str = "/dev/shm";
+const BUFFERS_BYTES: u64 = 4 << 20;
 
 /// The output of a program; empty if it is missing or too slow.
-async fn output(program: &str, arguments: &[&str]) -> String {
+pub(super) async fn output(program: &str, arguments: &[&str]) -> String {
     let run = Run { program: Path::new(program), arguments, environment: &[], stdin: b"", wait: LIMIT };
     Box::pin(run.end()).await.map(|ended| ended.stdout).unwrap_or_default()
 }
@@ -54,13 +59,15 @@ async fn first_error(invocation: &str) -> String {
     output("journalctl", &["--quiet", "--output=cat", "--lines=1", &run]).await.trim().to_owned()
 }
 
-pub(super) async fn firewall(places: &Places) -> Option<Firewall> {
+/// Also returns the UDP ports that its rules accept.
+pub(super) async fn firewall(places: &Places) -> (Option<Firewall>, Vec<RangeInclusive<u16>>) {
     if !places.systemd {
-        return None;
+        return (None, Vec::new());
     }
     let (nftables, iptables) = tokio::join!(output("nft", &["--json", "list", "ruleset"]), output("iptables", &["-S"]));
-    let chains = dropping_chains(&serde_json::from_str(&nftables).unwrap_or_default());
-    if chains.iter().any(|chain| chain.iter().any(|word| word == "firewalld")) {
+    let ruleset = serde_json::from_str(&nftables).unwrap_or_default();
+    let chains = dropping_chains(&ruleset);
+    let firewall = if chains.iter().any(|chain| chain.iter().any(|word| word == "firewalld")) {
         Some(Firewall::Firewalld)
     } else if iptables.contains("-j ufw-before-input") && iptables.contains("-P INPUT DROP") {
         Some(Firewall::Ufw)
@@ -68,7 +75,41 @@ pub(super) async fn firewall(places: &Places) -> Option<Firewall> {
         Some(Firewall::Iptables)
     } else {
         (!chains.is_empty()).then_some(Firewall::Nftables { chains })
-    }
+    };
+    (firewall, accepted_ports(&ruleset, &iptables))
+}
+
+/// Only single ports and ranges, as the advice of the diagnosis opens them.
+fn accepted_ports(ruleset: &Value, iptables: &str) -> Vec<RangeInclusive<u16>> {
+    let port = |value: &Value| u16::try_from(value.as_u64()?).ok();
+    let of_statement = |statement: &Value| {
+        let (left, right) = (&statement["match"]["left"]["payload"], &statement["match"]["right"]);
+        let (first, last) = right.get("range").map_or((right, right), |range| (&range[0], &range[1]));
+        (left["protocol"] == "udp" && left["field"] == "dport").then_some(port(first)?..=port(last)?)
+    };
+    let rules = ruleset["nftables"].as_array().into_iter().flatten().filter_map(|it| it["rule"]["expr"].as_array());
+    let accepting = rules.filter(|rule| rule.iter().any(|statement| statement.get("accept").is_some()));
+    let of_line = |line: &str| {
+        let ports = line.split_once(" -p udp ")?.1.split_once("--dport ")?.1.strip_suffix(" -j ACCEPT")?;
+        let (first, last) = ports.split_once(':').unwrap_or((ports, ports));
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    };
+    accepting.flatten().filter_map(of_statement).chain(iptables.lines().filter_map(of_line)).collect()
+}
+
+/// The interface that has an address.
+pub(super) async fn interface(address: Option<String>) -> Option<Interface> {
+    let address: IpAddr = address?.parse().ok()?;
+    let shown = output("ip", &["-json", "address", "show", "to", &address.to_string()]).await;
+    let links: Value = serde_json::from_str(&shown).ok()?;
+    let link = links.as_array()?.iter().find(|link| link.get("ifname").is_some())?;
+    let prefix = link["addr_info"].as_array()?.iter().find_map(|it| u32::try_from(it["prefixlen"].as_u64()?).ok())?;
+    let (bits, length) = match address {
+        IpAddr::V4(address) => (u128::from(address.to_bits()), 32_u32),
+        IpAddr::V6(address) => (address.to_bits(), 128),
+    };
+    let subnet = format!("{:x}/{prefix}", bits.checked_shr(length.checked_sub(prefix)?)?);
+    Some(Interface { name: link["ifname"].as_str()?.to_owned(), mtu: link["mtu"].as_u64()?.try_into().ok()?, subnet })
 }
 
 /// The input chains of those tables that drop or reject anything, from libnftables-json(5).
@@ -90,6 +131,7 @@ pub(super) async fn unwritable(places: &Places) -> Option<Unwritable> {
     let mut folders = vec![places.state_dir.clone(), places.corosync_dir.clone()];
     folders.extend(places.conf.parent().map(Path::to_owned));
     folders.splice(0..0, places.systemd.then(|| PathBuf::from(COROSYNC_STATE)));
+    folders.extend(places.systemd.then(|| PathBuf::from(SHARED_MEMORY)));
     let refused = move || {
         folders.into_iter().find_map(|folder| match try_to_write(&folder) {
             Err(error @ (Errno::ROFS | Errno::NOSPC | Errno::DQUOT)) => Some((folder, error != Errno::ROFS)),
@@ -106,6 +148,9 @@ pub(super) async fn unwritable(places: &Places) -> Option<Unwritable> {
 /// The file has no name and leaves no trace.
 fn try_to_write(folder: &Path) -> Result<(), Errno> {
     let file = rustix::fs::open(folder, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::RUSR)?;
+    if folder == Path::new(SHARED_MEMORY) {
+        return rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, BUFFERS_BYTES);
+    }
     rustix::io::write(&file, &[0; 4096]).map(drop)
 }
 
@@ -114,6 +159,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn accepted_udp_ports_are_read_from_both_programs() {
+        let rule = |protocol, right, verdict: &str| json!({"rule": {"expr": [{"match": {"left": {"payload": {"protocol": protocol, "field": "dport"}}, "right": right}}, {verdict: null}]}});
+        let ruleset = json!({"nftables": [
+            rule("udp", json!({"range": [1, 3]}), "accept"),
+            rule("udp", json!(4), "accept"),
+            rule("udp", json!(5), "drop"),
+            rule("tcp", json!(6), "accept"),
+        ]});
+        let iptables = "-A INPUT -p udp -m udp --dport 7:8 -j ACCEPT\n-A INPUT -p udp -m udp --dport 9 -j DROP\n";
+        assert_eq!(accepted_ports(&ruleset, iptables), [1..=3, 4..=4, 7..=8]);
+    }
 
     #[test]
     fn only_input_chains_of_tables_that_drop_count_as_a_firewall() {

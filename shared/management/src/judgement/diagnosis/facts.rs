@@ -2,6 +2,7 @@
 //! need a default.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,8 @@ impl Facts {
 pub enum Peer {
     /// The node is off, or cannot be reached.
     Silent,
+    /// The machine is up, but neither its corosync nor its ricci can be reached.
+    Filtered,
     /// The machine refused the connection to ricci.
     NoRicci,
     /// Its ricci responds without facts, for example because it is older.
@@ -78,6 +81,13 @@ pub struct NodeFacts {
     pub addresses: Vec<NodeAddress>,
     pub unwritable: Option<Unwritable>,
     pub firewall: Option<Firewall>,
+    /// A rule of the firewall accepts the port of the first link.
+    pub port_accepted: bool,
+    /// The one with the address of the first link.
+    pub interface: Option<Interface>,
+    /// What the node would need for its next boot, to take over a service, or to fence.
+    pub lacks: Vec<Lack>,
+    pub silent_devices: Vec<SilentDevice>,
     /// `None`: corosync does not respond.
     pub ring: Option<Ring>,
     /// `None`: rgmanager does not respond. Other nodes get it without services.
@@ -104,8 +114,7 @@ impl NodeFacts {
         let short = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
         let find = |is: &dyn Fn(&NodeAddress) -> bool| self.addresses.iter().find(|node| is(node));
         let by_name = |node: &NodeAddress| {
-            node.node.as_str().parse::<std::net::IpAddr>().is_err()
-                && short(node.node.as_str()) == short(&self.hostname)
+            node.node.as_str().parse::<IpAddr>().is_err() && short(node.node.as_str()) == short(&self.hostname)
         };
         find(&|node| node.node.as_str() == self.hostname)
             .or_else(|| find(&by_name))
@@ -220,6 +229,16 @@ pub struct NodeAddress {
     pub local: bool,
 }
 
+impl NodeAddress {
+    /// Whether a name leads nowhere but to this machine.
+    pub fn is_only_loopback(&self) -> bool {
+        let is_loopback = |address: &String| address.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        self.node.as_str().parse::<IpAddr>().is_err()
+            && !self.resolved.is_empty()
+            && self.resolved.iter().all(is_loopback)
+    }
+}
+
 /// A folder that corosync or rgmanager must write to and cannot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Unwritable {
@@ -240,6 +259,44 @@ pub enum Firewall {
     Nftables {
         chains: Vec<Vec<String>>,
     },
+}
+
+/// A network interface.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Interface {
+    pub name: String,
+    pub mtu: u32,
+    /// The same text on all nodes of a subnet.
+    pub subnet: String,
+}
+
+/// An agent or a unit that cannot run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Lack {
+    pub name: String,
+    /// The first service that needs it; `None` for a fence agent or a unit of the cluster.
+    pub service: Option<ServiceName>,
+    pub fault: LackFault,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "is", rename_all = "kebab-case")]
+pub enum LackFault {
+    /// With the command that installs it, if that is known.
+    Missing {
+        command: Option<String>,
+    },
+    NotExecutable {
+        path: String,
+    },
+    Masked,
+}
+
+/// A fence device of another node whose last status query failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SilentDevice {
+    pub node: NodeName,
+    pub device: String,
 }
 
 /// The running corosync.

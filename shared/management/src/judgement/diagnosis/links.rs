@@ -7,6 +7,7 @@ use shared::status::{AlarmKind, Membership};
 use super::facts::{Firewall, KeyFile, NodeFacts, Peer, Unit};
 use super::node::{Machine, RESTART, key_differs, sync_command};
 use super::{Cause, Cluster, list, word};
+use crate::wire::api::PORT;
 
 /// Links come up within the token timeout; this is the margin for a busy machine.
 const LINK_MARGIN_MS: u64 = 2000;
@@ -94,12 +95,32 @@ fn without_facts(cluster: &Cluster<'_>, node: &NodeName, peer: &Peer) -> Option<
             let cause = Cause::of_node("ricci-unreachable", node, unjoined());
             Some(cause.run_on(node, "systemctl start ricci rgmanager".to_owned()))
         }
+        Peer::Filtered => Some(filtered(cluster, node)),
         Peer::NoFacts | Peer::Facts(_) => {
             let command = "journalctl -u corosync -u rgmanager -n 30".to_owned();
             let cause = Cause::of_node("ricci-outdated", node, unjoined()).run_on(node, command);
             Some(cause.advise(sentence!("To see the reason, run on {node}:", node)))
         }
     }
+}
+
+/// The local firewall is the cause only if it lets no node in.
+fn filtered(cluster: &Cluster<'_>, node: &NodeName) -> Cause {
+    let (local, facts) = (cluster.local(), &cluster.facts.local);
+    let problem = sentence!("{node} is up, but neither its corosync nor its ricci can be reached.", node);
+    let is_alone = facts.ring.as_ref().is_some_and(|ring| ring.members.len() == 1);
+    if let Some((firewall, outline)) =
+        facts.firewall.as_ref().zip(facts.outline()).filter(|_| is_alone && !facts.port_accepted)
+    {
+        return opening(Cause::of_node("link-blocked", node, problem), local, firewall, outline.port.into());
+    }
+    let cause = Cause::of_node("node-filtered", node, problem).run_on(node, "clustat --diagnose".to_owned());
+    cause.advise(sentence!("Its firewall may block them. To find out, run on {node}:", node))
+}
+
+fn opening(cause: Cause, node: &NodeName, firewall: &Firewall, port: u32) -> Cause {
+    let advice = sentence!("To open the ports of the cluster in the firewall, run on {node}:", node);
+    cause.run_on(node, open_ports(firewall, port)).advise(advice)
 }
 
 /// Both nodes are in order by themselves.
@@ -134,11 +155,11 @@ fn between(cluster: &Cluster<'_>, node: &NodeName, theirs: &NodeFacts) -> Option
         port
     );
     let cause = Cause::of_node("link-blocked", first, problem);
-    let filtered = pair.iter().find_map(|(name, facts)| Some((*name, facts.firewall.as_ref()?)));
-    let blocked = filtered.map(|(node, firewall)| {
-        let advice = sentence!("To open the port in the firewall, run on {node}:", node);
-        cause.clone().run_on(node, open_port(firewall, port)).advise(advice)
-    });
+    let firewalls =
+        pair.iter().filter_map(|(name, facts)| Some((*name, facts.firewall.as_ref()?, facts.port_accepted)));
+    // Both nodes may have one. An earlier rule can still drop a port that is accepted.
+    let closed = firewalls.min_by_key(|(_, _, is_accepted)| *is_accepted);
+    let blocked = closed.map(|(node, firewall, _)| opening(cause.clone(), node, firewall, port));
     // On a working member, a restart moves services; it is the last resort.
     let idle = pair.iter().filter(replaced).find(|(_, facts)| facts.working().is_none());
     let found = idle.map(key_replaced).or(blocked).or_else(|| pair.iter().find(replaced).map(key_replaced));
@@ -166,20 +187,22 @@ fn address_changed(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
     Some(cause.run(command).advise(sentence!("To restart the whole cluster, which interrupts all services, run:")))
 }
 
-/// Opens the ports of both links.
-fn open_port(firewall: &Firewall, port: u32) -> String {
-    let next = port + 1;
+/// Opens the ports of the heartbeats, of both links and of ricci.
+fn open_ports(firewall: &Firewall, port: u32) -> String {
+    let (first, last) = (port.saturating_sub(1), port + 1);
     match firewall {
         Firewall::Firewalld => {
-            let add = format!("firewall-cmd --add-service=ricci --add-port={port}-{next}/udp");
+            let add = format!("firewall-cmd --add-service=ricci --add-port={first}-{last}/udp");
             format!("{add} && {add} --permanent")
         }
-        Firewall::Ufw => format!("ufw prepend allow {port}:{next}/udp"),
-        Firewall::Iptables => format!("iptables -I INPUT -p udp --dport {port}:{next} -j ACCEPT"),
+        Firewall::Ufw => format!("ufw prepend allow {first}:{last}/udp && ufw prepend allow {PORT}/tcp"),
+        Firewall::Iptables => format!(
+            "iptables -I INPUT -p udp --dport {first}:{last} -j ACCEPT && iptables -I INPUT -p tcp --dport {PORT} -j ACCEPT"
+        ),
         Firewall::Nftables { chains } => {
             let insert = |chain: &Vec<String>| {
-                let chain = chain.iter().map(word).collect::<Vec<_>>().join(" ");
-                format!("nft insert rule {chain} udp dport {port}-{next} accept")
+                let insert = format!("nft insert rule {}", chain.iter().map(word).collect::<Vec<_>>().join(" "));
+                format!("{insert} udp dport {first}-{last} accept && {insert} tcp dport {PORT} accept")
             };
             chains.iter().map(insert).collect::<Vec<_>>().join(" && ")
         }

@@ -5,6 +5,7 @@
 //! each node and each service is reported, because the later ones follow from it.
 
 pub mod facts;
+mod latent;
 mod links;
 mod node;
 pub mod repair;
@@ -138,12 +139,13 @@ impl<'a> Cluster<'a> {
 pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
     let cluster = Cluster::of(facts);
     let of_nodes = links::causes(&cluster);
+    let latent = latent::causes(&cluster);
     let mut found = Vec::new();
     let status = facts.local.working();
     match status {
         None => found.extend(of_nodes),
         Some(status) => {
-            found.extend(services::causes(&cluster, status, service, &of_nodes));
+            found.extend(services::causes(&cluster, status, service, &of_nodes, &latent));
             if service.is_none() {
                 found.extend(of_nodes);
                 let alarms = status.nodes.iter().flat_map(|node| node.alarms.iter().map(move |alarm| (node, alarm)));
@@ -154,6 +156,7 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
             }
         }
     }
+    found.extend(latent.into_iter().filter(|_| service.is_none()));
     let mut causes: Vec<Cause> = Vec::new();
     for cause in found {
         if !causes.iter().any(|known| known.is_same(&cause)) {

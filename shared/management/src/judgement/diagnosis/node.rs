@@ -23,12 +23,13 @@ impl Machine<'_> {
     pub(super) fn cause(&self) -> Option<Cause> {
         let latent = self.other_manager().or_else(|| self.disk()).or_else(|| self.files());
         if self.facts.working().is_some() {
-            return latent.or_else(|| self.secrets());
+            return latent.or_else(|| self.secrets()).or_else(|| self.loopback());
         }
         latent
             .or_else(|| self.masked())
             .or_else(|| self.other_key())
             .or_else(|| self.other_conf())
+            .or_else(|| self.loopback())
             .or_else(|| self.names())
             .or_else(|| self.other_corosync())
             .or_else(|| self.refusal())
@@ -65,8 +66,11 @@ impl Machine<'_> {
         let (folder, mount) = (&disk.folder, word(&disk.mount_point));
         if disk.full {
             let problem = sentence!("{node} cannot write to {folder}: the file system is full.", node, folder);
-            let cause = self.found("disk-unwritable", problem).run_on(node, format!("du -xh {mount} | sort -h | tail"));
-            return Some(cause.advise(sentence!("Free some space. To find the largest folders, run on {node}:", node)));
+            let cause =
+                self.found("disk-unwritable", problem).run_on(node, format!("du -axh {mount} | sort -h | tail"));
+            return Some(
+                cause.advise(sentence!("Free some space. To find the largest files and folders, run on {node}:", node)),
+            );
         }
         let problem = sentence!("{node} cannot write to {folder}: the file system is read-only.", node, folder);
         let cause = self.then_start(self.found("disk-unwritable", problem), &format!("mount -o remount,rw {mount}"));
@@ -163,6 +167,18 @@ impl Machine<'_> {
             return None;
         };
         Some(self.sync(cause, other))
+    }
+
+    /// A clone keeps the line of its original in /etc/hosts. A node's own name may be there; rgmanager copes with that.
+    fn loopback(&self) -> Option<Cause> {
+        let (node, own) = (self.node, self.facts.own()?);
+        let other = self.facts.addresses.iter().find(|it| it.node != own.node && it.is_only_loopback())?;
+        let (name, address) = (&other.node, other.resolved.first()?);
+        let problem =
+            sentence!("On {node}, the name {name} resolves to the loopback address {address}.", node, name, address);
+        let restart = if self.facts.working().is_some() { String::new() } else { format!(" && {RESTART}") };
+        let script = word(format!(r"/^(127\.|::1\s)/s/\s{name}(\s|$)/\1/"));
+        Some(self.found("name-loopback", problem).run_on(node, format!("sed -i -E {script} /etc/hosts{restart}")))
     }
 
     fn names(&self) -> Option<Cause> {

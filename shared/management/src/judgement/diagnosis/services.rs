@@ -17,6 +17,7 @@ struct Services<'a> {
     cluster: &'a Cluster<'a>,
     status: &'a ClusterStatus,
     of_nodes: &'a [Cause],
+    latent: &'a [Cause],
 }
 
 /// Fencing first, then services that are down against the operator's will, then the rest.
@@ -25,8 +26,9 @@ pub(super) fn causes(
     status: &ClusterStatus,
     only: Option<&ServiceName>,
     of_nodes: &[Cause],
+    latent: &[Cause],
 ) -> Vec<Cause> {
-    let all = Services { cluster, status, of_nodes };
+    let all = Services { cluster, status, of_nodes, latent };
     let chosen = status.services.iter().filter(|service| only.is_none_or(|name| *name == service.name));
     let mut causes: Vec<Cause> = chosen.filter_map(|service| all.cause(service, DEPTH_MAX)).collect();
     causes.sort_by_key(|cause| matches!(cause.code.as_str(), "service-disabled" | "service-frozen" | "service-busy"));
@@ -160,7 +162,9 @@ impl Services<'_> {
         let reason = status.waits_for.as_ref().unwrap_or(&status.reason);
         if let Some(failed) = status.failure.as_ref().filter(|_| !matches!(reason, Reason::Requested { .. })) {
             let problem = sentence!("{service} cannot start: {reason}", service, reason = failure(failed));
-            return Some(found("start-failed", problem).run(enable).advise(sentence!("Correct that, then run:")));
+            let cause = found("start-failed", problem).run(enable).advise(sentence!("Correct that, then run:"));
+            let is_why = |it: &&Cause| it.service.as_ref() == Some(service) && it.node.as_ref() == Some(&failed.node);
+            return Some(self.latent.iter().find(is_why).cloned().unwrap_or(cause));
         }
         if status.state != ServiceState::Stopped {
             return Some(busy);

@@ -132,7 +132,7 @@ fn node_that_cannot_join_gets_the_same_cause_and_command_on_itself_and_on_the_ot
         ),
         (|it| it.ring.as_mut().unwrap().nodes.clear(), "corosync-outdated", RESTART),
         (|it| it.key = KeyFile::Replaced, "key-replaced", RESTART),
-        (|it| it.firewall = Some(Firewall::Iptables), "link-blocked", "iptables -I INPUT -p udp --dport 5405:5406"),
+        (|it| it.firewall = Some(Firewall::Iptables), "link-blocked", "iptables -I INPUT -p udp --dport 5404:5406"),
         (|it| (it.status = None, it.rgmanager_hangs = true).0, "daemon-silent", "systemctl kill"),
         (|it| (stop(it), it.units.corosync = Unit::Failed { log: "x".into() }).0, "daemon-failed", "systemctl start"),
         (
@@ -186,7 +186,14 @@ fn votes_are_lowered_only_if_no_absent_node_responds() {
         alone([Peer::Silent, Peer::Silent])[0].line(),
         "Waiting for node2, node3. If they are all off, run on node1: cman_tool expected -e 1"
     );
-    for up in [Peer::NoRicci, Peer::NoFacts, Peer::NoKey, Peer::OtherKey, Peer::Facts(Box::new(machine(3, &[3])))] {
+    for up in [
+        Peer::Filtered,
+        Peer::NoRicci,
+        Peer::NoFacts,
+        Peer::NoKey,
+        Peer::OtherKey,
+        Peer::Facts(Box::new(machine(3, &[3]))),
+    ] {
         let causes = alone([Peer::Silent, up]);
         assert!(causes.iter().all(|cause| !cause.line().contains("cman_tool")), "{causes:?}");
     }
@@ -235,4 +242,30 @@ fn service_that_fails_a_client_check_has_a_cause() {
     let cause = first(&facts);
     assert_eq!(cause.problem.as_str(), "web answers only on node1, not to other nodes (timeout)");
     assert!(cause.advice.starts_with("Check that the firewall of node1"), "{cause:?}");
+}
+
+#[test]
+fn second_firewall_is_named_when_the_first_is_open() {
+    let mut all = [machine(1, &[1]), machine(2, &[2]), machine(3, &[3])];
+    all.iter_mut().for_each(|facts| facts.firewall = Some(Firewall::Ufw));
+    assert_eq!(first(&seen_by(1, all.clone())).run_on, Some(name(2)));
+    all[1].port_accepted = true;
+    assert_eq!(first(&seen_by(1, all)).run_on, Some(name(1)));
+}
+
+#[test]
+fn mtu_is_that_of_most_nodes_in_the_subnet_or_the_lowest() {
+    for (subnets, mtus, expected) in [
+        (["a", "a", "a"], [9000, 1500, 9000], Some((2, "ip link set eth0 mtu 9000"))),
+        (["a", "a", "b"], [9000, 1500, 9000], Some((1, "ip link set eth0 mtu 1500"))),
+        (["a", "a", "b"], [9000, 9000, 1400], None),
+    ] {
+        let mut all = [1, 2, 3].map(|node| machine(node, &[1, 2, 3]));
+        for ((facts, subnet), mtu) in all.iter_mut().zip(subnets).zip(mtus) {
+            facts.interface = Some(Interface { name: "eth0".into(), mtu, subnet: subnet.into() });
+        }
+        let found = diagnose(&seen_by(3, all), None).causes.into_iter().map(|cause| (cause.run_on, cause.command));
+        let expected = expected.map(|(node, command)| (Some(name(node)), Some(command.to_owned())));
+        assert_eq!(Vec::from_iter(found), Vec::from_iter(expected));
+    }
 }

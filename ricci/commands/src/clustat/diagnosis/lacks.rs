@@ -1,0 +1,78 @@
+//! The agents and units that this node needs and cannot run.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt as _;
+
+use management::judgement::diagnosis::facts::{Lack, LackFault};
+use rgmanager::fence::FenceAgents;
+use shared::agents::mapping::{self, Runner};
+use shared::conf::model::{Conf, Node};
+use shared::ids::ServiceName;
+
+use super::system::output;
+use super::within;
+
+const OCF_AGENTS: &str = "/usr/lib/ocf/resource.d";
+/// Other scripts may be on the storage of their service.
+const INIT_SCRIPTS: &str = "/etc/init.d/";
+
+/// By name, each with the first service that uses it.
+type Needs = BTreeMap<String, (Runner, ServiceName)>;
+
+pub(super) async fn find(conf: &Conf, node: &Node) -> Vec<Lack> {
+    let mut needs = Needs::new();
+    for service in conf.services.iter().filter(|service| shared::placement::is_allowed(conf, service, node.id)) {
+        for mapped in shared::tree::start_order(service).into_iter().filter_map(|it| mapping::map(it).ok()) {
+            needs.entry(mapped.runner.name()).or_insert_with(|| (mapped.runner, service.name.clone()));
+        }
+    }
+    let methods = conf.nodes.iter().filter(|other| other.id != node.id).flat_map(|other| &other.methods);
+    let devices = methods.filter(|method| !method.is_watchdog()).flat_map(|method| &method.devices);
+    let fence_agents = Vec::from_iter(devices.map(|device| device.agent.clone()));
+    let mut lacks = units(&needs).await;
+    lacks.extend(within(move || programs(&needs, fence_agents)).await.unwrap_or_default());
+    lacks
+}
+
+async fn units(needs: &Needs) -> Vec<Lack> {
+    let mut units = vec![("corosync.service", None), ("rgmanager.service", None)];
+    units.extend(needs.values().filter_map(|(runner, service)| match runner {
+        Runner::Systemd { unit } => Some((unit.as_str(), Some(service))),
+        _ => None,
+    }));
+    let options = ["show", "--value", "--property=LoadState", "--"];
+    let shown = output("systemctl", &Vec::from_iter(options.into_iter().chain(units.iter().map(|it| it.0)))).await;
+    // An invalid name has no line.
+    let states = Some(Vec::from_iter(shown.split_whitespace())).filter(|states| states.len() == units.len());
+    let lacks = units.into_iter().zip(states.unwrap_or_default()).filter_map(|((unit, service), state)| {
+        let fault = match state {
+            "masked" => LackFault::Masked,
+            "not-found" if service.is_some() => LackFault::Missing { command: None },
+            _ => return None,
+        };
+        Some(Lack { name: unit.to_owned(), service: service.cloned(), fault })
+    });
+    lacks.collect()
+}
+
+fn programs(needs: &Needs, mut fence_agents: Vec<String>) -> Vec<Lack> {
+    let missing = |name: &str| LackFault::Missing { command: node::distribution::here().install_command(name) };
+    let of_services = needs.iter().filter_map(|(name, (runner, service))| {
+        let path = match runner {
+            Runner::Ocf { provider, agent } => format!("{OCF_AGENTS}/{provider}/{agent}"),
+            Runner::Lsb { script } if script.starts_with(INIT_SCRIPTS) => script.clone(),
+            _ => return None,
+        };
+        let fault = match std::fs::metadata(&path) {
+            Ok(file) if file.permissions().mode() & 0o111 != 0 => return None,
+            Ok(_) => LackFault::NotExecutable { path },
+            Err(_) => missing(name),
+        };
+        Some(Lack { name: name.clone(), service: Some(service.clone()), fault })
+    });
+    fence_agents.sort();
+    fence_agents.dedup();
+    fence_agents.retain(|agent| !FenceAgents::default().is_installed(agent));
+    let of_fencing = fence_agents.into_iter().map(|name| Lack { fault: missing(&name), name, service: None });
+    of_fencing.chain(of_services).collect()
+}
