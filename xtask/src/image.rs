@@ -1,7 +1,7 @@
 //! The Debian system that the lab's hosts boot, in two layers below `target/lab`: Debian with everything that tests
 //! need, and our packages as apt installs them there. The first is made again when a list of packages changes
 //! (minutes), the second whenever our packages do (seconds). The lab finds them by the list `target/lab/image`.
-//! Other lists name an image that also has other cluster managers, and one of a second release of Debian.
+//! Other lists name an image that also has other cluster managers, one with libvirt, and one of a second release of Debian.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -33,8 +33,10 @@ impl Suite {
 
 /// The image of most tests has none of these, because resource agents use Pacemaker's tools if they are installed.
 const RIVALS: &[&str] = &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"];
+const LIBVIRT: &[&str] = &["libvirt-daemon-system", "libvirt-clients", "qemu-system-x86"];
 const LIST: &str = "image";
 const LIST_WITH_RIVALS: &str = "image-with-rivals";
+const LIST_WITH_LIBVIRT: &str = "image-with-libvirt";
 const LIST_BESIDE: &str = "image-of-other-release";
 
 /// What the hosts have beside our packages and what those need.
@@ -145,6 +147,10 @@ pub(crate) fn install_with_rivals(suite: Suite, archives: &[PathBuf]) -> Result<
     install_as(LIST_WITH_RIVALS, suite, archives, RIVALS)
 }
 
+pub(crate) fn install_with_libvirt(suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
+    install_as(LIST_WITH_LIBVIRT, suite, archives, LIBVIRT)
+}
+
 /// `extra`: more packages of Debian.
 fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<PathBuf> {
     let folder = std::path::absolute(run::target())?.join("lab");
@@ -157,8 +163,8 @@ fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) ->
     let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
     fs::write(folder.join("image.new"), list)?;
     fs::rename(folder.join("image.new"), folder.join(name))?;
-    let lists =
-        [LIST, LIST_WITH_RIVALS, LIST_BESIDE].map(|list| fs::read_to_string(folder.join(list)).unwrap_or_default());
+    let lists = [LIST, LIST_WITH_RIVALS, LIST_WITH_LIBVIRT, LIST_BESIDE]
+        .map(|list| fs::read_to_string(folder.join(list)).unwrap_or_default());
     let listed = lists.iter().flat_map(|list| list.lines()).filter_map(|tree| Path::new(tree).parent());
     remove_old(&folder, &[base].into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
     Ok(folder.join(name))
@@ -200,7 +206,7 @@ fn download(base: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
-    let folder = base.join("downloads");
+    let folder = base.join(format!("downloads-{}", key(&names)));
     fs::create_dir_all(folder.join("partial"))?;
     let status = format!("-oDir::State::status={}/tree/var/lib/dpkg/status", base.display());
     let cache = format!("-oDir::Cache::archives={}", folder.display());

@@ -188,6 +188,9 @@ fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[Strin
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("take") || name.contains("pacemaker")) {
         image::build_with_rivals(debian, profile)?;
     }
+    if package == "lab" && (arguments.is_empty() || arguments.iter().any(|name| name.contains("guest"))) {
+        image::install_with_libvirt(debian, &deb::build(profile)?)?;
+    }
     let mut words = vec!["test", "--package", package, "--test", "hosts", "--"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)

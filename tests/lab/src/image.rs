@@ -15,6 +15,9 @@ const LIST: &str = "lab/image";
 /// The same with Pacemaker and Patroni installed.
 const LIST_WITH_RIVALS: &str = "lab/image-with-rivals";
 
+/// The same with libvirt and QEMU.
+const LIST_WITH_LIBVIRT: &str = "lab/image-with-libvirt";
+
 /// The file with the path of the kernel directory, for hosts that run their own kernel.
 const KERNEL: &str = "lab/kernel";
 
@@ -39,6 +42,12 @@ pub(crate) fn find() -> Result<Vec<PathBuf>> {
 pub(crate) fn find_with_rivals() -> Result<Vec<PathBuf>> {
     let missing = "there is no image with Pacemaker yet; run: cargo xtask test --capability take-over";
     read(&beside(&std::env::current_exe()?, LIST_WITH_RIVALS).context(missing)?)
+}
+
+/// Finds the layers of the image that can run virtual machines.
+pub(crate) fn find_with_libvirt() -> Result<Vec<PathBuf>> {
+    let missing = "there is no image with libvirt yet; run: cargo xtask lab guests";
+    read(&beside(&std::env::current_exe()?, LIST_WITH_LIBVIRT).context(missing)?)
 }
 
 fn read(list: &Path) -> Result<Vec<PathBuf>> {

@@ -101,6 +101,12 @@ impl LabOptions {
         Ok(self)
     }
 
+    /// Boots a system with libvirt and QEMU.
+    pub fn with_libvirt(mut self) -> Result<LabOptions> {
+        self.image = image::find_with_libvirt()?;
+        Ok(self)
+    }
+
     /// Runs each host in QEMU with its own kernel. `cargo xtask lab --kernel` builds the prerequisites.
     pub fn with_kernels(mut self) -> Result<LabOptions> {
         let kernel = image::find_kernel()?;

@@ -118,6 +118,7 @@ mod tests {
         always = ["split"]
         alone = []
         with_pacemaker = []
+        with_libvirt = []
         with_releases = []
         capability = [
             { key = "a", sources = ["a.rs"], tests = ["a2", "a1"] },

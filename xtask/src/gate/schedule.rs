@@ -35,6 +35,7 @@ const GRACE: Duration = Duration::from_mins(5);
 enum Need {
     System(Suite),
     Pacemaker,
+    Libvirt,
     Kernel,
     PacemakerDisks,
     Releases,
@@ -114,6 +115,7 @@ impl<'a> Schedule<'a> {
         let needs = [
             (true, Need::System(test.suite)),
             (with_pacemaker, Need::Pacemaker),
+            (test.is_in(&self.table.with_libvirt), Need::Libvirt),
             (test.is_emulated(), Need::Kernel),
             (test.is_emulated() && with_pacemaker, Need::PacemakerDisks),
             (test.is_in(&self.table.with_releases), Need::Releases),
@@ -135,6 +137,7 @@ impl<'a> Schedule<'a> {
             Need::System(wanted) if wanted == suite => Some(image::install(suite, archives)?),
             Need::System(other) => Some(image::install_beside(other, archives)?),
             Need::Pacemaker => Some(image::install_with_rivals(suite, archives)?),
+            Need::Libvirt => Some(image::install_with_libvirt(suite, archives)?),
             Need::Kernel => kernel::build().map(|()| None)?,
             Need::PacemakerDisks => kernel::make_disks(&image::install_with_rivals(suite, archives)?).map(|()| None)?,
             Need::Releases => releases::build().map(|()| None)?,
