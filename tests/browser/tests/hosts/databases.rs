@@ -190,7 +190,7 @@ async fn look_after(stage: &Stage) -> Result<()> {
     let primary = browser::stage::host_of(&window.read(&test("owner")).await?)?;
     window.visit(&stage.cluster_url("/services/service:db/delete")).await?;
     window.go_well(&test("confirm")).await?;
-    let plain = "systemctl is-active -q postgresql@*-main && runuser -u postgres -- psql db_app -qAtc \
+    let plain = "systemctl is-active -q postgresql@*-main.service && runuser -u postgres -- psql db_app -qAtc \
         'insert into t values (4) on conflict do nothing; select count(*) from t'";
     wait_for("a plain server with the data", SOON, || {
         lab.sh_ok(Place::Host(primary), plain).ok().filter(|rows| rows.trim() == "4")

@@ -181,7 +181,8 @@ async fn tasks_of_luci_and_ccs_that_start_together_take_one_node_at_a_time() -> 
         let maintenance = console.post_api(&token, &path, &wish).await?;
         console.submit(&test, &format!("{test}/retry"), &[]).await?;
         stage.browser.visit(&format!("{}{test}", browser::suite::Suite::inner_url())).await?;
-        stage.browser.wait("[data-test=task-in-line]").await?;
+        // It may be the first in line.
+        stage.browser.wait_within("[data-test=task-in-line], [data-test=task-done]", WHOLE).await?;
         stage.browser.pictures("task-in-line").await?;
 
         let said = on_third("cd /root; until grep -q ^exit drill && grep -q ^exit test; do sleep 1; done; cat drill test")?;
