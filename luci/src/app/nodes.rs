@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
+use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
 use management::wire::api::{StartCluster, StopCluster};
+use shared::ids::{NodeName, Time};
 use shared::sentence;
+use shared::sentence::Text;
 use shared::status::Membership;
 
 use super::clusters::NodeEntry;
@@ -53,6 +56,25 @@ impl NodeOrder {
     }
 }
 
+/// Asks for the leases of running tasks that conflict with taking this node away.
+fn held_leases(node: &NodeName) -> LeaseRequest {
+    let (claim, title) = (Claim::Node(node.clone()), Text::default());
+    // Nothing that only stands in line is earlier than this.
+    let lease = Lease { holder: String::new(), title, origin: String::new(), claim, needs: Vec::new(), since: Time(0) };
+    LeaseRequest { action: LeaseAction::Ask, lease }
+}
+
+/// A second node must not go while a task has one. The task's own node may need a reboot as a repair.
+fn refuse_beside_task(node: &NodeName, leases: &[Lease]) -> Result<(), AppError> {
+    let Some(Lease { title, origin, .. }) = leases.iter().find(|lease| lease.claim != Claim::Node(node.clone())) else {
+        return Ok(());
+    };
+    let other = Text::from(sentence!("{title}, started by {origin}", title, origin));
+    Err(AppError::Conflict(
+        sentence!("a task needs {node}: {other}; wait until it ends, or cancel it", node, other).into(),
+    ))
+}
+
 impl App {
     /// The node of this cluster with this name.
     pub async fn node(&self, cluster: &Cluster, name: &str) -> Result<Node, AppError> {
@@ -67,6 +89,11 @@ impl App {
     pub async fn order_node(&self, who: &Who, cluster: &Cluster, name: &str, order: NodeOrder) -> Result<(), AppError> {
         let node = self.node(cluster, name).await?;
         let ricci = self.clients.paired(&node)?;
+        if order != NodeOrder::Join {
+            // A node that does not answer, or has an older ricci, knows of no task.
+            let leases = tokio::time::timeout(ORDER_WAIT, ricci.call(calls::CLAIM, &held_leases(&node.name))).await;
+            refuse_beside_task(&node.name, &leases.ok().and_then(Result::ok).unwrap_or_default())?;
+        }
         self.audit(who, Some(&cluster.name), order.word(), name, "", "requested").await?;
         let work = async {
             match order {

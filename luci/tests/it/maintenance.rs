@@ -131,6 +131,15 @@ async fn retry_and_deletion_wait_in_line_for_a_maintenance() {
     for task in [&test, &deletion] {
         browser.wait_for(task, "Waiting in line for: Rolling maintenance of alpha, started by admin via luci").await;
     }
+    for order in ["reboot", "leave"] {
+        let page = format!("/clusters/alpha/nodes/node3/{order}");
+        let refused = browser.submit(&page, &page, &[("confirmed", "yes"), ("type-name", "node3")]).await;
+        let shown = match refused.location {
+            Some(next) => browser.get(&next).await.body,
+            None => refused.body,
+        };
+        assert!(shown.contains("task needs node3: Rolling maintenance of alpha"), "{shown}");
+    }
     assert_eq!(done(&fake), ["standby node1", "reboot node1"]);
     browser.submit(&deletion, &format!("{deletion}/give-up"), &[]).await;
     fake.change(|world| world.hold = None);
