@@ -5,14 +5,16 @@ use std::time::Duration;
 use calls::claims::Claim;
 use management::wire::api::{HostOperationKind, ProblemCode, PutConf, StartCluster};
 use serde::{Deserialize, Serialize};
+use shared::conf::model::Conf;
 use shared::conf::{Document, Edit, digest, load_view, sealed};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
-use crate::cluster::model;
+use crate::cluster::{Cluster, model};
 use crate::context::{Context, LOOK_EVERY, saved};
 use crate::failure::{Failure, Result};
+use crate::managers::Nodes;
 use crate::procedure::{Pause, Procedure, Stage, Terms, called};
 use crate::service::copy_secrets;
 use crate::task::Registration;
@@ -58,6 +60,13 @@ pub struct PairNode {
 /// A user must confirm the fingerprints before a node gets credentials.
 fn unclaimed(step: Step) -> Terms {
     Terms::of(Claim::Nothing).pausing(if step == Step::Pair { Pause::Confirm } else { Pause::Nothing })
+}
+
+impl CreateCluster {
+    /// Queries the fence devices of a planned configuration, each from another node. No cluster needs to run.
+    pub async fn fencing_problems(&self, cluster: &dyn Cluster, conf: &Conf) -> Vec<Text> {
+        Nodes { cluster, all: &self.nodes }.fencing_problems(conf).await
+    }
 }
 
 impl Procedure for CreateCluster {

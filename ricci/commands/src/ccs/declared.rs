@@ -82,7 +82,7 @@ pub(super) fn in_words(before: &str, after: &str) -> String {
 }
 
 /// A password that was moved out of cluster.conf stays there, if the file has the same one.
-fn keep_references(target: &Target, present: &Document, next: &mut Document) {
+pub(super) fn keep_references(target: &Target, present: &Document, next: &mut Document) {
     let references = sealed::references(present);
     for plain in sealed::plain(next, |_, _, _| false) {
         let stem = sealed::stem(next, &plain);

@@ -2,6 +2,7 @@
 //! document and arguments, returns the changed document. Unusable values that RHEL 6 accepted are caught by later
 //! validation, not here.
 
+use management::setup::fencing::watchdog_position;
 use shared::agents::mapping;
 use shared::conf::edit::{
     AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, InstanceSpec, MethodSpec, ServiceSpec,
@@ -69,7 +70,7 @@ fn one(command: &str, words: &[String], options: &Options, edited: &mut Edited) 
         }
         ("addfencedev", [name, rest @ ..]) => add_fence_device(document, name, rest)?,
         ("rmfencedev", [name]) => remove_fence_device(document, name)?,
-        ("addwatchdog", rest) => super::watchdog::add(document, map(rest)?)?,
+        ("addwatchdog", rest) => super::watchdog::add(document, &map(rest)?)?,
         ("rmwatchdog", []) => super::watchdog::remove(document)?,
         ("addfenceinst", [device, node, method, rest @ ..]) => {
             add_instance(document, (device, node, method), rest)?;
@@ -238,7 +239,7 @@ fn add_method(document: &mut Document, method: &str, node: &str) -> Result<(), F
     if methods.iter().any(|known| known.name == method) {
         return Err(Fault::new(format!("Method '{method}' already exists in cluster.conf.")));
     }
-    let at = super::watchdog::position(document, &methods).unwrap_or(methods.len());
+    let at = watchdog_position(document, &methods).unwrap_or(methods.len());
     methods.insert(at, MethodSpec { name: method.to_owned(), devices: Vec::new() });
     set_methods(document, node, methods)
 }

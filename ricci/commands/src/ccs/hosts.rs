@@ -154,11 +154,11 @@ impl<'a> Hosts<'a> {
 }
 
 /// Replaces the passwords with references. Returns their names and values.
-fn extract_secrets(document: &mut Document) -> Vec<(String, String)> {
+pub(super) fn extract_secrets(document: &mut Document) -> Vec<(String, String)> {
     sealed::extract(document, || uuid::Uuid::new_v4().as_fields().0)
 }
 
-fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Result<(), Fault> {
+pub(super) fn store_secrets(remote: &Remote, secrets: &[(String, String)]) -> Result<(), Fault> {
     for (name, value) in secrets {
         remote.fetch(calls::PUT_SECRET.of(name), &Secret { value: value.clone() })?;
     }

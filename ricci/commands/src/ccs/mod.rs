@@ -20,6 +20,7 @@ mod plans;
 mod remote;
 mod run;
 mod section;
+mod setup;
 mod storage;
 mod storage_plan;
 mod take_over;
@@ -69,7 +70,8 @@ fn run() -> Result<String, Fault> {
     if options.defer && options.command.is_some_and(is_immediate) {
         return Err(Fault::usage("--defer requires a command that only edits the configuration"));
     }
-    let can_predict = |command| plans::has_dry_run(command) || !(is_immediate(command) || command == "discard");
+    let can_predict =
+        |command| command == "setup" || plans::has_dry_run(command) || !(is_immediate(command) || command == "discard");
     if options.dry_run && !options.command.is_some_and(can_predict) {
         return Err(Fault::usage("--dry-run requires a command that only edits the configuration"));
     }
@@ -80,6 +82,7 @@ fn run() -> Result<String, Fault> {
             return list::render_kinds(options.command.unwrap_or_default(), options.words.first().map(String::as_str));
         }
         Some("lsfenceopts") => fence_options(&options)?,
+        Some("setup") => setup::run(&options)?,
         Some("setconf") => set_conf(&options)?,
         Some("apply") => declared::run(&options)?,
         Some("export") => declared::export(&options)?,
@@ -103,7 +106,7 @@ fn run() -> Result<String, Fault> {
 
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
-    let others = ["movesecrets", "start", "stop", "startall", "stopall"];
+    let others = ["movesecrets", "setup", "start", "stop", "startall", "stopall"];
     plans::is_known(command) || others.contains(&command) || import::format_of(command).is_some()
 }
 

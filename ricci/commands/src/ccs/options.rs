@@ -85,6 +85,9 @@ Without -h and -f, ccs edits the configuration of this node's cluster.
   -d, --debug             log requests to ricci
       --help, --version
 
+New cluster:
+  --setup NAME nodes=NODE,... [agent=AGENT ip=ADDRESS,... [plug=PLUG,...]
+          OPTIONS] [watchdog=1] [witness=HOST [certificate=FILE]] [--dry-run]
 Whole configuration:
   --getconf  --setconf (replace the configuration of -h with the file of -f)
   --apply FILE (a whole configuration, or one service)  --export (as commands)
@@ -190,6 +193,7 @@ const OPTIONS: &[OptionDefinition] = &[
     long("debug", "log requests to ricci").or('d'),
     long("help", "show this help"),
     long("version", "show the version"),
+    long_value("setup", "NAME", NOTHING, "create and start a cluster, and set up its fencing").then("OPTIONS"),
     long("getconf", "print the configuration"),
     long("movesecrets", "move passwords from the configuration to a file on each node"),
     long("setconf", "replace the configuration of -h with the file of -f"),

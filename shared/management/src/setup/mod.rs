@@ -2,5 +2,6 @@
 
 pub mod balancer;
 pub mod databases;
+pub mod fencing;
 pub mod storage;
 pub mod witness;

@@ -1,0 +1,118 @@
+//! `ccs --setup`: from installed packages to a running cluster with fencing. It does only what the nodes lack, so it
+//! can be repeated.
+
+mod review;
+mod wanted;
+
+use management::judgement::health::Kind;
+use procedures::join::CreateCluster;
+use procedures::{Cluster as _, check_edits};
+use shared::conf::{Document, Edit, apply};
+use shared::ids::ConfVersion;
+
+use self::review::{Review, with_fencing};
+use self::wanted::Wanted;
+use super::cluster::Nodes;
+use super::fault::Fault;
+use super::hosts::{extract_secrets, store_secrets};
+use super::options::Options;
+use super::remote::ask_password;
+use super::run::{block_on, start};
+use super::target::{Target, Terms, put_to_host};
+use super::{edit, witness, wording};
+use crate::console::print;
+
+pub(super) fn run(options: &Options) -> Result<String, Fault> {
+    if options.host.is_some() || options.file.is_some() || options.sync || options.activate || options.backup {
+        return Err(Fault::usage("--setup connects to nodes=; leave out -h, -f, -b, --sync and --activate"));
+    }
+    let mut wanted = Wanted::parse(&options.words)?;
+    if let Some(user) = wanted.user_without_password() {
+        let password = ask_password(&format!("Fence device: {user}'s"));
+        let password = password.map_err(|_| Fault::new(format!("enter the password of {user}, or add password=")))?;
+        wanted
+            .devices
+            .iter_mut()
+            .for_each(|device| drop(device.attributes.insert("password".into(), password.clone())));
+    }
+    let review = Review::of(options, &wanted)?;
+    let changes = review.changes(&wanted);
+    print(if changes.is_empty() { "No change.\n" } else { &changes });
+    if options.dry_run {
+        return Ok("The nodes are ready. Nothing was changed.\n".to_owned());
+    }
+    carry_out(options, &wanted, &review)
+        .map_err(|fault| Fault::new(format!("{}\nTo finish the setup, repeat this command.", fault.text)))?;
+    summary(&review.nodes)
+}
+
+/// Fencing comes last, so that a node that fails to start is not switched off.
+fn carry_out(options: &Options, wanted: &Wanted, review: &Review) -> Result<(), Fault> {
+    let nodes = &review.nodes;
+    if let Some(text) = &review.first_version {
+        put_to_host(&nodes.host, text, false)?;
+    }
+    if !review.stopped.is_empty() {
+        // The first node of the procedure provides the key.
+        let mut names = nodes.names();
+        names.retain(|name| name.as_str() == nodes.host.host || review.stopped.contains(name));
+        start(options, nodes, CreateCluster { nodes: names }, None)?;
+    }
+    if let Some(host) = &review.witness {
+        let certificate = wanted.certificate.iter().map(|file| format!("certificate={file}"));
+        let words: Vec<String> = [host.clone()].into_iter().chain(certificate).collect();
+        print(&witness::set(options, nodes.host.clone(), &words)?);
+    }
+    let mut target = Target::Host(nodes.host.clone());
+    let source = target.read_without_draft()?;
+    let present = Document::parse(&source.text).0;
+    let Some(mut next) = with_fencing(wanted, &target, &present)? else { return Ok(()) };
+    let secrets = extract_secrets(&mut next);
+    review.remotes.iter().try_for_each(|remote| store_secrets(remote, &secrets))?;
+    let version = ConfVersion(edit::version(&present)?.0.saturating_add(1));
+    apply(&mut next, &Edit::SetVersion { version })?;
+    target.write(&source, &next.print(), Terms::of(options))?;
+    print(&format!("Fencing saved in configuration version {version}.\n"));
+    Ok(())
+}
+
+/// The state of the cluster, and each thing that a failover still needs with its command.
+fn summary(nodes: &Nodes) -> Result<String, Fault> {
+    let conf = check_edits(&block_on(nodes.conf())?, &[])?;
+    let view = block_on(async { Ok(nodes.view().await) })?;
+    let (ccs, mut missing) = (format!("ccs -h {}", nodes.host.host), Vec::new());
+    let unfenced: Vec<_> = conf.nodes.iter().filter(|node| node.methods.is_empty()).map(|node| &node.name).collect();
+    if conf.nodes.len() == 1 {
+        missing.push(format!("A second node. Add it with: {ccs} --addnode NODE"));
+    } else if !unfenced.is_empty() {
+        missing.push(format!(
+            "Fencing of {}: the services of a failed node stay down. Repeat this command with agent= or watchdog=1",
+            wording::list(unfenced)
+        ));
+    } else if conf.nodes.iter().any(|node| node.watchdog_method().is_none() && node.methods.len() == 1) {
+        let witness = if shared::conf::watchdog::allows_two_quorums(&conf) { " witness=HOST" } else { "" };
+        missing.push(format!(
+            "A second fence method, in case the device fails with its node. Repeat this command with watchdog=1{witness}"
+        ));
+    }
+    missing.extend(view.problems.iter().map(|problem| match (problem.kind, &problem.advice) {
+        (Kind::FencingUntested, _) => format!(
+            "{}. This reboots each node in turn: {ccs} --runfencetest {} powercycle",
+            problem.summary,
+            wording::list(&problem.nodes)
+        ),
+        (_, Some(advice)) => format!("{}. {advice}", problem.summary),
+        (_, None) => problem.summary.to_string(),
+    }));
+    if conf.services.is_empty() {
+        missing.push(format!("A service, such as: {ccs} --addfromtemplate web template=nginx address=ADDRESS/PREFIX"));
+    }
+    let members = wording::list(conf.nodes.iter().map(|node| &node.name).filter(|name| view.is_member(name)));
+    let state = format!("The cluster {} is running on {members}.", conf.name);
+    let missing = wording::changes(&missing.into_iter().map(Into::into).collect::<Vec<_>>());
+    match view.live() {
+        None => Err(Fault::new("no cluster member responded; find the cause on a node with: clustat --diagnose")),
+        Some(_) if missing.is_empty() => Ok(format!("{state} Nothing is missing for a failover.\n")),
+        Some(_) => Ok(format!("{state}\nStill missing for a failover:\n{missing}")),
+    }
+}

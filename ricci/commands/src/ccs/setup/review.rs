@@ -1,0 +1,166 @@
+//! What `ccs --setup` finds on the nodes, and what it would change. Changes nothing but the pairing.
+
+use management::setup::{fencing, witness};
+use management::wire::api::NodeReport;
+use procedures::join::CreateCluster;
+use procedures::{Failure, check_edits};
+use shared::conf::edit::{Attributes, apply_all};
+use shared::conf::model::{Conf, Node};
+use shared::conf::{Document, Edit, declared, new_document};
+use shared::ids::NodeName;
+
+use super::wanted::Wanted;
+use crate::ccs::cluster::Nodes;
+use crate::ccs::declared::keep_references;
+use crate::ccs::fault::Fault;
+use crate::ccs::options::Options;
+use crate::ccs::remote::Remote;
+use crate::ccs::run::block_on;
+use crate::ccs::target::{Target, host_conf};
+use crate::ccs::wording;
+
+pub(super) struct Review {
+    /// The first one, which is also the host, has the key and the latest configuration if any node has.
+    pub(super) remotes: Vec<Remote>,
+    pub(super) nodes: Nodes,
+    /// The first version, if no node has one.
+    pub(super) first_version: Option<String>,
+    /// The nodes on which the cluster does not run.
+    pub(super) stopped: Vec<NodeName>,
+    /// The witness, if the cluster lacks it.
+    pub(super) witness: Option<String>,
+    changes_fencing: bool,
+}
+
+impl Review {
+    pub(super) fn of(options: &Options, wanted: &Wanted) -> Result<Self, Fault> {
+        // Names are checked before anything is sent to them.
+        let empty = new_document(&wanted.name, &wanted.nodes)?.print();
+        check_edits(&empty, &[])?;
+        let mut found = connect(options, wanted)?;
+        let stopped = found.iter().filter(|(_, report)| !report.rgmanager.running);
+        let stopped = stopped.map(|(remote, _)| remote.host.as_str().into()).collect();
+        found.sort_by_key(|(_, it)| std::cmp::Reverse((it.rgmanager.running, it.conf.as_ref().map(|it| it.version))));
+        let remotes: Vec<Remote> = found.into_iter().map(|(remote, _)| remote).collect();
+        let addresses = remotes.iter().map(|it| (it.host.as_str().into(), it.address.clone())).collect();
+        let nodes = Nodes::open(options, remotes[0].clone(), addresses)?.without_draft()?;
+
+        let present = host_conf(&nodes.host)?.map(|conf| conf.text);
+        let text = present.as_deref().unwrap_or(&empty);
+        let conf = check_edits(text, &[])?;
+        refuse(conflicts(wanted, &conf))?;
+        let witness = new_witness(wanted, &conf)?;
+        let witness_edit = witness.as_deref().and_then(|host| witness::edit(&conf, Some(host)));
+        let document = Document::parse(text).0;
+        let edits: Vec<Edit> = witness_edit.into_iter().chain(fencing_edits(wanted, &document)).collect();
+        let planned = check_edits(text, &edits)?;
+        if !wanted.devices.is_empty() {
+            let creation = CreateCluster { nodes: wanted.nodes.clone() };
+            let problems = block_on(async { Ok(creation.fencing_problems(&nodes, &planned).await) })?;
+            refuse(problems.iter().map(ToString::to_string).collect())?;
+        }
+        let changes_fencing = with_fencing(wanted, &Target::Host(nodes.host.clone()), &document)?.is_some();
+        Ok(Self {
+            remotes,
+            nodes,
+            first_version: present.is_none().then_some(empty),
+            stopped,
+            witness,
+            changes_fencing,
+        })
+    }
+
+    /// One line for each change.
+    pub(super) fn changes(&self, wanted: &Wanted) -> String {
+        let mut lines = Vec::new();
+        if self.first_version.is_some() {
+            lines.push(format!("create the cluster {}", wanted.name));
+        }
+        if !self.stopped.is_empty() {
+            lines.push(format!("start it on {}, and enable it at boot", wording::list(&self.stopped)));
+        }
+        lines.extend(self.witness.iter().map(|host| format!("make {host} its witness")));
+        for device in wanted.devices.iter().filter(|_| self.changes_fencing) {
+            let at = device.attributes.get("ip").map(|ip| format!(" at {ip}")).unwrap_or_default();
+            lines.extend(device.nodes.iter().map(|(node, own)| {
+                let plug = own.get("plug").map(|plug| format!(", plug {plug}")).unwrap_or_default();
+                format!("fence {node} with {}{at}{plug}", device.agent)
+            }));
+        }
+        if self.changes_fencing && wanted.watchdog {
+            lines.push("make the watchdog the last fence method of every node".to_owned());
+        }
+        wording::changes(&lines.into_iter().map(Into::into).collect::<Vec<_>>())
+    }
+}
+
+fn refuse(problems: Vec<String>) -> Result<(), Fault> {
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::Refused(problems.into_iter().map(Into::into).collect()).into())
+}
+
+/// Reports the problems of all nodes together.
+fn connect(options: &Options, wanted: &Wanted) -> Result<Vec<(Remote, NodeReport)>, Fault> {
+    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    for node in &wanted.nodes {
+        match Remote::of(options, node.as_str()).and_then(|remote| Ok((remote.fetch(calls::NODE, &())?, remote))) {
+            Ok((report, remote)) => {
+                problems.extend(unsuitable(node, &report, &wanted.name, &found));
+                found.push((remote, report));
+            }
+            Err(fault) if fault.text.contains(node.as_str()) => problems.push(fault.text),
+            Err(fault) => problems.push(format!("{node}: {}", fault.text)),
+        }
+    }
+    refuse(problems).map(|()| found)
+}
+
+fn unsuitable(node: &NodeName, report: &NodeReport, name: &str, earlier: &[(Remote, NodeReport)]) -> Option<String> {
+    let is_same_machine = |other: &NodeReport| other.boot_id == report.boot_id && other.hostname == report.hostname;
+    if let Some((remote, _)) = earlier.iter().find(|(_, other)| is_same_machine(other)) {
+        return Some(format!("{} and {node} are the same machine", remote.host));
+    }
+    if let Some(other) = report.other_cluster.as_ref().filter(|other| !other.packaged) {
+        return Some(format!(
+            "{node} belongs to the corosync cluster {}; remove it from that cluster, or use --take-over",
+            other.name
+        ));
+    }
+    let other = &report.conf.as_ref().filter(|conf| conf.cluster != name)?.cluster;
+    Some(format!("{node} belongs to the cluster {other}; remove it from that cluster first"))
+}
+
+/// What the command would have to take away from an existing cluster.
+fn conflicts(wanted: &Wanted, conf: &Conf) -> Vec<String> {
+    let present = wording::list(conf.nodes.iter().map(|node| &node.name));
+    if present != wording::list(&wanted.nodes) {
+        return vec![format!("{} has the nodes {present}; change them with --addnode and --rmnode", conf.name)];
+    }
+    let has_other_device = |node: &&Node| {
+        let mut own = node.methods.iter().filter(|it| !it.is_watchdog()).flat_map(|it| &it.devices).peekable();
+        own.peek().is_some() && own.all(|one| wanted.devices.iter().all(|device| device.name != one.device))
+    };
+    let nodes = conf.nodes.iter().filter(|_| !wanted.devices.is_empty()).filter(has_other_device);
+    nodes.map(|node| format!("{} has another fence device; remove it first, or leave agent= out", node.name)).collect()
+}
+
+fn new_witness(wanted: &Wanted, conf: &Conf) -> Result<Option<String>, Fault> {
+    let Some(typed) = &wanted.witness else { return Ok(None) };
+    refuse(witness::unsuitable(conf).iter().map(ToString::to_string).collect())?;
+    let host = witness::clean_host(conf, typed).map_err(Failure::refused)?;
+    Ok(witness::edit(conf, Some(&host)).map(|_| host))
+}
+
+fn fencing_edits(wanted: &Wanted, document: &Document) -> Vec<Edit> {
+    fencing::edits(document, &wanted.devices, wanted.watchdog.then(Attributes::new).as_ref())
+}
+
+/// The configuration with the wanted fencing, or `None` if it has that already.
+pub(super) fn with_fencing(wanted: &Wanted, target: &Target, present: &Document) -> Result<Option<Document>, Fault> {
+    let mut next = present.clone();
+    apply_all(&mut next, &fencing_edits(wanted, present)).map_err(|(_, error)| error)?;
+    keep_references(target, present, &mut next);
+    Ok((!declared::is_same(present, &next)).then_some(next))
+}

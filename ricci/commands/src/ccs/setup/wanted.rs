@@ -1,0 +1,200 @@
+//! The words of `ccs --setup`. Pure: words in, the wanted cluster out.
+
+use management::setup::fencing::{METHOD, PowerDevice};
+use shared::agents::fence_names::{is_known_argument, name_of_today};
+use shared::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
+use shared::conf::edit::Attributes;
+use shared::conf::watchdog::parse_switch;
+use shared::ids::NodeName;
+
+use crate::ccs::fault::Fault;
+use crate::ccs::options::attributes;
+
+const OWN_OPTIONS: [&str; 5] = ["nodes", "agent", "watchdog", "witness", "certificate"];
+
+#[derive(Debug)]
+pub(super) struct Wanted {
+    pub(super) name: String,
+    pub(super) nodes: Vec<NodeName>,
+    pub(super) devices: Vec<PowerDevice>,
+    pub(super) watchdog: bool,
+    pub(super) witness: Option<String>,
+    pub(super) certificate: Option<String>,
+}
+
+impl Wanted {
+    pub(super) fn parse(words: &[String]) -> Result<Self, Fault> {
+        let Some((name, rest)) = words.split_first().filter(|(name, _)| !name.contains('=')) else {
+            return Err(Fault::usage("--setup requires the name of the cluster, then nodes=NODE,NODE"));
+        };
+        let mut given = Attributes::new();
+        for (key, value) in attributes(rest)? {
+            let names = [name_of_today(&key), name_of_today(&key.to_ascii_lowercase())];
+            let known = names.into_iter().find(|name| OWN_OPTIONS.contains(&name.as_str()) || is_known_argument(name));
+            let unknown = || Fault::usage(format!("{key}= is not an option of --setup or of a fence agent"));
+            if given.insert(known.ok_or_else(unknown)?, value).is_some() {
+                return Err(Fault::usage(format!("{key}= is given twice")));
+            }
+        }
+        let [nodes, agent, watchdog, witness, certificate] = OWN_OPTIONS.map(|name| given.remove(name));
+        let nodes = nodes.ok_or_else(|| Fault::usage("nodes= is missing; list the nodes as nodes=NODE,NODE"))?;
+        let nodes: Vec<NodeName> = list("nodes", &nodes)?.into_iter().map(NodeName::from).collect();
+        if let Some((_, node)) = nodes.iter().enumerate().find(|(place, node)| nodes[..*place].contains(node)) {
+            return Err(Fault::usage(format!("{node} is listed twice")));
+        }
+        let watchdog = watchdog.map_or(Some(false), |text| parse_switch(text.trim()));
+        let watchdog = watchdog.ok_or_else(|| Fault::usage("watchdog= must be 1 or 0"))?;
+        if certificate.is_some() && witness.is_none() {
+            return Err(Fault::usage("certificate= requires witness=HOST"));
+        }
+        let devices = match (agent, given.keys().next()) {
+            (Some(agent), _) => devices(&agent, &nodes, given)?,
+            (None, Some(key)) => return Err(Fault::usage(format!("{key}= requires agent=, such as fence_ipmilan"))),
+            (None, None) => Vec::new(),
+        };
+        Ok(Self { name: name.clone(), nodes, devices, watchdog, witness, certificate })
+    }
+
+    /// The user of the fence devices, if nothing proves that user yet.
+    pub(super) fn user_without_password(&self) -> Option<String> {
+        let attributes = &self.devices.first()?.attributes;
+        let has_proof =
+            ["password", "password_script", "identity_file"].iter().any(|key| attributes.contains_key(*key));
+        attributes.get("username").filter(|_| !has_proof).cloned()
+    }
+}
+
+fn list<'a>(key: &str, text: &'a str) -> Result<Vec<&'a str>, Fault> {
+    let values: Vec<&str> = text.split([',', '，']).map(str::trim).collect();
+    if values.contains(&"") {
+        return Err(Fault::usage(format!("{key}= has an empty value; separate the values by commas, without spaces")));
+    }
+    Ok(values)
+}
+
+fn per_node<'a>(key: &str, text: Option<&'a str>, nodes: &[NodeName]) -> Result<Vec<&'a str>, Fault> {
+    let values = text.map(|text| list(key, text)).transpose()?.unwrap_or_default();
+    if values.len() == nodes.len() {
+        return Ok(values);
+    }
+    Err(Fault::usage(format!("{key}= needs one value for each of the {} nodes, in their order", nodes.len())))
+}
+
+fn devices(agent: &str, nodes: &[NodeName], mut login: Attributes) -> Result<Vec<PowerDevice>, Fault> {
+    let agent = format!("fence_{}", agent.trim().to_ascii_lowercase().trim_start_matches("fence_"));
+    if !switches_power(&agent) {
+        return Err(Fault::usage(format!(
+            "{agent} is not known to switch power; leave agent= out, and add the device later with --addfencedev"
+        )));
+    }
+    // Current boards accept only IPMI 2.0, which the other IPMI agents use by default.
+    if agent == "fence_ipmilan" {
+        login.entry("lanplus".to_owned()).or_insert_with(|| "1".to_owned());
+    }
+    let with = |attributes: &Attributes, key: &str, value: &str| -> Attributes {
+        attributes.clone().into_iter().chain([(key.to_owned(), value.to_owned())]).collect()
+    };
+    let (addresses, plugs) = (login.remove("ip"), login.remove("plug"));
+    if fence_target(&agent) == Some(FenceTarget::Board) {
+        if plugs.is_some() {
+            return Err(Fault::usage(format!("{agent} has no plug=; each node has a board with its own ip=")));
+        }
+        let boards = nodes.iter().zip(per_node("ip", addresses.as_deref(), nodes)?);
+        return Ok(boards.map(|(node, ip)| PowerDevice::board(node, &agent, with(&login, "ip", ip))).collect());
+    }
+    let plugs = nodes.iter().cloned().zip(per_node("plug", plugs.as_deref(), nodes)?);
+    let plugs: Vec<_> = plugs.map(|(node, plug)| (node, with(&Attributes::new(), "plug", plug))).collect();
+    let device = |name, attributes, nodes| PowerDevice { name, agent: agent.clone(), attributes, nodes };
+    match addresses.as_deref().map(|text| list("ip", text)).transpose()?.as_deref() {
+        None if needs_address(&agent) => Err(Fault::usage(format!("{agent} requires ip=ADDRESS"))),
+        None => Ok(vec![device(METHOD.to_owned(), login, plugs)]),
+        Some([ip]) => Ok(vec![device(METHOD.to_owned(), with(&login, "ip", ip), plugs)]),
+        Some(_) => {
+            let own = plugs.into_iter().zip(per_node("ip", addresses.as_deref(), nodes)?);
+            Ok(own
+                .map(|(plug, ip)| device(format!("{METHOD}-{}", plug.0), with(&login, "ip", ip), vec![plug]))
+                .collect())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use management::setup::fencing::edits;
+    use shared::conf::edit::apply_all;
+    use shared::conf::{load, new_document};
+
+    use super::*;
+
+    fn parse(line: &str) -> Result<Wanted, Fault> {
+        Wanted::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>())
+    }
+
+    /// Each device of each node with its arguments, after the edits have run twice.
+    fn fencing(line: &str) -> Vec<String> {
+        let wanted = parse(line).unwrap();
+        let mut document = new_document(&wanted.name, &wanted.nodes).unwrap();
+        for _ in 0..2 {
+            let edits = edits(&document, &wanted.devices, wanted.watchdog.then(Attributes::new).as_ref());
+            apply_all(&mut document, &edits).unwrap();
+        }
+        let mut lines = Vec::new();
+        for node in load(&document.print()).accept().unwrap().nodes {
+            for device in node.methods.iter().flat_map(|method| &method.devices) {
+                let shown =
+                    device.arguments.iter().filter(|(key, _)| ["ip", "plug", "lanplus"].contains(&key.as_str()));
+                let mut shown: Vec<String> = shown.map(|(key, value)| format!(" {key}={value}")).collect();
+                shown.sort();
+                lines.push(format!("{} {}{}", node.name, device.device, shown.concat()));
+            }
+        }
+        lines
+    }
+
+    #[test]
+    fn boards_switches_and_hypervisors_get_their_devices_once() {
+        assert_eq!(
+            fencing("c Nodes=a,b，c agent=IPMILAN ipaddr=x,y,z login=u passwd=p,q watchdog=yes"),
+            [
+                "a bmc-a ip=x lanplus=1",
+                "a watchdog",
+                "b bmc-b ip=y lanplus=1",
+                "b watchdog",
+                "c bmc-c ip=z lanplus=1",
+                "c watchdog"
+            ]
+        );
+        assert_eq!(
+            fencing("c nodes=a,b agent=fence_apc ip=x port=1,2"),
+            ["a power ip=x plug=1", "b power ip=x plug=2"]
+        );
+        assert_eq!(
+            fencing("c nodes=a,b agent=fence_virsh ip=x,y plug=a,b"),
+            ["a power-a ip=x plug=a", "b power-b ip=y plug=b"]
+        );
+        assert_eq!(fencing("c nodes=a,b agent=fence_xvm plug=a,b"), ["a power plug=a", "b power plug=b"]);
+    }
+
+    #[test]
+    fn words_that_would_be_dropped_or_guessed_are_refused() {
+        for (line, cause) in [
+            ("nodes=a,b", "requires the name"),
+            ("c watchdog=1", "nodes= is missing"),
+            ("c nodes=a,", "empty value"),
+            ("c nodes=a,a", "a is listed twice"),
+            ("c nodes=a,b watchdg=1", "watchdg= is not an option"),
+            ("c nodes=a,b watchdog=maybe", "1 or 0"),
+            ("c nodes=a,b certificate=f", "requires witness="),
+            ("c nodes=a,b ip=x,y", "ip= requires agent="),
+            ("c nodes=a,b agent=fence_scsi", "not known to switch power"),
+            ("c nodes=a,b agent=fence_ipmilan ip=x", "ip= needs one value for each of the 2 nodes"),
+            ("c nodes=a,b agent=fence_ipmilan ip=x,y ipaddr=x,y", "given twice"),
+            ("c nodes=a,b agent=fence_ipmilan ip=x,y plug=1,2", "has no plug="),
+            ("c nodes=a,b agent=fence_apc plug=1,2", "requires ip="),
+            ("c nodes=a,b agent=fence_apc ip=x", "plug= needs one value"),
+        ] {
+            let fault = parse(line).unwrap_err();
+            assert!(fault.code == 2 && fault.text.contains(cause), "{line}: {}", fault.text);
+        }
+    }
+}

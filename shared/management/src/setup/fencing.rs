@@ -1,0 +1,101 @@
+//! The fencing of all nodes in one change of cluster.conf: a power device first, the watchdog last. Used by luci's
+//! forms and by `ccs`.
+
+use shared::conf::Document;
+use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
+use shared::conf::watchdog;
+use shared::ids::NodeName;
+
+/// The name of a node's method with the power device.
+pub const METHOD: &str = "power";
+
+/// A fence device that switches the power of some nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PowerDevice {
+    pub name: String,
+    pub agent: String,
+    pub attributes: Attributes,
+    /// Each node with the attributes that select it, such as its outlet.
+    pub nodes: Vec<(NodeName, Attributes)>,
+}
+
+impl PowerDevice {
+    /// The management board of one node.
+    pub fn board(node: &NodeName, agent: &str, attributes: Attributes) -> Self {
+        let nodes = vec![(node.clone(), Attributes::new())];
+        Self { name: format!("bmc-{node}"), agent: agent.to_owned(), attributes, nodes }
+    }
+}
+
+/// The names of the fence devices that are watchdogs.
+pub fn watchdogs(document: &Document) -> Vec<String> {
+    let all = document.select("/cluster/fencedevices/fencedevice").into_iter();
+    let watchdogs = all.filter(|device| document.attribute(*device, "agent") == Some(watchdog::AGENT));
+    watchdogs.filter_map(|device| document.attribute(device, "name")).map(str::to_owned).collect()
+}
+
+/// The position of the method with the watchdog, which must stay the last one.
+pub fn watchdog_position(document: &Document, methods: &[MethodSpec]) -> Option<usize> {
+    let devices = watchdogs(document);
+    methods.iter().position(|method| method.devices.iter().any(|one| devices.contains(&one.device)))
+}
+
+/// Every node with its fence methods.
+pub fn methods(document: &Document) -> Vec<(NodeName, Vec<MethodSpec>)> {
+    let nodes = document.select("/cluster/clusternodes/clusternode").into_iter();
+    let names = nodes.filter_map(|node| document.attribute(node, "name")).map(NodeName::from);
+    names.map(|name| (name.clone(), MethodSpec::read(document, &name).unwrap_or_default())).collect()
+}
+
+/// Adds the devices and, with its attributes, the watchdog. Can be repeated: what exists gets the given attributes and
+/// keeps its others.
+pub fn edits(document: &Document, devices: &[PowerDevice], watchdog: Option<&Attributes>) -> Vec<Edit> {
+    let mut edits: Vec<Edit> = devices.iter().map(|it| define(document, &it.name, &it.agent, &it.attributes)).collect();
+    let watchdog_name = watchdogs(document).into_iter().next().unwrap_or_else(|| watchdog::NAME.to_owned());
+    if let Some(attributes) = watchdog {
+        let (name, agent, attributes) = (watchdog_name.clone(), watchdog::AGENT.to_owned(), attributes.clone());
+        // A device of another type with this name must not become the watchdog.
+        let is_new = watchdogs(document).is_empty();
+        edits.push(if is_new { Edit::AddFenceDevice { name, agent, attributes } } else { change(name, attributes) });
+    }
+    for (node, before) in methods(document) {
+        let mut methods = before.clone();
+        for device in devices {
+            if let Some((_, attributes)) = device.nodes.iter().find(|(name, _)| *name == node) {
+                use_first(&mut methods, &device.name, attributes);
+            }
+        }
+        if watchdog.is_some() && watchdog_position(document, &methods).is_none() {
+            methods.push(method(watchdog::NAME, &watchdog_name, Attributes::new()));
+        }
+        if methods != before {
+            edits.push(Edit::SetFenceMethods { node, methods });
+        }
+    }
+    edits
+}
+
+fn define(document: &Document, name: &str, agent: &str, attributes: &Attributes) -> Edit {
+    let mut all = document.select("/cluster/fencedevices/fencedevice").into_iter();
+    let is_same = |id| document.attribute(id, "name") == Some(name) && document.attribute(id, "agent") == Some(agent);
+    if all.any(is_same) {
+        change(name.to_owned(), attributes.clone())
+    } else {
+        Edit::AddFenceDevice { name: name.to_owned(), agent: agent.to_owned(), attributes: attributes.clone() }
+    }
+}
+
+fn change(name: String, attributes: Attributes) -> Edit {
+    Edit::SetFenceDevice { name, attributes: attributes.into_iter().map(|(key, value)| (key, Some(value))).collect() }
+}
+
+fn use_first(methods: &mut Vec<MethodSpec>, device: &str, attributes: &Attributes) {
+    match methods.iter_mut().flat_map(|method| &mut method.devices).find(|one| one.device == device) {
+        Some(instance) => instance.attributes.extend(attributes.clone()),
+        None => methods.insert(0, method(METHOD, device, attributes.clone())),
+    }
+}
+
+fn method(name: &str, device: &str, attributes: Attributes) -> MethodSpec {
+    MethodSpec { name: name.to_owned(), devices: vec![InstanceSpec { device: device.to_owned(), attributes }] }
+}
