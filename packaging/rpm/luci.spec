@@ -15,6 +15,7 @@ Version:        ${Version}
 Release:        ${Release}%{?dist}
 Summary:        Web console for high-availability clusters
 License:        MIT OR Apache-2.0
+Packager:       ${Maintainer}
 Source0:        luci-%{version}.tar.xz
 %if ! 0%{?programs:1}
 %if %{with system_rust}
@@ -55,7 +56,9 @@ on top of corosync, and the commands clustat, clusvcadm, ccs and others.
 
 %package -n heartbeat-compat
 Summary:        Commands of Heartbeat for clusters with rgmanager
+BuildArch:      noarch
 Requires:       ricci = %{version}-%{release}
+Requires:       logrotate
 Conflicts:      heartbeat
 
 %description -n heartbeat-compat
@@ -65,6 +68,7 @@ heartbeat, and the log /var/log/ha-log.
 
 %package -n pacemaker-compat
 Summary:        Stand-ins for the tools of Pacemaker in clusters with rgmanager
+BuildArch:      noarch
 Requires:       ricci = %{version}-%{release}
 
 %description -n pacemaker-compat
@@ -74,6 +78,7 @@ place; the links appear when its tools are removed.
 
 %package -n cluster-witness
 Summary:        Witness (quorum device) for high-availability clusters
+BuildArch:      noarch
 Requires:       corosync-qnetd
 Requires:       systemd
 
@@ -163,13 +168,13 @@ put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/clus
 
 %files -f %{_topdir}/luci.files
 %license LICENSE
-%doc docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images packaging/monitoring
+%doc CHANGELOG.md docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images packaging/monitoring
 /usr/lib/systemd/system/luci.service
 /usr/lib/firewalld/services/luci.xml
 
 %files -n ricci -f %{_topdir}/ricci.files
 %license LICENSE
-%doc docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images
+%doc CHANGELOG.md docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images
 %{_libexecdir}/ricci
 /usr/lib/systemd/system/ricci.service
 /usr/lib/systemd/system/rgmanager.service
@@ -292,3 +297,7 @@ fi
 if [ $1 -ge 1 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper mark-restart-system-units ricci.service || :
 fi
+
+%changelog
+* ${Date} ${Maintainer} - ${Version}-${Release}
+- New upstream release; see CHANGELOG.md.

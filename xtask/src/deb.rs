@@ -9,21 +9,8 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-use crate::{packages, run};
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Profile {
-    /// The debug build that the tests use anyway.
-    Dev,
-    /// The optimised build that is shipped.
-    Dist,
-}
-
-impl Profile {
-    fn folder(self) -> PathBuf {
-        run::target().join(if self == Self::Dev { "debug" } else { "dist" })
-    }
-}
+use crate::build::{Build, Compression, Profile};
+use crate::run;
 
 pub(crate) struct Package {
     pub(crate) name: &'static str,
@@ -45,7 +32,7 @@ const DAEMONS: [&str; 3] = ["luci", "ricci", "rgmanager"];
 
 impl Package {
     /// The compiled files: name and path in the package.
-    fn binaries(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn binaries(&self) -> Vec<(&'static str, String)> {
         let daemons = self.programs.iter().filter(|program| DAEMONS.contains(program));
         let commands = (self.name == "ricci").then(|| (COMMANDS, format!("usr/libexec/ricci/{COMMANDS}")));
         daemons.map(|daemon| (*daemon, format!("{}/{daemon}", self.programs_go_to))).chain(commands).collect()
@@ -182,81 +169,51 @@ pub(crate) const FENCE_AGENTS: [&str; 29] = [
 ];
 
 /// `cargo xtask package`
-pub(crate) fn everything(profile: Profile) -> Result<()> {
-    for archive in build(profile)? {
+pub(crate) fn everything(build: &Build) -> Result<()> {
+    for archive in pack_built(build)? {
         println!("{}", archive.display());
     }
     Ok(())
 }
 
-/// Builds the packages and returns the paths of the archives.
+/// Builds the packages for this machine and returns the paths of the archives.
 pub(crate) fn build(profile: Profile) -> Result<Vec<PathBuf>> {
-    compile(profile)?;
-    pack_built(profile)
+    pack_built(&Build::compile(profile, None)?)
 }
 
-/// Makes the packages from the programs that were built last.
-pub(crate) fn pack_built(profile: Profile) -> Result<Vec<PathBuf>> {
-    let programs = profile.folder();
-    let archives = run::target().join(if profile == Profile::Dev { "debug/debian" } else { "debian" });
-    PACKAGES.iter().map(|package| pack(package, profile, &programs, &archives)).collect()
+/// Replaces the packages in the target directory.
+pub(crate) fn pack_built(build: &Build) -> Result<Vec<PathBuf>> {
+    let is_debug = build.compression == Compression::None;
+    pack_into(&run::target().join(if is_debug { "debug/debian" } else { "debian" }), build)
 }
 
-/// The revision of a package and the time of its files, in seconds since 1970.
-pub(crate) struct Revision {
-    pub(crate) name: String,
-    pub(crate) time: String,
+pub(crate) fn pack_into(archives: &Path, build: &Build) -> Result<Vec<PathBuf>> {
+    PACKAGES.iter().map(|package| pack(package, build, archives)).collect()
 }
 
-impl Revision {
-    /// From the commit, so that apt takes a later build of the same version as an upgrade. Debug builds always have the
-    /// same, so that the same programs make the same archive.
-    pub(crate) fn of(profile: Profile) -> Self {
-        let commit = |format: &str| {
-            let words = ["TZ=UTC", "git", "log", "-1", "--date=format-local:%Y%m%d.%H%M", format];
-            run::output("env", &words).ok().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
-        };
-        match (profile, commit("--format=%cd"), commit("--format=%ct")) {
-            (Profile::Dist, Some(name), Some(time)) => Self { name, time },
-            _ => Self { name: "1".to_owned(), time: "1700000000".to_owned() },
-        }
-    }
-}
-
-/// Builds the programs of all packages and returns their folder.
-pub(crate) fn compile(profile: Profile) -> Result<PathBuf> {
-    packages::install(packages::BUILD)?;
-    run::cargo(match profile {
-        Profile::Dev => &["build", "--workspace", "--bins"],
-        Profile::Dist => {
-            &["build", "--profile", "dist", "--locked", "--package", "ricci", "--package", "luci", "--bins"]
-        }
-    })?;
-    Ok(profile.folder())
-}
-
-fn pack(package: &Package, profile: Profile, programs: &Path, archives: &Path) -> Result<PathBuf> {
+fn pack(package: &Package, build: &Build, archives: &Path) -> Result<PathBuf> {
     let tree = archives.join(package.name);
     if tree.exists() {
         fs::remove_dir_all(&tree)?;
     }
-    install_files(package, &tree, programs)?;
-    if profile == Profile::Dev {
+    fs::create_dir_all(&tree)?;
+    fs::set_permissions(&tree, fs::Permissions::from_mode(0o755))?;
+    install_files(package, &tree, &build.programs)?;
+    install_notices(package, &tree, build)?;
+    if build.compression == Compression::None {
         strip(package, &tree)?;
     }
-    let (revision, architecture) = (Revision::of(profile), architecture()?);
-    let version = format!("{}-{}", env!("CARGO_PKG_VERSION"), revision.name);
-    write_control(package, &tree, &version, &architecture)?;
+    write_control(package, &tree, build)?;
     remove_older(archives, package.name)?;
-    let archive = archives.join(format!("{}_{version}_{architecture}.deb", package.name));
-    let compression = if profile == Profile::Dev { "-Znone" } else { "-Zxz" };
-    let words = ["--build", "--root-owner-group", compression, &tree.to_string_lossy(), &archive.to_string_lossy()];
-    let status =
-        Command::new("dpkg-deb").args(words).env("SOURCE_DATE_EPOCH", &revision.time).stdout(Stdio::null()).status();
-    let status = status.context("cannot start dpkg-deb")?;
-    if !status.success() {
-        bail!("dpkg-deb ended with {status}");
-    }
+    let archive = archives.join(format!("{}_{}_{}.deb", package.name, build.version(), build.architecture));
+    let compression: &[&str] = match build.compression {
+        Compression::None => &["-Znone"],
+        Compression::Fast => &["-Zgzip", "-z1"],
+        Compression::Best => &["-Zxz"],
+    };
+    let mut dpkg = Command::new("dpkg-deb");
+    dpkg.args(["--build", "--root-owner-group"]).args(compression).args([&tree, &archive]);
+    run::command(dpkg.env("SOURCE_DATE_EPOCH", &build.revision.time).stdout(Stdio::null()))?;
     fs::remove_dir_all(&tree)?;
     Ok(archive)
 }
@@ -314,7 +271,24 @@ fn install_files(package: &Package, tree: &Path, programs: &Path) -> Result<()> 
             _ => {}
         }
     }
-    put(Path::new("LICENSE"), tree, &format!("usr/share/doc/{}/copyright", package.name), 0o644)
+    Ok(())
+}
+
+/// The files that Debian's policy requires of every package.
+fn install_notices(package: &Package, tree: &Path, build: &Build) -> Result<()> {
+    let (name, documents) = (package.name, format!("usr/share/doc/{}", package.name));
+    put(Path::new("packaging/debian/copyright"), tree, &format!("{documents}/copyright"), 0o644)?;
+    let overrides = PathBuf::from(format!("packaging/lintian/{name}"));
+    if overrides.exists() {
+        put(&overrides, tree, &format!("usr/share/lintian/overrides/{name}"), 0o644)?;
+    }
+    put(Path::new("CHANGELOG.md"), tree, &format!("{documents}/changelog"), 0o644)?;
+    let (version, maintainer, date) = (build.version(), &build.maintainer, build.revision.date("%a, %d %b %Y %T %z")?);
+    let own = tree.join(format!("{documents}/changelog.Debian"));
+    let entry = "  * New upstream release; see changelog.gz.";
+    fs::write(&own, format!("{name} ({version}) stable; urgency=medium\n\n{entry}\n\n -- {maintainer}  {date}\n"))?;
+    fs::set_permissions(&own, fs::Permissions::from_mode(0o644))?;
+    run::command(Command::new("gzip").arg("-9n").args([own.with_extension(""), own]))
 }
 
 /// The files of a folder, or the file itself.
@@ -367,15 +341,19 @@ fn strip(package: &Package, tree: &Path) -> Result<()> {
     package.binaries().iter().try_for_each(|(_, path)| strip(path))
 }
 
-fn architecture() -> Result<String> {
-    Ok(run::output("dpkg", &["--print-architecture"])?.trim().to_owned())
+/// In KiB, as dpkg-gencontrol counts. The result of `du` depends on the file system.
+fn installed_size(path: &Path) -> Result<u64> {
+    let metadata = fs::symlink_metadata(path)?;
+    if !metadata.is_dir() {
+        return Ok(metadata.len().div_ceil(1024));
+    }
+    fs::read_dir(path)?.try_fold(1, |sum, entry| Ok(sum + installed_size(&entry?.path())?))
 }
 
 /// The control file and maintainer scripts in `packaging/debian/PACKAGE`.
-fn write_control(package: &Package, tree: &Path, version: &str, architecture: &str) -> Result<()> {
+fn write_control(package: &Package, tree: &Path, build: &Build) -> Result<()> {
     let source = Path::new("packaging/debian").join(package.name);
-    let size = run::output("du", &["--summarize", "--apparent-size", "--block-size=1K", &tree.to_string_lossy()])?;
-    let size = size.split_whitespace().next().context("du printed nothing")?.to_owned();
+    let size = installed_size(tree)?.to_string();
     for entry in fs::read_dir(&source)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let is_script = !["control", "conffiles"].contains(&name.as_str());
@@ -384,10 +362,11 @@ fn write_control(package: &Package, tree: &Path, version: &str, architecture: &s
         fs::write(&file, fs::read_to_string(&file)?.replace("@CRM_TOOLS@", &CRM_TOOLS.join(" ")))?;
     }
     // After the loop: dpkg-shlibdeps finds the package's root by its DEBIAN folder.
-    let libraries = libraries(package, tree)?;
+    let libraries = libraries(package, tree, &build.architecture)?;
     let control = fs::read_to_string(source.join("control"))?
-        .replace("${Version}", version)
-        .replace("${Architecture}", architecture)
+        .replace("${Version}", &build.version())
+        .replace("${Maintainer}", &build.maintainer)
+        .replace("${Architecture}", &build.architecture)
         .replace("${Installed-Size}", &size)
         .replace("${Libraries}", &libraries)
         .replace(
@@ -399,7 +378,7 @@ fn write_control(package: &Package, tree: &Path, version: &str, architecture: &s
 }
 
 /// The packages of the shared libraries that the programs are linked with, with the versions they need.
-fn libraries(package: &Package, tree: &Path) -> Result<String> {
+fn libraries(package: &Package, tree: &Path, architecture: &str) -> Result<String> {
     if package.binaries().is_empty() {
         return Ok(String::new());
     }
@@ -412,6 +391,7 @@ fn libraries(package: &Package, tree: &Path) -> Result<String> {
     let output = Command::new("dpkg-shlibdeps")
         .arg("-O")
         .args(package.binaries().iter().map(|(_, path)| tree.join(path)))
+        .env("DEB_HOST_ARCH", architecture)
         .current_dir(&scratch)
         .stderr(Stdio::inherit())
         .output()

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::deb::Profile;
+use crate::build::Profile;
 use crate::image::{self, Suite};
 use crate::{packages, run};
 

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 
+use crate::build::Profile;
 use crate::{deb, packages, run};
 
 /// A release of Debian.
@@ -120,14 +121,14 @@ chroot "$new/root" systemctl disable --quiet sbd_remote
 "#;
 
 /// Makes the image of this release, as far as it has changed, and lets new labs use it.
-pub(crate) fn build(suite: Suite, profile: deb::Profile) -> Result<()> {
+pub(crate) fn build(suite: Suite, profile: Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
     install(suite, &deb::build(profile)?).map(drop)
 }
 
 /// For benchmarks and take-overs. Returns the path of the list.
-pub(crate) fn build_with_rivals(suite: Suite, profile: deb::Profile) -> Result<PathBuf> {
+pub(crate) fn build_with_rivals(suite: Suite, profile: Profile) -> Result<PathBuf> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
     install_with_rivals(suite, &deb::build(profile)?)

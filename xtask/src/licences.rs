@@ -1,5 +1,7 @@
 //! The licences of the crates that the packages contain.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, bail};
 
 use crate::run;
@@ -8,20 +10,23 @@ use crate::run;
 const ALLOWED: &[&str] =
     &["0BSD", "Apache-2.0", "BSD-3-Clause", "CDLA-Permissive-2.0", "ISC", "MIT", "MPL-2.0", "Unicode-3.0", "Zlib"];
 
-pub(crate) fn check() -> Result<()> {
+/// Each crate with its version, and its licence.
+pub(crate) fn list() -> Result<BTreeSet<(String, String)>> {
     let words = ["tree", "-p", "ricci", "-p", "luci", "-e", "normal,build", "--prefix", "none", "--locked"];
     let output = run::output(&run::cargo_path(), &[&words[..], &["--format", "{p}|{l}"]].concat())?;
-    let (mut crates, mut refused) = (0, Vec::new());
-    for (name, licence) in output.lines().filter_map(|line| line.split_once('|')) {
-        crates += 1;
-        // cargo marks a crate that it has already listed.
-        if !is_allowed(licence.trim_end_matches(" (*)")) {
-            refused.push(format!("{name}: {licence}"));
-        }
-    }
-    if crates == 0 {
+    // In brackets, cargo adds the path of our crates, and marks a crate that it has already listed.
+    let crates = output.lines().filter_map(|line| line.trim_end_matches(" (*)").split_once('|'));
+    let plain = |name: &str| name.split(" (").next().unwrap_or_default().to_owned();
+    let crates: BTreeSet<_> = crates.map(|(name, licence)| (plain(name), licence.to_owned())).collect();
+    if crates.is_empty() {
         bail!("cargo tree listed no crates");
     }
+    Ok(crates)
+}
+
+pub(crate) fn check() -> Result<()> {
+    let refused = list()?.into_iter().filter(|(_, licence)| !is_allowed(licence));
+    let refused: Vec<String> = refused.map(|(name, licence)| format!("{name}: {licence}")).collect();
     if !refused.is_empty() {
         bail!("these licences are not in xtask/src/licences.rs:\n{}", refused.join("\n"));
     }

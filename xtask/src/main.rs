@@ -5,6 +5,7 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 
 mod axe;
+mod build;
 mod check;
 mod citations;
 mod coverage;
@@ -22,6 +23,7 @@ mod not_begun;
 mod packages;
 mod programs;
 mod python;
+mod release;
 mod releases;
 mod rpm;
 mod run;
@@ -37,8 +39,8 @@ mod tidy;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use build::{ARCHITECTURES, Build, Profile};
 use clap::{Parser, Subcommand};
-use deb::Profile;
 use image::Suite;
 use scratch::Scratch;
 
@@ -110,7 +112,12 @@ enum Task {
         /// Build RPM packages for Enterprise Linux 9 and 10, and their source package, in target/rpm.
         #[arg(long)]
         rpm: bool,
+        /// Build for this processor instead of that of this machine.
+        #[arg(long, conflicts_with = "debug", value_parser = ARCHITECTURES)]
+        architecture: Option<String>,
     },
+    /// Add this commit to a folder for a web server: signed apt and dnf repositories, checksums, notes, the manual.
+    Release(release::Options),
     /// Run a benchmark: `failover`, `relocate`, `detect`, `database`, `commands`, `console`, `engine`.
     Bench {
         /// Use debug builds on the hosts: ready sooner, but the times are longer.
@@ -123,6 +130,7 @@ enum Task {
 }
 
 fn main() -> Result<()> {
+    let started_in = std::env::current_dir()?;
     std::env::set_current_dir(run::root())?;
     let Arguments { debian, optimised, task } = Arguments::parse();
     let profile = if optimised { Profile::Dist } else { Profile::Dev };
@@ -143,8 +151,11 @@ fn main() -> Result<()> {
         Task::Releases => releases::build(),
         Task::Chaos { arguments } => chaos(debian, profile, &arguments),
         Task::Browser { arguments } => browser(debian, profile, &arguments),
-        Task::Package { rpm: true, .. } => rpm::everything(),
-        Task::Package { debug, .. } => deb::everything(if debug { Profile::Dev } else { Profile::Dist }),
+        Task::Package { debug, rpm, architecture } => {
+            let build = Build::compile(if debug { Profile::Dev } else { Profile::Dist }, architecture.as_deref())?;
+            if rpm { rpm::everything(&build) } else { deb::everything(&build) }
+        }
+        Task::Release(options) => release::everything(&options, &started_in),
         Task::Bench { debug, what, arguments } => bench(debian, debug, &what, &arguments),
     }
 }
@@ -241,7 +252,7 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
 /// luci alone under the load of a large site; its nodes are simulated, so no root is needed.
 fn bench_console(arguments: &[String]) -> Result<()> {
     packages::install(packages::BUILD)?;
-    run::cargo(&["build", "--profile", "dist", "--package", "luci", "--bin", "luci", "--example", "console_load"])?;
+    run::command(build::dist()?.args(["--package", "luci", "--bin", "luci", "--example", "console_load"]))?;
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     run::program(&run::target().join("dist/examples/console_load").to_string_lossy(), &words)
 }

@@ -28,6 +28,13 @@ pub(crate) const FUZZ: &[&[&str]] = &[TOOLCHAIN, &["g++"]];
 /// Needed to build RPM packages.
 pub(crate) const RPM: &[&[&str]] = &[TOOLCHAIN, &["rpm", "xz-utils", "git"]];
 
+/// Needed for a release, beside the compiler: its signatures, and each of its parts.
+pub(crate) const SIGNING: &[&str] = &["gnupg", "git"];
+pub(crate) const APT_REPOSITORY: &[&str] = &["apt-utils", "dpkg-dev"];
+pub(crate) const DNF_REPOSITORY: &[&str] = &["rpm", "createrepo-c"];
+pub(crate) const PACKAGE_LINTERS: &[&str] = &["lintian", "rpmlint"];
+pub(crate) const MANUAL: &[&str] = &["python3-venv", "mandoc"];
+
 const TOOLCHAIN: &[&str] = &[
     "gcc",
     "pkg-config",
@@ -122,9 +129,22 @@ pub(crate) fn install(wanted: &[&[&str]]) -> Result<()> {
     Ok(())
 }
 
+/// Installs a C compiler for another processor, its libraries beside those of this machine, and an emulator.
+pub(crate) fn install_cross(architecture: &str, machine: &str) -> Result<()> {
+    if !run::output("dpkg", &["--print-foreign-architectures"])?.lines().any(|known| known == architecture) {
+        need_root("dpkg has to accept packages of another architecture")?;
+        run::program("dpkg", &["--add-architecture", architecture])?;
+    }
+    let libraries = TOOLCHAIN.iter().filter(|package| package.starts_with("lib"));
+    let mut names: Vec<String> = libraries.map(|package| format!("{package}:{architecture}")).collect();
+    names.extend([format!("gcc-{}-linux-gnu", machine.replace('_', "-")), "qemu-user".to_owned()]);
+    install(&[&names.iter().map(String::as_str).collect::<Vec<_>>()])
+}
+
+/// A library has one line for each of its architectures.
 fn is_installed(package: &str) -> bool {
-    let query = Command::new("dpkg-query").args(["-W", "-f", "${db:Status-Status}", package]).output();
-    query.is_ok_and(|output| output.stdout == b"installed")
+    let query = Command::new("dpkg-query").args(["-W", "-f", "${db:Status-Status}\n", package]).output();
+    query.is_ok_and(|output| output.stdout.split(|byte| *byte == b'\n').any(|line| line == b"installed"))
 }
 
 /// Prevents newly installed packages from starting their services until it is dropped.

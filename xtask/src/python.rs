@@ -1,5 +1,5 @@
-//! The linter and the type checker for the Ansible collection. pip installs them in `target/python` when they are first
-//! needed.
+//! Tools that are written in Python: pip installs them in `target/python` when they are first needed. Also runs the
+//! linter and the type checker on the Ansible collection.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ const TOOLS: [&str; 2] = ["ruff==0.14.0", "mypy==1.18.2"];
 const COLLECTION: &str = "packaging/ansible";
 
 pub(crate) fn check() -> Result<()> {
-    let tools = install()?;
+    let tools = install(&TOOLS, "mypy")?;
     let tool = |name: &str| tools.join("bin").join(name).to_string_lossy().into_owned();
     run::program(&tool("ruff"), &["check", "--quiet", "--no-cache", COLLECTION])?;
     run::program(&tool("ruff"), &["format", "--check", "--quiet", "--no-cache", COLLECTION])?;
@@ -21,12 +21,13 @@ pub(crate) fn check() -> Result<()> {
     run::program("env", &[&[path.as_str(), &tool("mypy")], &options[..]].concat())
 }
 
-fn install() -> Result<PathBuf> {
-    let folder = run::target().join("python").join(TOOLS.join("-").replace("==", "-"));
-    if !folder.join("bin/mypy").exists() {
+/// Returns the folder whose `bin` has the tools, among them `program`.
+pub(crate) fn install(tools: &[&str], program: &str) -> Result<PathBuf> {
+    let folder = run::target().join("python").join(tools.join("-").replace("==", "-"));
+    if !folder.join("bin").join(program).exists() {
         packages::install(packages::CHECKS)?;
         run::program("/usr/bin/python3", &["-m", "venv", &folder.to_string_lossy()])?;
-        run::program(&folder.join("bin/pip").to_string_lossy(), &[&["install", "--quiet"], &TOOLS[..]].concat())?;
+        run::program(&folder.join("bin/pip").to_string_lossy(), &[&["install", "--quiet"][..], tools].concat())?;
     }
     Ok(folder)
 }

@@ -3,27 +3,23 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::deb::{CRM_TOOLS, FENCE_AGENTS, PACKAGES, Profile, Revision, compile};
+use crate::build::{Build, Compression, VERSION, machine};
+use crate::deb::{CRM_TOOLS, FENCE_AGENTS, PACKAGES, Package};
 use crate::{packages, run};
-
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Enterprise Linux 9 has glibc 2.34.
 const GLIBC: (u32, u32) = (2, 34);
 
 /// `cargo xtask package --rpm`
-pub(crate) fn everything() -> Result<()> {
+pub(crate) fn everything(build: &Build) -> Result<()> {
     packages::install(packages::RPM)?;
-    let programs = compile(Profile::Dist)?;
-    let (folder, revision) = (run::target().join("rpm"), Revision::of(Profile::Dist).name);
-    let mut archives = build(&folder, &programs, &revision, "w19.zstdio")?;
-    for archive in &archives {
-        check_glibc(&run::output("rpm", &["--query", "--requires", "--package", &archive.to_string_lossy()])?)?;
-    }
-    archives.push(build_source(&folder, &revision)?);
+    let folder = run::target().join("rpm");
+    let mut archives = pack_into(&folder, build)?;
+    archives.push(build_source(&folder, build)?);
     for archive in archives {
         println!("{}", archive.display());
     }
@@ -31,7 +27,7 @@ pub(crate) fn everything() -> Result<()> {
 }
 
 /// The spec file, filled in with the metadata shared with the Debian packages.
-fn spec(revision: &str) -> Result<String> {
+fn spec(build: &Build) -> Result<String> {
     let programs = |name: &str| -> Result<String> {
         let package = PACKAGES.iter().find(|package| package.name == name).context("no such package")?;
         Ok(package.programs.join(" "))
@@ -39,7 +35,9 @@ fn spec(revision: &str) -> Result<String> {
     let units: Vec<&str> = PACKAGES.iter().flat_map(|package| package.units).copied().collect();
     let text = fs::read_to_string("packaging/rpm/luci.spec")?
         .replace("${Version}", VERSION)
-        .replace("${Release}", revision)
+        .replace("${Release}", &build.revision.name)
+        .replace("${Maintainer}", &build.maintainer.replace('%', "%%"))
+        .replace("${Date}", &build.revision.date("%a %b %d %Y")?)
         .replace(
             "${Fence agents}",
             &FENCE_AGENTS.map(|agent| format!("Recommends:     fence-agents-{agent}")).join("\n"),
@@ -52,28 +50,39 @@ fn spec(revision: &str) -> Result<String> {
     Ok(text)
 }
 
-fn write_spec(folder: &Path, revision: &str) -> Result<String> {
+fn write_spec(folder: &Path, build: &Build) -> Result<String> {
     fs::create_dir_all(folder)?;
     let path = folder.join("luci.spec");
-    fs::write(&path, spec(revision)?)?;
+    fs::write(&path, spec(build)?)?;
     Ok(path.to_string_lossy().into_owned())
 }
 
 /// Packages compiled programs.
-fn build(folder: &Path, programs: &Path, revision: &str, compression: &str) -> Result<Vec<PathBuf>> {
-    let spec = write_spec(folder, revision)?;
+pub(crate) fn pack_into(folder: &Path, build: &Build) -> Result<Vec<PathBuf>> {
+    let (spec, machine, revision) = (write_spec(folder, build)?, machine(&build.architecture), &build.revision.name);
+    let compression = if build.compression == Compression::Best { "w19.zstdio" } else { "w1.zstdio" };
     let definitions = [
-        format!("_topdir {}", folder.display()),
-        format!("programs {}", programs.display()),
-        format!("_binary_payload {compression}"),
+        &format!("_topdir {}", folder.display()),
+        &format!("programs {}", build.programs.display()),
+        &format!("_binary_payload {compression}"),
+        // Nothing of this machine or this moment gets into the packages.
+        "_buildhost reproducible",
+        "use_source_date_epoch_as_buildtime 1",
+        "clamp_mtime_to_source_date_epoch 1",
     ];
-    let mut words = vec!["-bb", "--quiet", "--build-in-place", "--nodeps"];
-    words.extend(definitions.iter().flat_map(|definition| ["--define", definition.as_str()]));
-    words.push(&spec);
-    run::program("rpmbuild", &words)?;
-    let architecture = run::output("rpm", &["--eval", "%{_arch}"])?.trim().to_owned();
-    let name = |package: &str| format!("RPMS/{architecture}/{package}-{VERSION}-{revision}.{architecture}.rpm");
-    Ok(PACKAGES.iter().map(|package| folder.join(name(package.name))).collect())
+    let mut rpmbuild = Command::new("rpmbuild");
+    rpmbuild.args(["-bb", "--quiet", "--build-in-place", "--nodeps", "--target", &format!("{machine}-linux")]);
+    rpmbuild.args(definitions.into_iter().flat_map(|definition| ["--define", definition])).arg(spec);
+    run::command(rpmbuild.env("SOURCE_DATE_EPOCH", &build.revision.time))?;
+    let path = |package: &Package| {
+        let machine = if package.binaries().is_empty() { "noarch" } else { machine };
+        folder.join(format!("RPMS/{machine}/{}-{VERSION}-{revision}.{machine}.rpm", package.name))
+    };
+    let archives: Vec<PathBuf> = PACKAGES.iter().map(path).collect();
+    for archive in &archives {
+        check_glibc(&run::output("rpm", &["--query", "--requires", "--package", &archive.to_string_lossy()])?)?;
+    }
+    Ok(archives)
 }
 
 /// Programs that were compiled on a newer system do not start on an older one.
@@ -92,7 +101,7 @@ fn check_glibc(requires: &str) -> Result<()> {
 }
 
 /// The committed source with all crates.
-fn build_source(folder: &Path, revision: &str) -> Result<PathBuf> {
+fn build_source(folder: &Path, build: &Build) -> Result<PathBuf> {
     let name = format!("luci-{VERSION}");
     let (stage, sources) = (folder.join("stage"), folder.join("SOURCES"));
     if stage.exists() {
@@ -120,9 +129,9 @@ fn build_source(folder: &Path, revision: &str) -> Result<PathBuf> {
     let words = ["--create", "--file", &archive, "--directory", &stage_text];
     run::program("tar", &[&words[..], &owner[..], &[name.as_str()][..]].concat())?;
     fs::remove_dir_all(&stage)?;
-    let (spec, topdir) = (write_spec(folder, revision)?, format!("_topdir {}", folder.display()));
+    let (spec, topdir) = (write_spec(folder, build)?, format!("_topdir {}", folder.display()));
     run::program("rpmbuild", &["-bs", "--quiet", "--nodeps", "--define", &topdir, &spec])?;
-    Ok(folder.join(format!("SRPMS/{name}-{revision}.src.rpm")))
+    Ok(folder.join(format!("SRPMS/{name}-{}.src.rpm", build.revision.name)))
 }
 
 #[cfg(test)]
@@ -142,7 +151,7 @@ mod tests {
         for program in ["luci", "ricci", "rgmanager", crate::deb::COMMANDS] {
             fs::copy("/bin/true", programs.join(program)).unwrap();
         }
-        let built = build(&folder, &programs, "1", "w0.gzdio").unwrap();
+        let built = pack_into(&folder, &Build { programs, ..Build::debug().unwrap() }).unwrap();
         Some(built.into_iter().map(|path| path.to_string_lossy().into_owned()).collect())
     }
 

@@ -23,8 +23,15 @@ pub(crate) fn target() -> PathBuf {
 
 /// Runs a program and fails with its command line if it fails.
 pub(crate) fn program(name: &str, words: &[&str]) -> Result<()> {
-    let status = Command::new(name).args(words).status().with_context(|| format!("{name} could not be started"))?;
+    command(Command::new(name).args(words))
+}
+
+/// The same for a program with its own environment or folder.
+pub(crate) fn command(command: &mut Command) -> Result<()> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    let status = command.status().with_context(|| format!("{name} could not be started"))?;
     if !status.success() {
+        let words: Vec<_> = command.get_args().map(|word| word.to_string_lossy()).collect();
         bail!("{name} {} ended with {status}", words.join(" "));
     }
     Ok(())

@@ -6,14 +6,14 @@ use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
 
-use crate::deb::{self, Profile};
+use crate::build::Build;
 use crate::gate::Gate;
 use crate::image::{self, Suite};
 use crate::programs::{self, Program, SIMULATOR, SIMULATOR_PROFILE, Selected};
 use crate::scratch::Scratch;
 use crate::selection::{Area, Hosts, Selection};
 use crate::tally::Counts;
-use crate::{axe, check, packages, run};
+use crate::{axe, check, deb, packages, run};
 
 /// Seeds of the simulator; `cargo xtask sim --seeds N` does more.
 const SEEDS_QUICK: &str = "300";
@@ -39,7 +39,7 @@ pub(crate) fn everything(suite: Suite, selection: &Selection) -> Result<()> {
         let checks = selection.has_quick().then(|| in_idle_time(scope, run_checks));
         let archives = timed("build and packages", || {
             programs::build_product()?;
-            deb::pack_built(Profile::Dev)
+            deb::pack_built(&Build::debug()?)
         })?;
         let built = timed("build of the tests, the hosts' system", || {
             std::thread::scope(|scope| {
