@@ -1,0 +1,202 @@
+//! The folder of `cargo xtask release`, and the commands of the README on hosts that install from it.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+#![expect(clippy::print_stdout, reason = "the test prints its time")]
+
+use std::fs;
+use std::net::SocketAddrV4;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant, SystemTime};
+
+use lab::cluster::{SERVICE_ADDRESS, built_programs};
+use lab::{BMC_PASSWORD, Finished, Lab, LabOptions, Place, bmc_address, host_name, wait_for};
+
+const SOON: Duration = Duration::from_secs(300);
+/// On the lab's client.
+const URL: &str = "http://10.77.0.200:8000";
+const PASSWORD: &str = "westos-2012";
+
+/// A folder with a keyring, in which releases are made.
+struct Publisher(tempfile::TempDir);
+
+impl Publisher {
+    fn new() -> Self {
+        let publisher = Self(tempfile::tempdir().unwrap());
+        publisher.sh_ok(
+            "mkdir -m 700 keys; for name in release other; do \
+             gpg --batch --passphrase '' --quick-generate-key $name@ricci.example rsa2048 sign; done",
+        );
+        publisher
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// The script can call `release FOLDER OPTIONS`. Returns its success and its output.
+    fn sh(&self, script: &str) -> (bool, String) {
+        let release = format!(
+            "release() {{ '{}/xtask' release --url {URL} --maintainer 'The lab <release@ricci.example>' \
+             --key ${{KEY:-release}}@ricci.example \"$@\"; }}",
+            built_programs().unwrap().display()
+        );
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", &format!("exec 2>&1; {release}; {script}")]).current_dir(self.0.path());
+        let output = shell.env("GNUPGHOME", self.path("keys")).output().unwrap();
+        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn sh_ok(&self, script: &str) -> String {
+        let (ok, said) = self.sh(script);
+        assert!(ok, "{script}\n{said}");
+        said
+    }
+}
+
+impl Drop for Publisher {
+    fn drop(&mut self) {
+        self.sh("gpgconf --kill all");
+    }
+}
+
+/// The blocks of commands in a section of a document.
+fn commands(document: &str, heading: &str) -> Vec<Vec<String>> {
+    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(document)).unwrap();
+    let section = text.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
+    let blocks = section.split("\n\n").filter(|block| block.starts_with("    "));
+    blocks.map(|block| block.lines().map(|line| line.trim().to_owned()).collect()).collect()
+}
+
+/// Runs a command with the lab's addresses, and types the answers to its questions.
+fn type_command(lab: &Lab, host: usize, command: &str) -> Finished {
+    let command = command
+        .replace("192.0.2.11,192.0.2.12", &format!("{},{} cipher=3", bmc_address(1), bmc_address(2)))
+        .replace("192.0.2.80", SERVICE_ADDRESS);
+    let answers = match command.split(' ').next() {
+        Some("passwd") => format!("{PASSWORD} {PASSWORD}"),
+        Some("ccs") => format!("{BMC_PASSWORD} {PASSWORD} {PASSWORD}"),
+        _ => "y".to_owned(),
+    };
+    let script = format!("export HOME=/root RELEASE_URL={URL}; printf '%s\\n' {answers} | {command}");
+    lab.exec_within(SOON, Place::Host(host), &["sh", "-c", &script]).unwrap()
+}
+
+fn type_all(lab: &Lab, host: usize, commands: &[String]) -> String {
+    let one = |command: &String| {
+        let done = type_command(lab, host, command);
+        assert!(done.ok(), "node{host}: {command}\n{}{}", done.stdout, done.stderr);
+        done.stdout
+    };
+    commands.iter().map(one).collect()
+}
+
+/// Debian's own repository is out of reach, so the hosts keep what our packages depend on.
+fn remove_product(lab: &Lab, host: usize) {
+    let script = "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness ricci luci && userdel ricci && \
+        userdel luci && rm -rf /etc/cluster /var/lib/ricci /var/lib/luci /etc/apt/sources.list /etc/apt/sources.list.d/*";
+    lab.sh_ok(Place::Host(host), script).unwrap();
+    lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
+}
+
+fn refuse_forgeries(lab: &Lab, publisher: &Publisher) {
+    let refused = |command: &str, cause: &str| {
+        let done = type_command(lab, 3, command);
+        let said = done.stdout + &done.stderr;
+        assert!(done.code == 100 && said.contains(cause), "{command}: {}\n{said}", done.code);
+    };
+    let signed = "site/apt/dists/stable/InRelease";
+    publisher.sh_ok(&format!(
+        "cp {signed} genuine; gpg --decrypt genuine 2>/dev/null | gpg --local-user other@ --clearsign >{signed}"
+    ));
+    refused("apt update", "is not signed");
+    publisher
+        .sh_ok(&format!("cp genuine {signed}; printf x | dd of=$(ls site/apt/pool/pace*) bs=1 seek=999 conv=notrunc"));
+    type_all(lab, 3, &["apt update".to_owned()]);
+    refused("apt-get download pacemaker-compat", "Hash Sum mismatch");
+}
+
+#[test]
+fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
+    let blocks = commands("README.md", "Install");
+    assert_eq!(blocks, commands("README.zh-CN.md", "安装"));
+    let [on_every_node, on_one_node, on_console] = &blocks[..] else { panic!("{blocks:?}") };
+    let publisher = Publisher::new();
+    let programs = built_programs().unwrap();
+    publisher.sh_ok(&format!("release site --programs '{}' --revision 1 --skip dnf,lint,manual", programs.display()));
+    let lab = Lab::create(LabOptions::hosts(3)).unwrap();
+    let site = publisher.path("site").to_string_lossy().into_owned();
+    let server = ["python3", "-m", "http.server", "--directory", &site, "8000"];
+    let _server = lab.spawn(Place::Client, &server, &publisher.path("server.log")).unwrap();
+    (1..=3).for_each(|host| remove_product(&lab, host));
+    wait_for("the web server", SOON, || type_command(&lab, 3, &on_every_node[0]).ok().then_some(())).unwrap();
+    refuse_forgeries(&lab, &publisher);
+
+    let began = Instant::now();
+    for host in [1, 2] {
+        type_all(&lab, host, on_every_node);
+    }
+    let said = type_all(&lab, 1, on_one_node);
+    let address = SERVICE_ADDRESS.parse().unwrap();
+    let watch = lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
+    let client = lab.poll_http(SocketAddrV4::new(address, 80), "/").unwrap();
+    let served_by = |host, since| drop(client.wait_page(since, SOON, |page| page == host_name(host)).unwrap());
+    let [owner] = lab.holders(address.into())[..] else { panic!("{said}") };
+    served_by(owner, SystemTime::now());
+    let survivor = 3 - owner;
+    served_by(survivor, lab.power_off(owner).unwrap());
+    println!("{said}from the first command to the recovered service: {} s", began.elapsed().as_secs());
+
+    let said = type_all(&lab, 3, on_console);
+    let link = said.lines().find(|line| line.starts_with("https://10.77.0.13:")).unwrap_or_else(|| panic!("{said}"));
+    let page = lab.sh_ok(Place::Client, &format!("curl -fsSk --noproxy '*' '{}'", link.trim())).unwrap();
+    assert!(page.contains("type=\"password\""), "{page}");
+
+    // The fencing has switched the first owner on again.
+    let joined = format!("clustat | grep 'node{owner} .*Online.*rgmanager'");
+    wait_for("the fenced node", SOON, || lab.sh_ok(Place::Host(survivor), &joined).ok()).unwrap();
+    let boot = lab.boot_id(survivor).unwrap();
+    type_all(&lab, survivor, &["apt remove ricci".to_owned()]);
+    served_by(owner, SystemTime::now());
+    type_all(&lab, survivor, &["test -e /etc/pam.d/ricci".to_owned(), "apt purge ricci".to_owned()]);
+    let left = "find /etc /usr/lib/systemd /usr/libexec /usr/sbin /usr/share/doc -name 'ricci*' -o -name 'rgmanager*'; \
+        dpkg-divert --list ricci; ls /etc/cluster/cluster.conf";
+    assert_eq!(lab.sh_ok(Place::Host(survivor), left).unwrap(), "/etc/cluster/cluster.conf\n");
+    assert_eq!(lab.boot_id(survivor).unwrap(), boot);
+    watch.finish().unwrap();
+}
+
+/// A small program stands in for ours, which would take minutes to compress and lint.
+#[test]
+fn release_is_signed_reproducible_and_keeps_earlier_versions() {
+    let publisher = Publisher::new();
+    let sh = |script: &str| publisher.sh_ok(script);
+    sh("mkdir small; for name in luci ricci rgmanager cluster-commands; do cp /bin/true small/$name; done");
+    sh("release site --programs small --revision 1");
+    sh("cp -r small moved; umask 077; TZ=Asia/Tokyo release again --programs moved --revision 1 --skip lint,manual");
+    let headers = |folder| sh(&format!("rpm --nosignature -q --qf '%{{SHA256HEADER}}\\n' -p {folder}/rpm/*.rpm"));
+    assert_eq!(headers("site"), headers("again"));
+    sh("diff -r site/apt/pool again/apt/pool; test -z \"$(find again ! -perm -o=r)\"");
+
+    let refused = |script: &str, cause: &str| {
+        let (ok, said) = publisher.sh(&format!("{script} --programs small --revision 1 --skip dnf,lint,manual"));
+        assert!(!ok && said.contains(cause), "{script}\n{said}");
+    };
+    refused("KEY=other; release site", "is another key");
+    refused("release moved", "has other files");
+    refused("cp /bin/false small/luci; release site", "is published with other contents");
+    sh("release site --programs small --revision 2 --skip lint,manual");
+    assert_eq!(sh("cat site/apt/dists/stable/main/*/Packages | grep -c '^Package: ricci'"), "2\n");
+    assert_eq!(sh("zcat site/rpm/repodata/*primary.xml.gz | grep -c '<name>ricci<'"), "2\n");
+    sh("cd site; gpg --verify SHA256SUMS.asc SHA256SUMS; gpg --verify rpm/repodata/repomd.xml.asc");
+    assert_eq!(sh("cd site; sha256sum --check SHA256SUMS").matches(": OK").count(), 20);
+    let check = "rpmkeys --dbpath $PWD/rpmdb --checksig site/rpm/*.rpm";
+    assert!(!publisher.sh(check).0);
+    let checked = sh(&format!("rpmkeys --dbpath $PWD/rpmdb --import site/key.asc; {check}"));
+    assert_eq!(checked.matches("signatures OK").count(), 10, "{checked}");
+
+    sh("grep '^rustls v.*: .*MIT' site/DEPENDENCIES.txt; grep '^### ' site/NOTES.txt");
+    sh(&format!("grep -F {URL}/luci-ricci.sources site/manual/index.html"));
+    // The index has the stems of words.
+    sh("grep -q '\"fenc\":' site/manual/searchindex.js; grep -q '\"restor\":' site/manual/searchindex.js");
+}
