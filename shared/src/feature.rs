@@ -2,8 +2,8 @@
 //! which features it stands for. The cluster uses a feature only while every member supports it.
 
 use crate::agents::mapping;
-use crate::conf::client_check;
 use crate::conf::model::Conf;
+use crate::conf::{backup, client_check};
 use crate::placement::rules;
 
 /// The protocol of this release. Earlier releases have 2, 7 and 8.
@@ -54,6 +54,8 @@ pub enum Feature {
     AccessRules,
     /// The attribute `restart` of a database.
     RollingRestart,
+    /// Backups and restores of databases.
+    Backups,
     /// The watchdog as a fence method.
     Watchdog,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
@@ -95,6 +97,7 @@ impl Feature {
             Self::StrayCopies
             | Self::AccessRules
             | Self::RollingRestart
+            | Self::Backups
             | Self::FenceDoubts
             | Self::RecoveryMoves
             | Self::WeightedTargets => 9,
@@ -142,6 +145,13 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
         && let Some(attribute) = conf.first_placement_rule()
     {
         return Some(Requirement { attribute, feature: Feature::PlacementRules });
+    }
+    let databases = || conf.services.iter().filter_map(|service| service.database.as_deref());
+    let is_used = |attribute: &&str| databases().any(|database| database.attribute(attribute).is_some());
+    if !Feature::Backups.is_in(protocol)
+        && let Some(attribute) = [backup::REPOSITORY, backup::RESTORED].into_iter().find(is_used)
+    {
+        return Some(Requirement { attribute, feature: Feature::Backups });
     }
     let mut used = conf.services.iter().flat_map(|service| {
         let own = [

@@ -338,6 +338,16 @@ pub const DATABASE: Element = element(
         text("user", "An account for clients. It is created with a database of the same name, if it is missing."),
         text("user_password", "The password of that account."),
         attribute("restart", COUNT, "A higher number restarts the copies one by one. ccs --restartdatabase sets it."),
+        text("backup_repository", "PostgreSQL: where backups and the log are kept: a folder, ssh://… or s3://….")
+            .example("/mnt/backup"),
+        text("backup_schedule", "When a backup is made, in the time zone of the primary.").default("daily 02:00"),
+        text("backup_keep", "How far back a restore must be possible, in days or weeks.").default("14d"),
+        text("backup_endpoint", "The HTTPS server of S3.").example("s3.eu-central-1.amazonaws.com"),
+        text("backup_region", "The region of S3.").default("us-east-1"),
+        text("backup_key_id", "The ID of the access key of S3."),
+        text("backup_secret", "The secret key of S3."),
+        attribute("backup_ca_file", Values::Path, "The certificate of a private authority for S3."),
+        text("restored", "Set by a restore. Data from before that restore is never promoted. Do not change it."),
     ],
 );
 

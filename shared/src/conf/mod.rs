@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod addresses;
+pub mod backup;
 pub mod check;
 pub mod client_check;
 pub mod connectivity;

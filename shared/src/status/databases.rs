@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{BackupStatus, RestoreTest};
 use crate::conf::database::{DatabaseKind, ReplicationMode};
 use crate::ids::{NodeName, Time};
 use crate::sentence;
@@ -126,6 +127,12 @@ pub struct CopyFigures {
     pub restart: u64,
     /// Its server restarts when its turn comes.
     pub awaits_restart: bool,
+    /// Of the primary, or of a former one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<BackupStatus>>,
+    /// The last one on this node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore_test: Option<Box<RestoreTest>>,
 }
 
 /// A setting of one copy that is not in cluster.conf.

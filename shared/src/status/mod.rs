@@ -2,6 +2,7 @@
 //! unchanged; `clustat` and the console display it. Values that can be unknown are optional.
 
 mod alarms;
+mod backups;
 mod client_checks;
 mod databases;
 mod facts;
@@ -20,6 +21,7 @@ use crate::sentence::Sentence;
 use crate::watch::Watch;
 
 pub use alarms::{Alarm, AlarmKind};
+pub use backups::{BackupFailure, BackupStatus, RestorablePeriod, RestoreTest, StoredBackup};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection};
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};

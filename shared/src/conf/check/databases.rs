@@ -7,6 +7,7 @@ use super::spelling::hint_of;
 use super::{Context, Rule};
 use crate::agents::footprint::parse_address;
 use crate::conf::access;
+use crate::conf::backup::{self, Backup};
 use crate::conf::connectivity::words;
 use crate::conf::database::{DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
 use crate::conf::document::ElementId;
@@ -43,6 +44,7 @@ fn check_elements(ctx: &mut Context<'_>) {
                 check_attributes(ctx, element);
                 check_settings(ctx, element);
                 check_access(ctx, element);
+                check_backup(ctx, element);
                 databases.push(element);
             }
         }
@@ -88,6 +90,7 @@ fn fault(name: &str, value: &str, is_redis: bool) -> Option<Sentence> {
             sentence!("Redis and Valkey replicate only asynchronously; use async"),
         ),
         "mode" => (ReplicationMode::parse(value).is_some(), hint_of(values)),
+        backup::RESTORED => (value.parse::<u64>().is_ok(), sentence!("use the value that the restore has set")),
         "port" => (value != "0", hint_of(values)),
         "clients" if is_redis => {
             (false, sentence!("Redis and Valkey cannot limit the networks of clients; use a firewall instead"))
@@ -134,6 +137,23 @@ fn check_access(ctx: &mut Context<'_>, database: ElementId) {
         };
         ctx.error(RULE, document.place(element), sentence!("the access rule is not valid"), hint);
     }
+}
+
+fn check_backup(ctx: &mut Context<'_>, database: ElementId) {
+    let document = ctx.document;
+    let is_taken = |name: &&str| backup::ARCHIVE_SETTINGS.iter().any(|taken| name.eq_ignore_ascii_case(taken));
+    let taken = document.children_named(database, SETTING).filter_map(|it| ctx.text(it, "name")).find(is_taken);
+    let kind = ctx.text(database, "type").and_then(DatabaseKind::parse);
+    let (name, hint) = match (Backup::read(&document.attributes(database).iter().cloned().collect()), taken) {
+        (Ok(None), _) => return,
+        _ if kind != Some(DatabaseKind::Postgresql) => {
+            (backup::REPOSITORY.to_owned(), sentence!("the cluster makes backups only of PostgreSQL"))
+        }
+        (Err(fault), _) => (format!("{}{}", backup::PREFIX, fault.field), fault.hint),
+        (Ok(_), Some(name)) => (name.to_owned(), sentence!("the backups set it; remove the setting or the backups")),
+        (Ok(_), None) => return,
+    };
+    ctx.error(RULE, document.place(database), sentence!("{name} is not valid for backups", name), hint);
 }
 
 fn check_services(ctx: &mut Context<'_>) {
@@ -224,6 +244,12 @@ mod tests {
             ("<database name='db' type='redis'><setting name='a' value='1&#10;b'/></database>", "the setting \"a\""),
             ("<database name='db' type='postgresql'><access rule='host all'/></database>", "the access rule"),
             ("<database name='db' type='mariadb'><access rule='local all all peer'/></database>", "the access rule"),
+            ("<database name='db' type='redis' backup_repository='/b'/>", "backup_repository is not valid"),
+            ("<database name='db' type='postgresql' backup_repository='s3://b'/>", "backup_endpoint is not valid"),
+            (
+                "<database name='db' type='postgresql' backup_repository='/b'><setting name='archive_mode'/></database>",
+                "archive_mode is not valid",
+            ),
             ("<setting name='a' value='1'/>", "<setting> cannot be inside <service>"),
             ("<database name='a' type='redis'/><database name='b' type='redis'/>", "a service can have only one"),
             (
