@@ -61,6 +61,8 @@ fn service_of(plan: &Plan) -> Option<&ServiceName> {
         Plan::Database(database) => Some(&database.creation.service.name),
         Plan::Copy(copy) => Some(&copy.service),
         Plan::RollingRestart(restart) => Some(&restart.service),
+        Plan::Backup(backup) => Some(&backup.service),
+        Plan::Restore(restore) => Some(&restore.service),
         Plan::Rehearsal(rehearsal) => Some(&rehearsal.service),
         _ => None,
     }

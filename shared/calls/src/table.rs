@@ -8,6 +8,7 @@ use management::judgement::diagnosis::Diagnosis;
 use management::judgement::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::judgement::diagnosis::repair::{RepairNode, Repaired};
 use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
+use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
 use management::setup::databases::{CopyFacts, CopyQuery};
 use management::setup::storage::{Inspect, Inspection, NodeStorage, StepRequest};
 use management::setup::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
@@ -56,6 +57,10 @@ pub const INSPECT_COPY: Call<CopyQuery, CopyFacts> =
     Call::new(Post, path::COPY_INSPECTION).within(40).to("replicate databases");
 pub const SET_COPY_ASIDE: Call<CopyQuery, StepDone> =
     Call::new(Post, path::COPY_SET_ASIDE).within(600).patient().to("replicate databases");
+pub const INSPECT_REPOSITORY: Call<RepositoryQuery, RepositoryFacts> =
+    Call::new(Post, path::BACKUP_INSPECTION).within(120).to("back up databases");
+pub const BACKUP_WORK: Call<Work, WorkState> =
+    Call::new(Post, path::BACKUP_WORK).within(120).patient().to("back up databases");
 pub const BALANCER: Call<(), KernelTable> = Call::new(Get, path::BALANCER).to("report or test load balancers");
 pub const TEST_BALANCER: Call<api::TestBalancer, Vec<TestedServer>> =
     Call::new(Post, path::BALANCER_TEST).within(70).to("report or test load balancers");

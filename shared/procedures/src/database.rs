@@ -86,6 +86,16 @@ pub(crate) async fn follow(ctx: &Context<'_>, service: &ServiceName) -> Result<T
     }
 }
 
+/// Starts the service, and ends with the answer to a client and with where the commits are.
+pub(crate) async fn answer(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
+    let start = Start { ctx, service };
+    let answer = start.run().await?;
+    let is_settled = |own: &ServiceStatus| own.database.as_ref().is_none_or(|it| it.protection != Protection::Alone);
+    start.until(PROTECTION_WAIT, &is_settled).await?;
+    let database = start.until(Duration::ZERO, &|_| true).await?.and_then(|own| own.database);
+    Ok(Text::clauses([answer].into_iter().chain(database.map(|database| words::protection(&database).into()))))
+}
+
 impl AddDatabase {
     /// Checks a new database on its nodes. There are no steps if the review has errors.
     pub async fn plan(cluster: &dyn Cluster, entries: &NewDatabase) -> Result<(Review, Option<Self>)> {
@@ -100,16 +110,6 @@ impl AddDatabase {
         check_edits(&text, &creation.edits)?;
         let accepted = Some((entries.clone(), digest(&review)));
         Ok((review, Some(Self { creation, accepted })))
-    }
-
-    async fn start(&self, ctx: &Context<'_>) -> Result<Text> {
-        let start = Start { ctx, service: &self.creation.service.name };
-        let answer = start.run().await?;
-        let is_settled =
-            |own: &ServiceStatus| own.database.as_ref().is_none_or(|it| it.protection != Protection::Alone);
-        start.until(PROTECTION_WAIT, &is_settled).await?;
-        let database = start.until(Duration::ZERO, &|_| true).await?.and_then(|own| own.database);
-        Ok(Text::clauses([answer].into_iter().chain(database.map(|database| words::protection(&database).into()))))
     }
 }
 
@@ -154,7 +154,7 @@ impl Procedure for AddDatabase {
                 ctx.change_conf(sentence!("{subject} added", subject = service.name), &missing).await.map(saved)
             }
             Step::Copy => follow(ctx, &service.name).await,
-            Step::Start => self.start(ctx).await,
+            Step::Start => answer(ctx, &service.name).await,
         }
     }
 }

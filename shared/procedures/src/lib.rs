@@ -19,6 +19,7 @@ mod runner;
 mod service;
 mod task;
 
+pub mod backup;
 pub mod copy;
 pub mod database;
 pub mod drill;
@@ -29,6 +30,7 @@ pub mod keepalived;
 pub mod leave;
 pub mod maintenance;
 pub mod rehearsal;
+pub mod restore;
 pub mod rolling_restart;
 pub mod storage;
 pub mod take_over;
@@ -55,6 +57,8 @@ plans! {
     Database(database::AddDatabase) is CreateService,
     Copy(copy::AddCopy) is AddCopy,
     RollingRestart(rolling_restart::RollingRestart) is RollingRestart,
+    Backup(backup::BackUp) is Backup,
+    Restore(restore::Restore) is Restore,
     Rehearsal(rehearsal::Rehearsal) is Rehearse,
     Drill(drill::Drill) is Drill,
     Witness(witness::Witness) is Witness,
@@ -79,6 +83,8 @@ named! {
         CreateService = "create-service",
         AddCopy = "add-copy",
         RollingRestart = "rolling-restart",
+        Backup = "backup",
+        Restore = "restore",
         Rehearse = "rehearse",
         Drill = "drill",
         Witness = "witness",

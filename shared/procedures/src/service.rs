@@ -31,6 +31,16 @@ pub(crate) fn is_saved(text: &str, service: &ServiceSpec) -> bool {
 /// Generates passwords, which are stored only on the nodes. The nodes that are not `required` need them only for the
 /// client check.
 pub(crate) async fn generate_secrets(ctx: &Context<'_>, names: &[String], required: &[NodeName]) -> Result<Text> {
+    store_secrets(ctx, names, required, &|| Ok(format!("{:032x}", ctx.cluster.random()))).await
+}
+
+/// Gives all nodes these secrets. `value` is called for each one that no `required` node has yet.
+pub(crate) async fn store_secrets(
+    ctx: &Context<'_>,
+    names: &[String],
+    required: &[NodeName],
+    value: &(dyn Fn() -> Result<String> + Sync),
+) -> Result<Text> {
     let mut others = ctx.cluster.nodes().await?;
     others.retain(|node| !required.contains(node));
     let mut missed: Vec<&NodeName> = Vec::new();
@@ -44,7 +54,7 @@ pub(crate) async fn generate_secrets(ctx: &Context<'_>, names: &[String], requir
                 Err(error) => return Err(error),
             }
         }
-        let secret = known.unwrap_or_else(|| Secret { value: format!("{:032x}", ctx.cluster.random()) });
+        let secret = known.map_or_else(|| value().map(|value| Secret { value }), Ok)?;
         for node in required {
             ctx.cluster.call(node, calls::PUT_SECRET.of(name), &secret).await?;
         }

@@ -32,6 +32,7 @@ fn is_reported(kind: Kind) -> bool {
         | Kind::NodeAbsent
         | Kind::Connectivity
         | Kind::QuorumDevice
+        | Kind::Backup
         | Kind::Alarm
         | Kind::Ricci
         | Kind::FenceMethodFailed => true,

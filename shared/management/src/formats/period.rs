@@ -43,7 +43,7 @@ impl Clock {
     }
 
     /// Reads `90m`, `2 hours ago`, `2026-11-21 03:00`, RFC 3339, or milliseconds since 1970.
-    fn read(self, text: &str) -> Option<u64> {
+    pub fn read(self, text: &str) -> Option<u64> {
         let text = text.trim().trim_matches(['"', '\'']).to_ascii_lowercase();
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let at_us = if text == "now" {

@@ -52,6 +52,10 @@ pub mod path {
     pub const COPY_INSPECTION: &str = "/v1/databases/inspection";
     /// POST `CopyQuery` → `StorageStepDone`: stops the server of the distribution, and renames its data folder.
     pub const COPY_SET_ASIDE: &str = "/v1/databases/set-aside";
+    /// POST `RepositoryQuery` → `RepositoryFacts`: what this node finds in a repository of backups.
+    pub const BACKUP_INSPECTION: &str = "/v1/databases/backups/inspection";
+    /// POST `BackupWork` → `BackupWorkState`: starts or follows a step of a backup or a restore.
+    pub const BACKUP_WORK: &str = "/v1/databases/backups/work";
     /// GET → `NodeStorage`: disks, volume groups and iSCSI sessions of this node.
     pub const STORAGE: &str = "/v1/storage";
     /// POST `Inspect` → `Inspection`: examines the disk and the mount point of a new file system.

@@ -3,6 +3,7 @@
 //!
 //! Problems with one cause are one problem: ten services that wait for the fencing of a node belong to that node.
 
+mod backups;
 mod client_checks;
 mod database_copies;
 mod databases;

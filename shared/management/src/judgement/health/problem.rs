@@ -67,6 +67,8 @@ pub enum Kind {
     Connectivity,
     QuorumDevice,
     Locked,
+    /// A backup or a test restore has failed, a backup is overdue, or the log is not archived.
+    Backup,
     /// rgmanager on a node has found something that needs repair.
     Alarm,
     /// ricci on a member does not respond, or is not paired with luci.
@@ -83,7 +85,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Unknown,
         Self::Stopped,
         Self::NoQuorum,
@@ -96,6 +98,7 @@ impl Kind {
         Self::Connectivity,
         Self::QuorumDevice,
         Self::Locked,
+        Self::Backup,
         Self::Alarm,
         Self::Ricci,
         Self::Check,
@@ -120,6 +123,7 @@ impl Kind {
             Self::Connectivity => "connectivity",
             Self::QuorumDevice => "quorum-device",
             Self::Locked => "locked",
+            Self::Backup => "backup",
             Self::Alarm => "alarm",
             Self::Ricci => "ricci",
             Self::Check => "check",

@@ -15,7 +15,7 @@ use crate::setup::storage::{Finding, size_text};
 use crate::wire::severity::Severity;
 
 /// Room for the log beside the data.
-const RESERVE_BYTES: u64 = 512 << 20;
+pub(super) const RESERVE_BYTES: u64 = 512 << 20;
 
 /// A node with its installed server.
 pub(super) type Host<'a> = (&'a NodeName, &'a Installed);

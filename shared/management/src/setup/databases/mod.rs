@@ -1,6 +1,7 @@
 //! Replicated databases as users see them: the checks before a database or a copy is added, the changes of
 //! cluster.conf, and the state of the copies in words. luci and `ccs` ask the nodes and carry out the steps.
 
+pub mod backups;
 pub mod edits;
 mod facts;
 mod findings;

@@ -74,7 +74,7 @@ pub(super) fn invalid(field: &'static str, text: Sentence) -> Invalid {
 }
 
 /// Without the blanks and quotes that come with pasted text.
-fn bare(text: &str) -> &str {
+pub(super) fn bare(text: &str) -> &str {
     text.trim_matches(|letter: char| letter.is_whitespace() || "\"'“”‘’".contains(letter))
 }
 

@@ -1,0 +1,63 @@
+//! Problems of backups: times of a database that cannot be restored, now or soon.
+
+use shared::sentence;
+use shared::sentence::Sentence;
+use shared::status::{BackupStatus, DatabaseStatus, ServiceStatus};
+
+use super::problem::{Kind, Problem};
+use crate::setup::databases::backups::words;
+
+fn problem(service: &ServiceStatus, topic: &str, summary: Sentence) -> Problem {
+    let problem = Problem::new(Kind::Backup, &format!("{}/{topic}", service.name), summary);
+    Problem { services: vec![service.name.clone()], ..problem }
+}
+
+/// A database without a primary has a more urgent problem.
+pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
+    if let Some(backup) = database.backup().filter(|_| database.primary.is_some()) {
+        problems.extend(archive(service, backup));
+        problems.extend(base_backup(service, backup));
+        problems.extend(test(service, database));
+    }
+}
+
+fn archive(service: &ServiceStatus, backup: &BackupStatus) -> Option<Problem> {
+    let name = service.name.bare();
+    Some(match &backup.archive_failure {
+        Some(failure) => problem(service, "archive", sentence!("The log of {name} is not being archived", name))
+            .cause(&failure.why)
+            .since(failure.at)
+            .next(sentence!("New commits cannot be restored, and the log fills the disk of the primary."))
+            .advice(sentence!("Repair the repository, or choose another one: ccs --setbackup {name}", name)),
+        None if backup.has_hole => problem(service, "hole", sentence!("The archive of {name} has a hole", name))
+            .cause(sentence!("these times can be restored: {periods}", periods = words::periods(&backup.periods)))
+            .next(sentence!("A new backup follows by itself. Times after its end can be restored again.")),
+        None => return None,
+    })
+}
+
+fn base_backup(service: &ServiceStatus, backup: &BackupStatus) -> Option<Problem> {
+    let name = service.name.bare();
+    let problem = match &backup.failure {
+        Some(failure) => {
+            problem(service, "backup", sentence!("The last backup of {name} failed", name)).cause(&failure.why)
+        }
+        None if backup.is_overdue => {
+            problem(service, "backup", sentence!("The backup of {name} is overdue", name)).since(backup.next)
+        }
+        None => return None,
+    };
+    Some(problem.advice(sentence!(
+        "Remove the cause; the primary retries by itself. To retry now: ccs --runbackup {name}",
+        name
+    )))
+}
+
+fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let (name, (node, test)) = (service.name.bare(), database.restore_test()?);
+    let problem = problem(service, "test", sentence!("The last test restore of {name} failed on {node}", name, node))
+        .cause(test.failure.as_ref()?)
+        .since(test.at)
+        .advice(sentence!("Remove the cause or make a new backup, then test again: ccs --testrestore {name}", name));
+    Some(Problem { nodes: vec![node.clone()], ..problem })
+}

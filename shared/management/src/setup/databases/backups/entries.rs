@@ -1,0 +1,200 @@
+//! What an administrator enters for backups and restores, and the changes of cluster.conf that follow.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use shared::conf::backup::{ARCHIVE_SETTINGS, Backup, PREFIX, REPOSITORY, SECRET, Storage};
+use shared::conf::database::{self, Database, DatabaseKind};
+use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
+use shared::conf::model::{Conf, Service};
+use shared::conf::{Document, sealed};
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+
+use super::RepositoryQuery;
+use crate::formats::period::Clock;
+use crate::setup::databases::edits;
+use crate::setup::databases::wanted::{Invalid, bare, invalid};
+use crate::wire::servers::plain_name;
+
+/// The backups of a database. An empty value stays as it is, or gets its default. It has no `Debug`, because of
+/// `secret`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct BackupEntries {
+    /// `/FOLDER`, `ssh://USER@HOST/FOLDER` or `s3://BUCKET/FOLDER`.
+    pub repository: String,
+    /// `daily 02:00` (default), `weekly sunday 02:00`, `hourly` or `every 6h`, in the time zone of the nodes.
+    pub schedule: String,
+    /// How far back a restore must be possible. Default: `14d`.
+    pub keep: String,
+    /// S3: the HTTPS server, optionally with a port.
+    pub endpoint: String,
+    /// S3. Default: `us-east-1`.
+    pub region: String,
+    /// S3: the ID of the access key.
+    pub key_id: String,
+    /// S3: the secret key. It is stored only on the nodes.
+    pub secret: String,
+    /// S3: a file on the nodes with the certificate of a private authority.
+    pub ca_file: String,
+    /// An existing `archive_command` may be replaced.
+    pub replace_archive_command: bool,
+}
+
+/// A restore, or a test of one.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct RestoreEntries {
+    /// `2026-11-21 03:00:15+01:00`, an age such as `10m`, or `latest`. For a test, the default is `latest`.
+    pub time: String,
+    /// The node that does the work. Default: the primary; for a test, a standby.
+    pub node: String,
+    /// For fresh nodes: the repository of the lost database. It becomes the repository of this one.
+    pub backup: BackupEntries,
+}
+
+/// The valid entries of `BackupEntries`, without a secret key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setup {
+    pub database: String,
+    /// Those of `<database>`.
+    pub attributes: BTreeMap<String, String>,
+    /// The name under which the entered secret key is to be stored.
+    pub new_secret: Option<String>,
+    pub replaces_archiver: bool,
+}
+
+/// A service with a database that can have backups.
+pub fn find<'a>(conf: &'a Conf, name: &ServiceName) -> Result<(&'a Service, &'a Database), Invalid> {
+    let (service, database, _) = edits::find(conf, name)?;
+    if database.kind != DatabaseKind::Postgresql {
+        return Err(invalid("name", sentence!("the cluster makes backups only of PostgreSQL")));
+    }
+    Ok((service, database))
+}
+
+impl BackupEntries {
+    /// The entries of a form for the present backups.
+    pub fn of(database: &Database) -> Self {
+        let present = database.backup().map(|backup| backup.attributes()).unwrap_or_default();
+        let [repository, schedule, keep, endpoint, region, key_id, ca_file] =
+            ["repository", "schedule", "keep", "endpoint", "region", "key_id", "ca_file"]
+                .map(|field| present.get(&format!("{PREFIX}{field}")).cloned().unwrap_or_default());
+        Self { repository, schedule, keep, endpoint, region, key_id, ca_file, ..Self::default() }
+    }
+
+    /// The entered secret key, if there is one.
+    pub fn secret_key(&self) -> Option<&str> {
+        Some(bare(&self.secret)).filter(|secret| !secret.is_empty())
+    }
+
+    /// Validates the entries. `unique` becomes a part of the name of a new secret.
+    pub fn parse(&self, database: &Database, unique: u32) -> Result<Setup, Invalid> {
+        let for_bucket = [
+            ("endpoint", &self.endpoint),
+            ("region", &self.region),
+            ("key_id", &self.key_id),
+            ("secret", &self.secret),
+            ("ca_file", &self.ca_file),
+        ];
+        let general = [("repository", &self.repository), ("schedule", &self.schedule), ("keep", &self.keep)];
+        let given = general.iter().chain(&for_bucket).filter(|(_, text)| !bare(text).is_empty());
+        let mut attributes = database.attributes.clone();
+        attributes.extend(given.map(|(field, text)| (format!("{PREFIX}{field}"), bare(text).to_owned())));
+        let backup = Backup::read(&attributes).map_err(|fault| invalid(fault.field, fault.hint))?;
+        let backup = backup.ok_or_else(|| {
+            invalid("repository", sentence!("{name} has no backups yet; enter a repository", name = database.name))
+        })?;
+        let unused = for_bucket.iter().find(|(_, text)| !bare(text).is_empty());
+        if let Some((field, _)) = unused.filter(|_| !matches!(backup.repository.storage, Storage::S3(_))) {
+            return Err(invalid(field, sentence!("this applies only to S3; leave it empty")));
+        }
+        let mut attributes = backup.attributes();
+        let new_secret = self.secret_key().map(|_| format!("{}.backup.{unique:08x}", plain_name(&database.name)));
+        attributes.extend(new_secret.iter().map(|name| (SECRET.to_owned(), sealed::reference(name))));
+        let replaces_archiver = self.replace_archive_command;
+        Ok(Setup { database: database.name.clone(), attributes, new_secret, replaces_archiver })
+    }
+}
+
+impl RestoreEntries {
+    /// The time in microseconds since 1970; `None` for the end of the archive.
+    pub fn target_us(&self, clock: Clock, is_test: bool) -> Result<Option<u64>, Invalid> {
+        match bare(&self.time) {
+            "" if is_test => Ok(None),
+            "" => Err(invalid("time", sentence!("{parameter} is required", parameter = "time"))),
+            text if text.eq_ignore_ascii_case("latest") => Ok(None),
+            text => clock.read(text).map(Some).ok_or_else(|| {
+                invalid(
+                    "time",
+                    sentence!("{text} is not a valid time; enter 2026-11-21 03:00:15+01:00, or latest", text),
+                )
+            }),
+        }
+    }
+
+    /// The chosen node, if there is one.
+    pub fn node(&self, conf: &Conf, service: &Service) -> Result<Option<NodeName>, Invalid> {
+        if bare(&self.node).is_empty() {
+            return Ok(None);
+        }
+        let (node, name) = (edits::one_node(conf, &self.node)?, service.name.bare());
+        match conf.copy_nodes(service).any(|one| one.name == node) {
+            true => Ok(Some(node)),
+            false => Err(invalid("node", sentence!("{node} has no copy of {name}", node, name))),
+        }
+    }
+}
+
+impl Setup {
+    /// `secret`: the entered secret key, while the nodes do not have it.
+    pub fn query(&self, secret: Option<&str>) -> RepositoryQuery {
+        let mut attributes = self.attributes.clone();
+        attributes.extend(secret.map(|secret| (SECRET.to_owned(), secret.to_owned())));
+        RepositoryQuery { database: self.database.clone(), attributes }
+    }
+
+    pub fn repository(&self) -> &str {
+        self.attributes.get(REPOSITORY).map_or("", String::as_str)
+    }
+
+    /// Whether the database has this repository already.
+    pub fn is_repository_of(&self, database: &Database) -> bool {
+        database.backup().is_some_and(|backup| {
+            let present = backup.attributes();
+            [REPOSITORY, "backup_endpoint"].iter().all(|name| present.get(*name) == self.attributes.get(*name))
+        })
+    }
+}
+
+/// The edit of a `<database>`; none if `change` leaves it as it is.
+fn change(document: &Document, name: &ServiceName, change: impl FnOnce(&mut ResourceSpec)) -> Vec<Edit> {
+    let present = ServiceSpec::read(document, name).map(|service| service.resources).unwrap_or_default();
+    let mut resources = present.clone();
+    resources.iter_mut().find(|child| child.kind == database::ELEMENT).map(change);
+    if resources == present {
+        return Vec::new();
+    }
+    vec![Edit::SetService { name: name.clone(), attributes: AttributeChanges::new(), resources: Some(resources) }]
+}
+
+/// The edits that set up backups, and set `more` attributes of the database.
+pub fn edit(document: &Document, name: &ServiceName, setup: &Setup, more: &[(&str, String)]) -> Vec<Edit> {
+    change(document, name, |own| {
+        own.attributes.retain(|name, _| !name.starts_with(PREFIX) || setup.attributes.contains_key(name));
+        own.attributes.extend(setup.attributes.clone());
+        own.attributes.extend(more.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
+        let is_taken = |name: &String| ARCHIVE_SETTINGS.iter().any(|taken| name.eq_ignore_ascii_case(taken));
+        own.children.retain(|setting| !setting.attributes.get("name").is_some_and(is_taken));
+    })
+}
+
+/// The edits that end the backups. The repository stays as it is.
+pub fn removal(document: &Document, conf: &Conf, name: &ServiceName) -> Result<Vec<Edit>, Invalid> {
+    if find(conf, name)?.1.attribute(REPOSITORY).is_none() {
+        return Err(invalid("name", sentence!("{name} has no backups", name = name.bare())));
+    }
+    Ok(change(document, name, |own| own.attributes.retain(|name, _| !name.starts_with(PREFIX))))
+}

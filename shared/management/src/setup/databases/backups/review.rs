@@ -1,0 +1,214 @@
+//! What setting up backups, or a restore, would do with the nodes and the repository as they are. Asks no node.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use shared::conf::backup::{Backup, Storage};
+use shared::conf::database::Database;
+use shared::ids::{NodeName, Time};
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::status::RestorablePeriod;
+
+use super::{Catalog, RepositoryFacts, Setup, words};
+use crate::setup::databases::Review;
+use crate::setup::databases::findings::{RESERVE_BYTES, error, grouped, warning};
+use crate::setup::storage::{Finding, size_text};
+use crate::wire::severity::Severity;
+
+/// The answer of one node, or why there is none.
+#[derive(Debug, Clone)]
+pub struct RepositoryReport {
+    pub node: NodeName,
+    pub facts: Result<RepositoryFacts, Text>,
+}
+
+/// The result of the checks before a restore.
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+pub struct RestoreReview {
+    #[serde(flatten)]
+    pub review: Review,
+    /// The time that the entries name; absent for the end of the archive.
+    pub target: Option<Time>,
+    /// What the repository can restore.
+    pub periods: Vec<RestorablePeriod>,
+}
+
+/// A restore and its circumstances.
+#[derive(Debug, Clone, Copy)]
+pub struct Restoring<'a> {
+    pub database: &'a Database,
+    pub setup: &'a Setup,
+    pub target_us: Option<u64>,
+    pub is_test: bool,
+    /// The primary runs and archives into this repository.
+    pub is_archiving: bool,
+    /// Nodes with a copy that are offline or in standby.
+    pub absent: &'a [NodeName],
+}
+
+fn answers(reports: &[RepositoryReport]) -> impl Iterator<Item = (&NodeName, &RepositoryFacts)> {
+    reports.iter().filter_map(|report| Some((&report.node, report.facts.as_ref().ok()?)))
+}
+
+fn finished(mut findings: Vec<Finding>, changes: Vec<Sentence>) -> Review {
+    findings.sort_by_key(|finding| finding.severity != Severity::Error);
+    Review { findings, changes: changes.into_iter().map(Text::from).collect(), other_data: Vec::new() }
+}
+
+/// Whether the nodes have pgBackRest and reach the repository.
+fn of_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for RepositoryReport { node, facts } in reports {
+        if let Err(why) = facts {
+            let text = sentence!("Cannot check {node}: {why}", node, why);
+            findings.push(error(text, sentence!("Start or update ricci on {node}, then try again.", node)));
+        }
+    }
+    for (_, nodes) in grouped(answers(reports).filter(|(_, it)| it.program.is_none()).map(|(node, _)| (node, ()))) {
+        findings.push(error(
+            sentence!("{program} is not installed on {nodes}", program = "pgBackRest", nodes),
+            sentence!("Install the package {package} on {node}.", package = "pgbackrest", node = nodes),
+        ));
+    }
+    let remedy = match Backup::read(&setup.attributes).ok().flatten().map(|backup| backup.repository.storage) {
+        Some(Storage::Ssh { .. }) => sentence!(
+            "Install the same pgBackRest on that host, and let it and the user postgres of each node log in to each other with SSH keys."
+        ),
+        Some(Storage::S3(_)) => sentence!("Check the endpoint, its certificate, the bucket and the key."),
+        _ => sentence!("Mount the folder on every node, and let the user postgres write to it."),
+    };
+    for (why, nodes) in grouped(answers(reports).filter_map(|(node, it)| Some((node, it.failure.as_ref()?)))) {
+        let text = sentence!("Cannot use {repository} on {nodes}: {why}", repository = setup.repository(), nodes, why);
+        findings.push(error(text, remedy.clone()));
+    }
+    findings
+}
+
+/// What a new repository means for the servers.
+fn of_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport]) -> (Option<Finding>, Vec<Sentence>) {
+    if setup.is_repository_of(database) {
+        return (None, Vec::new());
+    }
+    let is_set =
+        |name: &str| database.settings.iter().any(|(it, value)| it.eq_ignore_ascii_case(name) && !value.is_empty());
+    let has_other =
+        is_set("archive_command") || is_set("archive_library") || answers(reports).any(|it| it.1.has_other_archiver);
+    let mut changes =
+        vec![sentence!("Archive the log of the primary in {repository}", repository = setup.repository())];
+    changes.extend(has_other.then(|| sentence!("Replace the present archive_command; its archive ends here")));
+    changes.extend(database.backup().map(|earlier| {
+        sentence!("Leave the earlier backups in {repository}", repository = earlier.repository.to_string())
+    }));
+    let finding = (has_other && !setup.replaces_archiver).then(|| {
+        error(
+            sentence!("{name} already has an archive_command", name = database.name),
+            sentence!("If that archive may end, confirm it with replace_archive_command=yes."),
+        )
+    });
+    (finding, changes)
+}
+
+/// Checks new or changed backups. `reports` has all nodes with a copy, the primary first.
+pub fn review_setup(database: &Database, setup: &Setup, reports: &[RepositoryReport]) -> Review {
+    let (name, repository) = (&database.name, setup.repository());
+    let mut findings = of_nodes(setup, reports);
+    let (archiver, mut changes) = of_archive(database, setup, reports);
+    findings.extend(archiver);
+    let primary = reports.first().and_then(|report| report.facts.as_ref().ok());
+    let is_other = |own: &RepositoryFacts| {
+        own.catalog.as_ref().is_some_and(|it| Some(&it.system) != own.system.as_ref() || it.version != own.version)
+    };
+    if primary.is_some_and(is_other) {
+        findings.push(error(
+            sentence!("{repository} has the backups of another database named {name}", repository, name),
+            sentence!("Choose another folder. To get that data instead, restore {name} from this repository.", name),
+        ));
+    }
+    if database.backup().is_none() {
+        changes.push(sentence!("Restart the copies one by one if they do not archive yet; clients must connect again"));
+    }
+    if let Ok(Some(Backup { schedule, keep_days: days, .. })) = Backup::read(&setup.attributes) {
+        changes.push(sentence!("Make a backup on this schedule: {schedule}", schedule = schedule.to_string()));
+        changes.push(sentence!("Delete backups that a restore of the last {days} days does not need", days));
+    }
+    finished(findings, changes)
+}
+
+fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<Finding> {
+    let (target_us, last) = (restoring.target_us?, catalog.periods.last()?);
+    let (at, time) = (Time(target_us / 1000), words::exact_time(target_us));
+    let possible = sentence!("Choose one of these times: {periods}.", periods = words::periods(&catalog.periods));
+    if at > now {
+        Some(error(sentence!("{time} is in the future", time), sentence!("Check the time zone, or enter latest.")))
+    } else if at > last.until {
+        let text = sentence!("The archive ends at {until}", until = words::time(last.until));
+        let remedy = sentence!("The restore fails unless the archive has a later commit. Otherwise enter latest.");
+        (!restoring.is_archiving).then(|| warning(text, remedy))
+    } else {
+        let is_covered = catalog.periods.iter().any(|period| (period.from..=period.until).contains(&at));
+        (!is_covered).then(|| error(sentence!("{time} cannot be restored", time), possible))
+    }
+}
+
+fn of_catalog(restoring: Restoring<'_>, reports: &[RepositoryReport], own: &RepositoryFacts) -> Vec<Finding> {
+    let (name, repository) = (&restoring.database.name, restoring.setup.repository());
+    let Some(catalog) = own.catalog.as_ref().filter(|catalog| !catalog.periods.is_empty()) else {
+        let text = sentence!("{repository} has no backup of a database named {name}", repository, name);
+        return vec![error(text, sentence!("Check the repository. The database needs the name that it had before."))];
+    };
+    let mut findings: Vec<Finding> = of_target(restoring, catalog, own.now).into_iter().collect();
+    if catalog.version != own.version {
+        findings.push(error(
+            sentence!("The backups are of PostgreSQL {version}", version = catalog.version),
+            sentence!("Add the database on nodes with that version."),
+        ));
+    }
+    let needed = catalog.backups.last().map_or(0, |backup| backup.size_bytes).saturating_add(RESERVE_BYTES);
+    for (place, (node, facts)) in answers(reports).enumerate().filter(|(_, (_, facts))| facts.free_bytes < needed) {
+        let (size, free) = (size_text(needed), size_text(facts.free_bytes));
+        let text = sentence!("{node} needs {size} beside its present data, but has only {free} free", node, size, free);
+        let remedy = sentence!("Free space there. Without it, the node gets no restored copy.");
+        findings.push(if place == 0 { error(text, remedy) } else { warning(text, remedy) });
+    }
+    if !restoring.is_test && !restoring.setup.is_repository_of(restoring.database) {
+        findings.push(warning(
+            sentence!("{name} takes over {repository}, and deletes old backups there", name, repository),
+            sentence!(
+                "Make sure that the former database no longer runs. Otherwise restore from a copy of the repository."
+            ),
+        ));
+    }
+    findings
+}
+
+/// Checks a restore or its test. `reports` has the node that does the work first, then the others that get its data.
+pub fn review_restore(restoring: Restoring<'_>, reports: &[RepositoryReport]) -> RestoreReview {
+    let Restoring { database, setup, target_us, is_test, absent, .. } = restoring;
+    let (mut findings, mut changes, mut periods) = (of_nodes(setup, reports), Vec::new(), Vec::new());
+    let first = reports.first().and_then(|report| Some((&report.node, report.facts.as_ref().ok()?)));
+    if let Some((node, own)) = first.filter(|(_, own)| own.program.is_some() && own.failure.is_none()) {
+        findings.extend(of_catalog(restoring, reports, own));
+        periods = own.catalog.as_ref().map(|catalog| catalog.periods.clone()).unwrap_or_default();
+        let (name, target, directory) = (&database.name, words::target(target_us), &own.directory);
+        changes.push(sentence!("Restore {name} up to {target} into a new folder on {node}", name, target, node));
+        if is_test {
+            changes.push(sentence!("Start a server on it without a network, query it, and delete the folder"));
+        } else {
+            let (archiver, archive) = of_archive(database, setup, reports);
+            findings.extend(archiver);
+            changes.extend([
+                sentence!("Stop {name} and start it with the restored data, which lacks all later commits", name),
+                sentence!("Keep the present data of each node in {directory}.before-restore", directory),
+                sentence!("Make new copies on the other nodes"),
+            ]);
+            changes.extend(archive);
+        }
+    }
+    for (_, nodes) in grouped(absent.iter().filter(|_| !is_test).map(|node| (node, ()))) {
+        findings.push(warning(
+            sentence!("Not in service: {nodes}", nodes),
+            sentence!("Such a node gets a new copy when it returns. Its present data is never promoted."),
+        ));
+    }
+    RestoreReview { review: finished(findings, changes), target: target_us.map(|at_us| Time(at_us / 1000)), periods }
+}

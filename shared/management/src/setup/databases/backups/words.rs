@@ -1,0 +1,34 @@
+//! Backups in words, the same for luci, `ccs` and `clustat`.
+
+use shared::ids::Time;
+use shared::sentence;
+use shared::sentence::Text;
+use shared::status::RestorablePeriod;
+
+use crate::formats::period::time_text;
+
+/// `2026-11-21 03:00:15 UTC`, with a fraction if there is one. A restore accepts this text.
+pub fn exact_time(at_us: u64) -> String {
+    let text = time_text(at_us).replace('T', " ");
+    format!("{} UTC", text.trim_end_matches('Z').trim_end_matches('0').trim_end_matches('.'))
+}
+
+/// The time without its fraction.
+pub fn time(at: Time) -> String {
+    exact_time((at.0 / 1000).saturating_mul(1_000_000))
+}
+
+/// The target of a restore.
+pub fn target(target_us: Option<u64>) -> Text {
+    target_us.map_or_else(|| sentence!("the end of the archive").into(), |at_us| exact_time(at_us).into())
+}
+
+/// The times that can be restored.
+pub fn periods(periods: &[RestorablePeriod]) -> Text {
+    let one = |it: &RestorablePeriod| sentence!("{from} to {until}", from = time(it.from), until = time(it.until));
+    if periods.is_empty() {
+        sentence!("nothing yet").into()
+    } else {
+        Text::list(periods.iter().map(|it| one(it).into()))
+    }
+}
