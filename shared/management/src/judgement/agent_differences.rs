@@ -54,7 +54,8 @@ fn needs(loaded: &Loaded) -> Vec<Need> {
     for device in loaded.document.select("/cluster/fencedevices/fencedevice") {
         let attribute = |name| loaded.document.attribute(device, name).unwrap_or_default();
         let agent = attribute("agent").to_owned();
-        if agent.is_empty() {
+        // The watchdog is built into rgmanager.
+        if agent.is_empty() || agent == shared::conf::watchdog::AGENT {
             continue;
         }
         let (place, what) = (loaded.document.place(device), sentence!("fence device {name}", name = attribute("name")));
@@ -139,7 +140,8 @@ mod tests {
     use super::*;
 
     const CONF: &str = r#"<cluster name="c" config_version="1"><clusternodes><clusternode name="a" nodeid="1"/><clusternode name="b"
-nodeid="2"/><clusternode name="c" nodeid="3"/></clusternodes><fencedevices><fencedevice name="bmc" agent="fence_ipmilan"/></fencedevices><rm>
+nodeid="2"/><clusternode name="c" nodeid="3"/></clusternodes><fencedevices><fencedevice name="bmc" agent="fence_ipmilan"/>
+<fencedevice name="built-in" agent="fence_watchdog"/></fencedevices><rm>
 <failoverdomains><failoverdomain name="ab" restricted="1"><failoverdomainnode name="a"/><failoverdomainnode name="b"/></failoverdomain></failoverdomains>
 <service name="web"><ip address="10.0.0.1/24"/></service><service name="db" domain="ab"><mysql name="m"/></service></rm></cluster>"#;
 
