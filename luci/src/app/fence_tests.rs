@@ -1,7 +1,7 @@
 //! Fencing tests: starts them, and determines the status of each fence method.
 
 use procedures::Plan;
-use procedures::fence_test::{FenceTest, fingerprint};
+use procedures::fence_test::{Depth, FenceTest, fingerprint};
 use shared::conf::model::{FenceMethod, Node as ConfNode};
 use shared::ids::{ConfDigest, NodeName};
 use shared::status::FenceVerdict;
@@ -190,33 +190,38 @@ impl App {
     }
 
     /// Fails if the test cannot begin now, unless it will wait in line.
-    pub async fn plan_fence_test(&self, cluster: &Cluster, name: &str, power: bool) -> Result<Plan, AppError> {
-        let node = self.node(cluster, name).await?;
+    pub async fn plan_fence_test(&self, cluster: &Cluster, names: &[&str], depth: Depth) -> Result<Plan, AppError> {
+        let mut tested = Vec::new();
+        for name in names {
+            tested.push(self.node(cluster, name).await?.name);
+        }
         let nodes = self.repo.nodes_of(cluster.id).await?.into_iter();
         let paired: Vec<NodeName> = nodes.filter(|node| node.paired_at.is_some()).map(|node| node.name).collect();
-        let plan = FenceTest::plan(&self.reach(cluster), &node.name, &paired, power).await?.into();
+        let plan = FenceTest::plan(&self.reach(cluster), &tested, &paired, depth).await?.into();
         self.admit(cluster, &plan).await?;
         Ok(plan)
     }
 
-    /// Starts the fencing test of a node; returns the task ID.
+    /// Starts the fencing test of nodes; returns the task ID.
     pub async fn prove_fencing(
         &self,
         who: &Who,
         cluster: &Cluster,
-        name: &str,
-        power: bool,
+        names: &[&str],
+        depth: Depth,
     ) -> Result<String, AppError> {
-        let plan = self.plan_fence_test(cluster, name, power).await?;
+        let plan = self.plan_fence_test(cluster, names, depth).await?;
         // The new test replaces one that has failed.
         for task in self.repo.open_tasks().await? {
-            let is_of_node = matches!(outline(&task), Some(Plan::FenceTest(test)) if test.node.as_str() == name);
-            if is_of_node && task.state == TaskState::Failed && task.cluster_id == Some(cluster.id) {
+            let is_repeated = |node: &NodeName| names.contains(&node.as_str());
+            let is_replaced =
+                matches!(outline(&task), Some(Plan::FenceTest(test)) if test.nodes.iter().any(is_repeated));
+            if is_replaced && task.state == TaskState::Failed && task.cluster_id == Some(cluster.id) {
                 self.give_up_task(who, &task.id).await?;
             }
         }
-        let detail = if power { "with a power cycle" } else { "without power cycle" };
-        self.start(who, cluster, Start::new(plan, "prove-fencing", name, detail)).await
+        let detail = if depth == Depth::Checks { "without power cycle" } else { "with a power cycle" };
+        self.start(who, cluster, Start::new(plan, "prove-fencing", &names.join(", "), detail)).await
     }
 }
 

@@ -159,7 +159,7 @@ impl procedures::Task for Journal<'_> {
                     Ok(serde_json::from_str(&repo.step_memo(id, self.row(node).await?, step).await?).ok())
                 }
                 Note::FenceCheck => Ok(None),
-                Note::PowerCycle => repo.proof(id).await?.as_ref().map(to_value).transpose(),
+                Note::PowerCycle(node) => repo.proof(id, node.as_str()).await?.as_ref().map(to_value).transpose(),
                 Note::Drill => {
                     let drill = self.app.drill_of(&self.task).await?;
                     to_value(&Record { caused_at: drill.caused_at, result: drill.result, report: drill.report })
@@ -177,7 +177,7 @@ impl procedures::Task for Journal<'_> {
                     repo.set_step_memo(&self.task.id, self.row(node).await?, step, &value.to_string()).await?;
                 }
                 Note::FenceCheck => repo.store_rung(self.nodes.managed()?.id, &from_value(value)?).await?,
-                Note::PowerCycle => self.keep_power_cycle(value).await?,
+                Note::PowerCycle(_) => self.keep_power_cycle(value).await?,
                 Note::Drill => self.keep_drill(from_value(value)?).await?,
             }
             self.touch();

@@ -21,6 +21,7 @@ pub mod drills;
 mod enrolment;
 mod error;
 pub mod factors;
+mod fence_hardware;
 pub mod fence_key;
 pub mod fence_tests;
 pub mod health;

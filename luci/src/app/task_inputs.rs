@@ -130,7 +130,8 @@ impl Input {
             }
             Self::HandBack { nodes } => hand_back::HandBack { nodes: kept(nodes) }.into(),
             Self::ProveFencing { name, testers, power } => {
-                fence_test::FenceTest { node: name, testers: names(testers), power }.into()
+                fence_test::FenceTest { nodes: vec![name], testers: names(testers), power, watchdogs: Vec::new() }
+                    .into()
             }
             Self::Maintenance { nodes, update, reboot } => {
                 maintenance::Maintenance { nodes: names(nodes), update, reboot }.into()

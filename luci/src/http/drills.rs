@@ -2,6 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
+use management::judgement::health::Kind;
 use serde::Deserialize;
 use shared::ids::ServiceName;
 use shared::sentence::Text;
@@ -45,7 +46,21 @@ async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>
     let nodes = snapshot.live().into_iter().flat_map(|status| &status.nodes).map(|node| node.name.to_string());
     let owned = snapshot.live().into_iter().flat_map(|status| &status.services).filter(|one| one.owner.is_some());
     let services = owned.map(|one| (one.name.to_string(), one.name.bare().to_owned())).collect();
-    Ok(DrillsPage { shell, head, root: at(cluster, ""), obstacle, refusal, nodes: nodes.collect(), services, drills })
+    let first = snapshot.health().problems.first().map(|problem| problem.kind);
+    let (is_fencing_untested, is_risk) =
+        (first == Some(Kind::FencingUntested), first.is_some_and(|kind| kind.can_be_accepted()));
+    Ok(DrillsPage {
+        shell,
+        head,
+        root: at(cluster, ""),
+        obstacle,
+        is_fencing_untested,
+        is_risk,
+        refusal,
+        nodes: nodes.collect(),
+        services,
+        drills,
+    })
 }
 
 pub(super) async fn list(State(app): State<App>, who: Who, cluster: Cluster) -> Page {

@@ -1,13 +1,13 @@
 //! Fence devices: list and form.
 
 use axum::extract::{Path, Query, State};
+use procedures::fence_test::Depth;
 use serde::Deserialize;
 use shared::agents::metadata::{AgentClass, Given, in_language};
 use shared::conf::edit::{AttributeChanges, Attributes, Edit};
 use shared::conf::model::Conf;
 use shared::conf::sealed;
 use shared::sentence;
-use shared::sentence::Sentence;
 
 use super::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
 use super::error::PageError;
@@ -17,9 +17,9 @@ use super::pages::{Page, at, cluster_shell, render, snapshot};
 use super::parts::fence_key::{AGENT, key_view};
 use super::parts::fence_tests::standings_panel;
 use super::session::Posted;
-use super::submit::{Next, respond};
+use super::submit::respond;
 use crate::app::agents::check_attributes;
-use crate::app::conf::{Changed, Current};
+use crate::app::conf::Current;
 use crate::app::{App, AppError, Who, detach};
 use crate::repo::clusters::Cluster;
 use crate::views::fence_devices::agents::{FENCE_AGENTS, fence_agent};
@@ -127,40 +127,15 @@ pub(super) async fn create_form(
         let installed = app.agent_choices(&known.cluster, AgentClass::Fence).await?;
         return render(&FenceAgentsPage { shell, head, agents: FENCE_AGENTS, installed });
     }
-    let empty = Attributes::new();
-    render(&device_page(&app, who, known, (None, &agent), (String::new(), &empty), Default::default()).await?)
+    // The agent's default is IPMI 1.5, which current boards reject.
+    let lanplus = (agent == "fence_ipmilan").then(|| ("lanplus".to_owned(), "1".to_owned()));
+    let proposed = Attributes::from_iter(lanplus);
+    render(&device_page(&app, who, known, (None, &agent), (String::new(), &proposed), Default::default()).await?)
 }
 
 /// Whether the user clicked **Save and test**.
 fn tests(fields: &Fields) -> bool {
     fields.text("save") == "test"
-}
-
-/// The page after a device was saved: its test, if requested and the device is in the active configuration.
-async fn after(
-    app: &App,
-    who: &Who,
-    cluster: &Cluster,
-    fields: &Fields,
-    nodes: &[String],
-    what: Sentence,
-    done: Changed,
-) -> Result<Next, AppError> {
-    let list = at(cluster, "/fence-devices");
-    if !tests(fields) || done.draft.is_some() || nodes.is_empty() {
-        return Ok(Next::version(list, what, done));
-    }
-    // The device is already saved, so a test that cannot start is a message, not a form error.
-    Ok(match fenced_nodes::test(app, who, cluster, nodes).await {
-        Err(error) => {
-            Next::message(list, sentence!("{what}. The test was not started: {error}", what, error = error.text()))
-        }
-        Ok(task) if nodes.len() == 1 => Next::task(&task),
-        Ok(_) => {
-            let nodes = nodes.join(", ");
-            Next::message(list, sentence!("{what}. Testing the fencing of {nodes}", what, nodes))
-        }
-    })
 }
 
 fn check_agent(agent: &str) -> Result<(), AppError> {
@@ -191,7 +166,8 @@ pub(super) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
             Ok([vec![device], methods].concat())
         };
         let done = app.change_conf(&who, &cluster, fields.base()?, &message, make).await?;
-        after(&app, &who, &cluster, &fields, &nodes, sentence!("Fence device {name} added", name), done).await
+        let tested = (if tests(&fields) { &nodes[..] } else { &[] }, Depth::Checks);
+        Ok(fenced_nodes::test(&app, &who, &cluster, tested, (sentence!("Fence device {name} added", name), done)).await)
     };
     let next = Box::pin(result).await;
     let form = async |who, errors| {
@@ -256,7 +232,9 @@ pub(super) async fn edit(
         let edit = Edit::SetFenceDevice { name: name.clone(), attributes };
         let message = sentence!("fence device {name} changed", name);
         let done = app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await?;
-        after(&app, &who, &cluster, &fields, &nodes, sentence!("Fence device {name} changed", name), done).await
+        let tested = (if tests(&fields) { &nodes[..] } else { &[] }, Depth::Checks);
+        Ok(fenced_nodes::test(&app, &who, &cluster, tested, (sentence!("Fence device {name} changed", name), done))
+            .await)
     };
     let next = Box::pin(result).await;
     respond(&app, who, next, |who, errors| device_form(&app, who, &cluster.name, &name, errors)).await

@@ -3,15 +3,20 @@
 use std::time::Duration;
 
 use axum::extract::{Path, State};
+use procedures::fence_test::Depth;
+use shared::conf::model::FenceMethod;
+use shared::sentence;
+use shared::sentence::Text;
 
 use super::conf::frame;
 use super::error::PageError;
-use super::pages::{Page, at, render, snapshot};
+use super::pages::{Page, at, form_shell, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::url::part;
+use crate::views::confirm::ConfirmPage;
 use crate::views::fence_tests::{CardView, FenceTestPage, MethodLine, RungLine};
 use crate::views::form_errors::FormErrors;
 
@@ -47,7 +52,7 @@ async fn page(
     let services = snapshot.live().into_iter().flat_map(|status| &status.services);
     let services = services.filter(|service| service.owner.as_ref() == Some(&row.name));
     let services = services.map(|service| service.name.to_string()).collect();
-    let planned = tokio::time::timeout(WAIT, app.plan_fence_test(cluster, node, true)).await;
+    let planned = tokio::time::timeout(WAIT, app.plan_fence_test(cluster, &[node], Depth::EveryMethod)).await;
     let obstacle = planned.ok().and_then(Result::err).filter(|_| !methods.is_empty()).map(|error| error.text());
     let (shell, head) = frame(app, who, cluster, "nodes").await?;
     Ok(FenceTestPage {
@@ -60,6 +65,7 @@ async fn page(
         card: cards.iter().find(|card| card.node == node).map(CardView::new),
         services,
         obstacle,
+        resets_first: methods.len() > 1 && methods.iter().any(FenceMethod::is_watchdog),
         cluster: cluster.name.clone(),
         errors,
     })
@@ -83,8 +89,69 @@ pub(super) async fn run_fence_test(
     let power = fields.checked("power");
     let result = match fields.name_error(&node).filter(|_| power) {
         Some(error) => Err(AppError::field("type-name", error)),
-        None => app.prove_fencing(&who, &cluster, &node, power).await,
+        None => {
+            app.prove_fencing(&who, &cluster, &[&node], if power { Depth::EveryMethod } else { Depth::Checks }).await
+        }
     };
     let next = result.map(|task| Next::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, &node, errors)).await
+}
+
+/// The nodes with a method that is not proven; all nodes with a method if there is none.
+async fn due_nodes(app: &App, cluster: &Cluster) -> Result<Vec<String>, AppError> {
+    let standings = app.method_standings(cluster, None).await?;
+    let are_all_proven = standings.iter().all(|one| one.standing.is_proven());
+    let due = standings.iter().filter(|one| are_all_proven || !one.standing.is_proven());
+    let mut nodes: Vec<String> = due.map(|one| one.node.to_string()).collect();
+    nodes.dedup();
+    if nodes.is_empty() {
+        return Err(AppError::Conflict("no node has a fence method; set up fencing first".into()));
+    }
+    Ok(nodes)
+}
+
+async fn all_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
+    let (nodes, conf) = (due_nodes(app, cluster).await?, app.known_conf(cluster.id).await?);
+    let heading = Text::from(sentence!("Test the fencing of {nodes}", nodes = nodes.join(", ")));
+    let mut paragraphs = vec![
+        "One node after the other hands over its services, is powered off by its fence device, and must reboot. The \
+            test stops at the first failure."
+            .into(),
+    ];
+    if conf.iter().flat_map(|conf| &conf.nodes).any(|node| node.methods.len() > 1 && node.watchdog_method().is_some()) {
+        paragraphs.push("Each node reboots twice, because its watchdog is tested first.".into());
+    }
+    let command = ["ccs", "-h", &nodes[0], "--runfencetest", &nodes.join(","), "powercycle"];
+    Ok(ConfirmPage {
+        shell: form_shell(app, who, cluster, &heading, "fence-devices").await?,
+        heading,
+        paragraphs,
+        action: at(cluster, "/fence-test"),
+        button: "Start test".into(),
+        danger: true,
+        type_name: Some(cluster.name.clone()),
+        base: None,
+        commands: vec![management::formats::commands::line(command)],
+        hidden: nodes.iter().map(|node| ("node".to_owned(), node.clone())).collect(),
+        back: at(cluster, "/fence-devices"),
+        error: errors.0.into_iter().next().map(|(_, text)| text),
+    })
+}
+
+pub(super) async fn confirm_all(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&all_page(&app, who, &cluster, FormErrors::default()).await?)
+}
+
+/// Tests the nodes that the confirmation has named.
+pub(super) async fn test_all(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let named = fields.all("node");
+    let nodes = app.repo.nodes_of(cluster.id).await?;
+    let names: Vec<&str> =
+        nodes.iter().map(|node| node.name.as_str()).filter(|it| named.iter().any(|one| one == it)).collect();
+    let result = match fields.name_error(&cluster.name) {
+        Some(error) => Err(AppError::field("type-name", error)),
+        None if names.is_empty() => Err(AppError::Conflict("the form names no node; reload the page".into())),
+        None => app.prove_fencing(&who, &cluster, &names, Depth::EveryMethod).await,
+    };
+    respond(&app, who, result.map(|task| Next::task(&task)), |who, errors| all_page(&app, who, &cluster, errors)).await
 }

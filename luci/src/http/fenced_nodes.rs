@@ -1,20 +1,24 @@
 //! Selecting the nodes that a new fence device will fence, as part of the device form.
 
+use procedures::fence_test::Depth;
 use shared::agents::metadata::AgentSchema;
 use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
 use shared::conf::model::{Conf, FenceMethod, Node};
 use shared::ids::NodeName;
 use shared::sentence;
+use shared::sentence::Sentence;
 
 use super::forms::Fields;
+use super::pages::at;
 use super::parts::fence_methods::todays_name;
-use crate::app::conf::Current;
+use super::submit::Next;
+use crate::app::conf::{Changed, Current};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::fence_devices::FencedNode;
 
 /// Name of the method added to each node.
-const METHOD: &str = "power";
+pub(super) const METHOD: &str = "power";
 
 /// The nodes without a fence method other than the watchdog. If there is only one, a new form preselects it.
 pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {
@@ -32,7 +36,7 @@ pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {
     unprotected.iter().map(choice).collect()
 }
 
-fn has_no_device(node: &Node) -> bool {
+pub(super) fn has_no_device(node: &Node) -> bool {
     node.methods.iter().all(FenceMethod::is_watchdog)
 }
 
@@ -63,11 +67,23 @@ pub(super) fn methods(
     fields.all("fences").into_iter().map(method).collect()
 }
 
-/// Starts a test of each node's fencing, without a power cycle. Returns the ID of the last task.
-pub(super) async fn test(app: &App, who: &Who, cluster: &Cluster, nodes: &[String]) -> Result<String, AppError> {
-    let mut last = String::new();
-    for node in nodes {
-        last = app.prove_fencing(who, cluster, node, false).await?;
+/// The page after fence devices were saved: their test, if they are in the active configuration.
+pub(super) async fn test(
+    app: &App,
+    who: &Who,
+    cluster: &Cluster,
+    (nodes, depth): (&[String], Depth),
+    (what, done): (Sentence, Changed),
+) -> Next {
+    let list = at(cluster, "/fence-devices");
+    if done.draft.is_some() || nodes.is_empty() {
+        return Next::version(list, what, done);
     }
-    Ok(last)
+    // The devices are already saved, so a test that cannot start is a message, not a form error.
+    match app.prove_fencing(who, cluster, &Vec::from_iter(nodes.iter().map(String::as_str)), depth).await {
+        Ok(task) => Next::task(&task),
+        Err(error) => {
+            Next::message(list, sentence!("{what}. The test was not started: {error}", what, error = error.text()))
+        }
+    }
 }

@@ -169,17 +169,17 @@ pub(super) async fn task_stream(
     Extension(sides): Extension<Sides>,
     who: Who,
     Path(id): Path<String>,
-) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
+) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, PageError> {
     let changes = app.watchers.subscribe_any();
     let drawing = app.clone();
-    let menu = Menu { tab: "tasks".into(), here: None };
-    stream(app, sides, who, menu, changes, Opened::default(), move |who| {
+    let here = crate::http::parts::tasks::cluster_of(&app, &id).await?.map(|cluster| cluster.name);
+    Ok(stream(app, sides, who, Menu { tab: "tasks".into(), here }, changes, Opened::default(), move |who| {
         let (app, id) = (drawing.clone(), id.clone());
         async move {
             let html = crate::http::parts::tasks::task_panel(&app, &who, &id).await?.render()?;
             Ok(vec![Part::Drawn { id: "panel-task".to_owned(), html }])
         }
-    })
+    }))
 }
 
 /// Renders the subscribed parts of a cluster.

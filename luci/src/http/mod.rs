@@ -26,6 +26,7 @@ mod fallback;
 mod fence_devices;
 mod fence_key;
 mod fence_methods;
+mod fence_setup;
 mod fence_tests;
 mod fenced_nodes;
 mod forms;
@@ -350,6 +351,10 @@ fn configuration_pages() -> Vec<Route> {
         post("/clusters/{cluster}/witness", Rule::Cluster(ADMINISTRATOR), witness::set),
         get("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove_form),
         post("/clusters/{cluster}/witness/remove", Rule::Cluster(ADMINISTRATOR), witness::remove),
+        get("/clusters/{cluster}/set-up-fencing", Rule::Cluster(ADMINISTRATOR), fence_setup::form),
+        post("/clusters/{cluster}/set-up-fencing", Rule::Cluster(ADMINISTRATOR), fence_setup::save),
+        get("/clusters/{cluster}/fence-test", Rule::Cluster(OPERATOR), fence_tests::confirm_all),
+        post("/clusters/{cluster}/fence-test", Rule::Cluster(OPERATOR), fence_tests::test_all),
         get("/clusters/{cluster}/watchdog", Rule::Cluster(VIEWER), watchdog::show),
         post("/clusters/{cluster}/watchdog", Rule::Cluster(ADMINISTRATOR), watchdog::save),
         post("/clusters/{cluster}/fence-key", Rule::Cluster(ADMINISTRATOR), fence_key::send_fence_key),

@@ -33,6 +33,8 @@ impl Side {
     pub(super) fn panel(&self, who: &Who, tab: &str, here: Option<&str>) -> SidePanel {
         let seen = self.clusters.iter().filter(|(id, _)| who.access.on(*id).is_some());
         let tasks = self.tasks.iter().filter(|cluster| who.access.on_cluster_or_luci(**cluster).is_some());
+        // A task can outlive its cluster.
+        let here = here.filter(|here| self.clusters.iter().any(|(_, cluster)| cluster.name == *here));
         SidePanel {
             clusters: seen.map(|(_, cluster)| cluster.clone()).collect(),
             here: here.map(str::to_owned),

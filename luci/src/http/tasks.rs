@@ -4,8 +4,8 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 
 use super::forms::Fields;
-use super::pages::{Page, go, render, shell};
-use super::parts::tasks::{task_panel, tasks_panel};
+use super::pages::{Page, at, go, render, shell};
+use super::parts::tasks::{cluster_of, task_panel, task_shell, tasks_panel};
 use super::session::Posted;
 use crate::app::{App, AppError, Who};
 use crate::ids::NodeRow;
@@ -24,7 +24,7 @@ pub(super) async fn task(State(app): State<App>, who: Who, Path(id): Path<String
     if let (TaskKind::Drill, Some(cluster)) = (panel.kind, &panel.cluster) {
         return Ok(Redirect::to(&format!("/clusters/{}/drills/{id}", crate::url::part(cluster))).into_response());
     }
-    let mut shell = shell(&app, who, &panel.title, "tasks").await?;
+    let mut shell = task_shell(&app, who, &id, panel.title.clone()).await?;
     shell.live = Some(format!("/tasks/{id}/events-stream"));
     render(&TaskPage { shell, task: panel })
 }
@@ -70,7 +70,8 @@ pub(super) async fn retry_task(State(app): State<App>, Path(id): Path<String>, P
 
 pub(super) async fn give_up_task(State(app): State<App>, Path(id): Path<String>, Posted { who, .. }: Posted) -> Page {
     app.give_up_task(&who, &id).await?;
-    go(&app, &who, "/clusters", "warn", "Task canceled. Completed steps were not undone.").await
+    let to = cluster_of(&app, &id).await?.map_or_else(|| "/clusters".to_owned(), |cluster| at(&cluster, ""));
+    go(&app, &who, &to, "warn", "Task canceled. Completed steps were not undone.").await
 }
 
 pub(super) async fn hand_back(State(app): State<App>, Path(id): Path<String>, Posted { who, .. }: Posted) -> Page {

@@ -98,7 +98,7 @@ impl Repo {
              (task_id, cluster_id, node, user_name, methods, standby, boot_before, fenced_before, asked_at, lost_at,
               method, fencer, answer, fenced_at, boot_after, back_at, verdict)
              VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)
-             ON CONFLICT (task_id) DO UPDATE SET cluster_id = excluded.cluster_id, node = excluded.node,
+             ON CONFLICT (task_id, node) DO UPDATE SET cluster_id = excluded.cluster_id,
                  user_name = excluded.user_name, methods = excluded.methods, standby = excluded.standby,
                  boot_before = excluded.boot_before, fenced_before = excluded.fenced_before,
                  asked_at = excluded.asked_at, lost_at = excluded.lost_at, method = excluded.method,
@@ -127,9 +127,10 @@ impl Repo {
         Ok(())
     }
 
-    /// The power cycle record of a task.
-    pub async fn proof(&self, task: &str) -> Result<Option<ProofCard>> {
-        Ok(self.query_as("SELECT * FROM fence_proofs WHERE task_id = $1").bind(task).fetch_optional(&self.pool).await?)
+    /// The power cycle record of a node in a task.
+    pub async fn proof(&self, task: &str, node: &str) -> Result<Option<ProofCard>> {
+        let query = self.query_as("SELECT * FROM fence_proofs WHERE task_id = $1 AND node = $2");
+        Ok(query.bind(task).bind(node).fetch_optional(&self.pool).await?)
     }
 
     /// The latest power cycle record of each node of a cluster.

@@ -147,6 +147,9 @@ pub struct DrillsPage {
     pub root: String,
     /// Why no drill can start now.
     pub obstacle: Option<Text>,
+    pub is_fencing_untested: bool,
+    /// The obstacle is a risk that can be accepted.
+    pub is_risk: bool,
     /// Why the chosen drill was refused.
     pub refusal: Option<Text>,
     pub nodes: Vec<String>,

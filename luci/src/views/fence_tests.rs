@@ -157,5 +157,7 @@ pub struct FenceTestPage {
     pub services: Vec<String>,
     /// Why the node must not be power-cycled now.
     pub obstacle: Option<Text>,
+    /// The node has a watchdog behind a fence device.
+    pub resets_first: bool,
     pub errors: FormErrors,
 }

@@ -29,6 +29,8 @@ pub struct GuideStep {
     pub text: Text,
     /// Links to the pages for this step: label and path.
     pub ways: Vec<(Text, String)>,
+    /// It is the first step that is not done. Its first way is the one to take.
+    pub is_next: bool,
     /// Alternatives to choose from.
     pub choices: Vec<GuideChoice>,
 }
@@ -73,7 +75,8 @@ impl Guide {
         ];
         let next = steps.iter().position(|step| !step.done);
         for (place, step) in steps.iter_mut().enumerate() {
-            step.badge = match (step.done, next == Some(place)) {
+            step.is_next = next == Some(place);
+            step.badge = match (step.done, step.is_next) {
                 (true, _) => Badge { kind: Kind::Ok, word: "done" },
                 (false, true) => Badge { kind: Kind::Warn, word: "next" },
                 (false, false) => Badge { kind: Kind::Off, word: "later" },
@@ -84,6 +87,12 @@ impl Guide {
 
     pub fn done(&self) -> usize {
         self.steps.iter().filter(|step| step.done).count()
+    }
+
+    /// The button that continues the setup after a task. Nodes that are still joining need none.
+    pub fn next_way(self) -> Option<(Text, String)> {
+        let is_open = |step: &GuideStep| !step.done && !matches!(step.id, "members" | "quorum");
+        self.steps.into_iter().find(is_open)?.ways.into_iter().next()
     }
 
     pub fn is_complete(&self) -> bool {
@@ -98,7 +107,16 @@ fn step(
     text: impl Into<Text>,
     ways: Vec<(Text, String)>,
 ) -> GuideStep {
-    GuideStep { id, title, badge: super::badge::UNKNOWN, done, text: text.into(), ways, choices: Vec::new() }
+    GuideStep {
+        id,
+        title,
+        badge: super::badge::UNKNOWN,
+        done,
+        text: text.into(),
+        ways,
+        is_next: false,
+        choices: Vec::new(),
+    }
 }
 
 /// Whether all fence methods of a node are proven. A node without a method is not proven.
@@ -157,11 +175,18 @@ impl Found<'_> {
     fn devices(&self) -> GuideStep {
         let count = self.conf.map_or(0, |conf| conf.fence_devices.len());
         let text = match count {
-            0 => sentence!("A failed node must be off before its services start elsewhere. Choose one of these ways."),
+            0 => sentence!(
+                "A failed node must be off before its services start elsewhere. One form sets up the management boards \
+                and watchdogs of all nodes."
+            ),
             1 => sentence!("1 fence device is configured."),
             count => sentence!("{count} fence devices are configured.", count),
         };
-        let ways = vec![self.way("Fence devices", "/fence-devices")];
+        let way = match count {
+            0 => self.way("Set up fencing", "/set-up-fencing"),
+            _ => self.way("Fence devices", "/fence-devices"),
+        };
+        let ways = vec![way];
         GuideStep { choices: self.fencing_choices(), ..step("devices", "Choose how to fence", count > 0, text, ways) }
     }
 
@@ -186,7 +211,7 @@ impl Found<'_> {
                     within seconds. If the device loses power together with the node, services stay down until you \
                     confirm that the node is off.",
                 in_use: has_device && !has_watchdog,
-                ways: vec![device.clone()],
+                ways: vec![device],
             },
             GuideChoice {
                 id: "watchdog",
@@ -201,7 +226,11 @@ impl Found<'_> {
                 title: "Both (recommended)",
                 text: "The device recovers services within seconds. If it does not respond, the watchdog takes over.",
                 in_use: has_device && has_watchdog,
-                ways: (!has_device).then_some(device).into_iter().chain(watchdog).collect(),
+                ways: if has_device {
+                    watchdog.into_iter().collect()
+                } else {
+                    vec![self.way("Set up fencing", "/set-up-fencing")]
+                },
             },
             GuideChoice {
                 id: "sbd",
@@ -222,7 +251,11 @@ impl Found<'_> {
             true => sentence!("Every node has a fence method."),
             false => sentence!("No fence method for {nodes}. Add one on the node's page.", nodes = without.join(", ")),
         };
-        let ways = without.iter().map(|node| self.way(*node, &format!("/nodes/{}", part(node))));
+        // A method needs a device.
+        let first = without.first().filter(|_| self.conf.is_some_and(|conf| !conf.fence_devices.is_empty()));
+        let device = first.map(|node| self.way(sentence!("Add the device of {node}", node), "/add-fence-device"));
+        let nodes = without.iter().filter(|_| first.is_some());
+        let ways = device.into_iter().chain(nodes.map(|node| self.way(*node, &format!("/nodes/{}", part(node)))));
         step("methods", "Add fence methods", done, text, ways.collect())
     }
 
@@ -239,10 +272,14 @@ impl Found<'_> {
                 nodes = without.join(", ")
             ),
         };
-        let ways = without
-            .iter()
-            .map(|node| self.way(sentence!("Fence {node}…", node), &format!("/nodes/{}/fence", part(node))));
-        step("proof", "Test fencing", done, text, ways.collect())
+        let can_test = !done && self.nodes().len() > 1 && self.nodes().iter().any(|node| !node.methods.is_empty());
+        step(
+            "proof",
+            "Test fencing",
+            done,
+            text,
+            Vec::from_iter(can_test.then(|| self.way("Test fencing…", "/fence-test"))),
+        )
     }
 
     fn service(&self) -> GuideStep {
@@ -255,33 +292,31 @@ impl Found<'_> {
             1 => sentence!("1 service is configured."),
             count => sentence!("{count} services are configured.", count),
         };
-        let ways = vec![
-            self.way("Add resource", "/add-resource"),
-            self.way("Add failover domain", "/add-failover-domain"),
-            self.way("Create service group", "/add-service"),
-        ];
+        let ways = vec![self.way("Create service group", "/add-service")];
         step("service", "Create a service", count > 0, text, ways)
     }
 
     fn runs(&self) -> GuideStep {
         let services = self.status.map(|status| status.services.as_slice()).unwrap_or_default();
-        let started = services.iter().find(|service| service.state == ServiceState::Started);
-        let owner = started.and_then(|service| service.owner.as_ref());
-        let (text, ways) = match (started, owner) {
-            (Some(service), Some(owner)) => (
-                sentence!(
-                    "{service} is running on {owner}. Check what happens if {owner} fails, then test it.",
-                    service = service.name,
-                    owner
-                ),
-                vec![self.way(
-                    sentence!("What if {owner} fails?", owner),
-                    &format!("/what-if?lost={}", part(owner.as_str())),
-                )],
+        let started: Vec<_> = services.iter().filter(|service| service.state == ServiceState::Started).collect();
+        let owned = started.iter().find_map(|service| Some((service.name.bare(), service.owner.as_ref()?)));
+        let text = match (started.len(), owned) {
+            (0, _) => sentence!("No service is running."),
+            (1, Some((service, owner))) => sentence!(
+                "{service} is running on {owner}. Check what happens if {owner} fails, then test it.",
+                service,
+                owner
             ),
-            _ => (sentence!("No service is running."), vec![self.way("Services", "/services")]),
+            (1, None) => sentence!("1 service is running."),
+            (count, _) => sentence!("{count} services are running.", count),
         };
-        step("runs", "Start the service", started.is_some(), text, ways)
+        let way = match owned {
+            Some((_, owner)) => {
+                self.way(sentence!("What if {owner} fails?", owner), &format!("/what-if?lost={}", part(owner.as_str())))
+            }
+            None => self.way("Services", "/services"),
+        };
+        step("runs", "Start the service", !started.is_empty(), text, vec![way])
     }
 }
 

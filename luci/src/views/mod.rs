@@ -105,6 +105,10 @@ impl Shell {
         self.draft.as_ref().map(|draft| DraftStrip { draft, cluster })
     }
 
+    pub fn is_at(&self, tab: &str) -> bool {
+        self.tab == tab
+    }
+
     pub fn operator(&self) -> bool {
         self.who.may(Role::Operator)
     }

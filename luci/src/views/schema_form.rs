@@ -202,6 +202,9 @@ fn widget(parameter: &Parameter, value: &str) -> (Widget, Vec<(String, Text)>) {
         return (Widget::Secret, Vec::new());
     }
     let none = match &parameter.default {
+        Some(default) if parameter.kind == ParameterType::Boolean && truth(default).is_some() => {
+            if truth(default) == Some(true) { "default (on)".into() } else { "default (off)".into() }
+        }
         Some(default) if !default.is_empty() => sentence!("default ({default})", default).into(),
         _ => Text::from("default"),
     };
@@ -315,7 +318,7 @@ mod tests {
         let form = render(&[("lanplus", "1")]);
         let options = form.fields[1].options().unwrap();
         let options = Vec::from_iter(options.iter().map(|(value, text, chosen)| (*value, text.as_str(), *chosen)));
-        assert_eq!(options, [("", "default (false)", false), ("true", "on", true), ("false", "off", false)]);
+        assert_eq!(options, [("", "default (off)", false), ("true", "on", true), ("false", "off", false)]);
     }
 
     #[test]

@@ -77,19 +77,20 @@ const OF_CLUSTER: &[Page] = &[
     ("", "services", "box", "Service groups"),
     ("", "nodes", "node", "Nodes"),
     ("", "storage", "disk", "Storage"),
+    ("", "checks", "shield", "Is it ready?"),
     ("History", "events", "list", "Events"),
     ("History", "logs", "book", "Logs"),
     ("History", "availability", "pulse", "Availability"),
-    ("Readiness", "checks", "shield", "Checks"),
-    ("Readiness", "what-if", "fork", "What if"),
-    ("Readiness", "survival", "ok", "Will it survive?"),
-    ("Readiness", "drills", "warn", "Drills"),
     ("Configure", "fence-devices", "power", "Fence devices"),
     ("Configure", "failover-domains", "domain", "Failover domains"),
     ("Configure", "placement", "fork", "Placement rules"),
     ("Configure", "resources", "layers", "Resources"),
     ("Configure", "configure", "sliders", "Configuration"),
 ];
+
+/// The tabs of "Is it ready?": the last segment of the path, and the title.
+pub const READINESS: [(&str, &str); 4] =
+    [("checks", "Checks"), ("survival", "Will it survive?"), ("what-if", "What if"), ("drills", "Drills")];
 
 const OF_CONSOLE: &[Page] = &[
     ("Console", "clusters", "logo", "Manage clusters"),
@@ -108,9 +109,14 @@ impl SidePanel {
         self.clusters.iter().find(|cluster| self.is_here(&cluster.name))
     }
 
+    /// The tabs of "Is it ready?" share one entry.
+    fn active(&self) -> &str {
+        if READINESS.iter().any(|(tab, _)| *tab == self.tab) { "checks" } else { &self.tab }
+    }
+
     /// The title of the active entry.
     pub fn section(&self) -> &'static str {
-        OF_CLUSTER.iter().chain(OF_CONSOLE).find(|page| page.1 == self.tab).map_or("Console", |page| page.3)
+        OF_CLUSTER.iter().chain(OF_CONSOLE).find(|page| page.1 == self.active()).map_or("Console", |page| page.3)
     }
 
     /// The entries under their headings.
@@ -143,6 +149,6 @@ impl SidePanel {
                 counts.map_or((0, 0), |&(_, count, problems)| (count, problems))
             }
         };
-        Entry { href, marker, icon, title, is_current: self.tab == tab, count, problems }
+        Entry { href, marker, icon, title, is_current: self.active() == tab, count, problems }
     }
 }

@@ -85,6 +85,9 @@ pub struct StepLine {
 pub struct NodeProgress {
     pub row: i64,
     pub name: String,
+    /// The heading of steps that belong to no known node.
+    pub heading: Option<&'static str>,
+    /// Empty if ricci is reached under the node's name at the usual port.
     pub host: Text,
     pub fingerprint: Option<String>,
     pub steps: Vec<StepLine>,
@@ -121,6 +124,8 @@ pub struct TaskPanel {
     /// What the task waits for before its next step.
     pub in_line: Option<Text>,
     pub can_hand_back: bool,
+    /// The label and the address of the next step of the cluster's setup.
+    pub next: Option<(Text, String)>,
 }
 
 impl TaskPanel {
@@ -163,6 +168,7 @@ impl TaskPanel {
                 .filter(|_| app::tasks::is_in_line(task, steps))
                 .map(Step::said),
             can_hand_back: app::take_over::can_hand_back(task, steps),
+            next: None,
         }
     }
 
@@ -193,6 +199,12 @@ impl TaskPanel {
 
     pub fn is_maintenance(&self) -> bool {
         self.kind == TaskKind::Maintenance
+    }
+
+    /// Whether it is a step of a cluster's setup.
+    pub fn sets_up(&self) -> bool {
+        use TaskKind::{AddNode, CreateCluster, ImportCluster, ProveFencing, Storage, TakeOver, Witness};
+        matches!(self.kind, CreateCluster | ImportCluster | AddNode | ProveFencing | Storage | Witness | TakeOver)
     }
 
     pub fn is_take_over(&self) -> bool {
@@ -232,9 +244,14 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
             None if row == WHOLE_CLUSTER => "the cluster".into(),
             None => destroyed.map_or_else(|| "a deleted node".into(), |(_, name)| name.0),
         },
-        host: node.map_or_else(Text::default, |node| {
-            sentence!("{host} port {port}", host = node.host, port = node.port).into()
-        }),
+        heading: (row == WHOLE_CLUSTER).then_some("Whole cluster"),
+        host: match node {
+            Some(node) if node.port != management::wire::api::PORT => {
+                sentence!("{host} port {port}", host = node.host, port = node.port).into()
+            }
+            Some(node) if node.host != node.name.as_str() => node.host.as_str().into(),
+            _ => Text::default(),
+        },
         fingerprint: node.and_then(|node| node.fingerprint.as_deref()).map(spoken_fingerprint),
         needs_secret: failed_pair,
         correction: node.filter(|_| own.iter().any(|step| app::tasks::is_correctable(task, step))).map(correction),

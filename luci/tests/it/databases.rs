@@ -579,7 +579,7 @@ async fn devices(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: No
     said!(out, repo.store_proof(&card));
     (card.standby, card.lost_at, card.verdict) = (false, Some(6), ProofVerdict::Proven);
     said!(out, repo.store_proof(&card));
-    assert_eq!(said!(out, repo.proof("task")), Some(card.clone()));
+    assert_eq!(said!(out, repo.proof("task", &card.node)), Some(card.clone()));
     assert_eq!(said!(out, repo.newest_proofs(cluster)), [card]);
     let list = |digest: &str| {
         vec![AgentSummary {

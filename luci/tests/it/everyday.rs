@@ -231,8 +231,6 @@ async fn find_wrong_fence_password(user: &mut User) {
     user.click(&["@tab-fence-devices", "@fence-devices th a"]).await;
     user.fill("[type=password]", "wrong").await;
     user.click(&["@save-and-test"]).await;
-    user.sees("@flash", "Testing the fencing").await;
-    user.click(&["@nav-tasks", "#panel-tasks th a"]).await;
     user.sees("@task", "Unable to connect/login").await;
 }
 

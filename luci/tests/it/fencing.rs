@@ -105,7 +105,7 @@ async fn a_new_device_can_fence_nodes_at_once_and_is_tested() {
     let added = browser.submit(&form, page, &protected).await;
     assert_eq!(added.status, StatusCode::SEE_OTHER, "{}", added.text());
     let task = browser.get(&added.location.expect("task")).await;
-    assert!(task.text().contains("Testing the fencing of node2 in alpha"), "{}", task.text());
+    assert!(task.text().contains("Checking the fence devices of node2 in alpha"), "{}", task.text());
     let text = conf(&fake);
     let methods: Vec<_> = text.lines().filter(|line| line.contains("device=") || line.contains("<device ")).collect();
     assert!(methods.len() == 1 && methods[0].contains("plug=\"7\""), "{text}");

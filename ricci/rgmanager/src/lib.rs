@@ -45,7 +45,7 @@ mod netlink;
 pub mod notice;
 mod options;
 mod output;
-mod own_board;
+pub mod own_board;
 pub mod pauses;
 mod plan;
 mod ports;
@@ -68,6 +68,8 @@ mod waiting;
 mod warm_up;
 mod watchdog;
 mod withdrawal;
+
+pub use watchdog::has_watchdog;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.
 #[doc(hidden)]

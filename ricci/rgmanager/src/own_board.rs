@@ -23,19 +23,37 @@ const WAIT: Duration = Duration::from_secs(20);
 /// One finding for each fence method with a management board. Empty if this machine cannot read its own.
 pub(crate) async fn check(root: &Path, conf: &Conf, me: NodeId) -> Vec<MethodFinding> {
     let mut methods = conf.nodes.iter().flat_map(|node| &node.methods);
-    if !methods.any(|method| boards(method).next().is_some()) || !DEVICES.iter().any(|path| root.join(path).exists()) {
+    if !methods.any(|method| boards(method).next().is_some()) || !is_readable(root) {
         return Vec::new();
     }
     let mut own = BTreeSet::new();
     for channel in CHANNELS {
-        let arguments = &["lan", "print", &channel.to_string()];
-        let run = Run { program: Path::new("ipmitool"), arguments, environment: &[], stdin: b"", wait: WAIT };
         // A part of the addresses would look like a difference.
-        let Ok(ended) = run.end().await else { return Vec::new() };
-        own.extend(read_address(&ended.stdout));
+        let Some(printed) = print(channel).await else { return Vec::new() };
+        own.extend(read_address(&printed));
     }
     let conf = conf.clone();
     off_loop(move || compare(&conf, me, &own, resolve)).await
+}
+
+/// The address of the first channel that has one.
+pub async fn address(root: &Path) -> Option<Ipv4Addr> {
+    for channel in CHANNELS.filter(|_| is_readable(root)) {
+        if let Some(address) = read_address(&print(channel).await?) {
+            return Some(address);
+        }
+    }
+    None
+}
+
+fn is_readable(root: &Path) -> bool {
+    DEVICES.iter().any(|path| root.join(path).exists())
+}
+
+async fn print(channel: u8) -> Option<String> {
+    let arguments = &["lan", "print", &channel.to_string()];
+    let run = Run { program: Path::new("ipmitool"), arguments, environment: &[], stdin: b"", wait: WAIT };
+    Some(run.end().await.ok()?.stdout)
 }
 
 /// From the output of `ipmitool lan print`.

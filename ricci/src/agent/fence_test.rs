@@ -1,14 +1,22 @@
 //! Tests a fence device from this node. The agent gets its arguments on standard input, as in real fencing, but only
 //! with an action that changes nothing. Returns its output with secrets masked. "Off" for a running node is a failure.
+//! Also reports the hardware that can fence this node, and has rgmanager test the watchdog of another one.
 
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use management::wire::api::{FenceTest, FenceTestAction, FenceTested, ProblemCode};
+use axum::Json;
+use axum::extract::{Extension, State};
+use management::wire::api::{FenceHardware, FenceTest, FenceTestAction, FenceTested, ProblemCode, WatchdogTest};
 use shared::agents::metadata::AgentClass;
-use shared::socket::{Ask, Reply};
+use shared::socket::{Ask, FenceOperation, Reply};
 
 use super::app::App;
 use super::problem::ApiError;
+use super::request_body::JsonBody;
+use super::routes::Manager;
+use super::socket::unexpected;
 use node::catalogue::mask;
 use node::files::off_loop;
 use node::process::Run;
@@ -57,6 +65,32 @@ pub(super) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
         output: output.chars().take(OUTPUT_MAX_CHARS).collect(),
         duration_ms: u64::try_from(ended.duration.as_millis()).unwrap_or(u64::MAX),
     })
+}
+
+pub(super) async fn hardware() -> Json<FenceHardware> {
+    let board = rgmanager::own_board::address(Path::new("/")).await.map(|address| address.to_string());
+    Json(FenceHardware { board, has_watchdog: off_loop(|| rgmanager::has_watchdog(Path::new("/"))).await })
+}
+
+pub(super) async fn test_watchdog(
+    State(app): State<Arc<App>>,
+    Extension(manager): Extension<Manager>,
+    JsonBody(WatchdogTest { node }): JsonBody<WatchdogTest>,
+) -> Result<Json<FenceTested>, ApiError> {
+    tracing::info!(who = %manager, %node, "test of a watchdog requested");
+    let ask = Ask::FenceNode { node: node.clone(), operation: FenceOperation::Watchdog };
+    let attempts = match app.rgmanager.ask(&ask, Duration::from_secs(calls::TEST_WATCHDOG.spec.limit_s)).await? {
+        Reply::Fence { attempts } => attempts,
+        other => return Err(unexpected(&other).into()),
+    };
+    let run = attempts.into_iter().flat_map(|attempt| attempt.devices).next();
+    let run = run.ok_or_else(|| ApiError::refused(format!("the watchdog is not a fence method of {node}")))?;
+    Ok(Json(FenceTested {
+        succeeded: run.code == Some(0),
+        code: run.code,
+        output: run.output,
+        duration_ms: run.duration_ms,
+    }))
 }
 
 fn word(action: FenceTestAction) -> &'static str {

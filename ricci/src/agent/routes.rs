@@ -25,7 +25,7 @@ use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{fail_service, survival};
-use super::{diagnosis, handlers, packages, repair, servers, support, take_over, usage, witness};
+use super::{diagnosis, fence_test, handlers, packages, repair, servers, support, take_over, usage, witness};
 use node::fingerprint::Fingerprint;
 
 /// The client; the server adds it to every request.
@@ -221,6 +221,8 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::PACKAGES, "Whether package updates are allowed, and the latest one.", packages::state),
         route(calls::UPDATE_PACKAGES, "Update all packages of this node.", packages::update).status(202),
         route(calls::TEST_FENCE, "Run a fence agent without switching power.", handlers::test_fence),
+        route(calls::FENCE_HARDWARE, "The management board and the watchdog of this node.", fence_test::hardware),
+        route(calls::TEST_WATCHDOG, "Reset another node with its watchdog.", fence_test::test_watchdog),
         route(calls::RESOURCE_AGENTS, "Resource agents installed on this node.", handlers::resource_agents)
             .named("AgentSummaries"),
         route(calls::FENCE_AGENTS, "Fence agents installed on this node.", handlers::fence_agents)

@@ -9,7 +9,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 /// Every path but the liveness check and pairing.
-const PINNED: [(&str, &str); 22] = [
+const PINNED: [(&str, &str); 23] = [
     ("GET", "/v1/node"),
     ("GET", "/v1/status"),
     ("GET", "/v1/status/stream"),
@@ -28,6 +28,7 @@ const PINNED: [(&str, &str); 22] = [
     ("POST", "/v1/reboot"),
     ("POST", "/v1/claims"),
     ("POST", "/v1/fence/test"),
+    ("POST", "/v1/fence/watchdog-test"),
     ("GET", "/v1/agents/fence"),
     ("GET", "/v1/log"),
     ("GET", "/v1/openapi.json"),

@@ -121,6 +121,10 @@ pub const PACKAGES: Call<(), NodePackages> = Call::new(Get, path::PACKAGE_UPDATE
 pub const UPDATE_PACKAGES: Call<UpdatePackages, ()> =
     Call::new(Post, path::PACKAGE_UPDATE).patient().to("update packages");
 pub const TEST_FENCE: Call<api::FenceTest, api::FenceTested> = Call::new(Post, path::FENCE_TEST).within(70);
+pub const FENCE_HARDWARE: Call<(), api::FenceHardware> =
+    Call::new(Get, path::FENCE_HARDWARE).within(30).to("report its management board");
+pub const TEST_WATCHDOG: Call<api::WatchdogTest, api::FenceTested> =
+    Call::new(Post, path::WATCHDOG_TEST).within(1800).patient().to("test a watchdog");
 pub const RESOURCE_AGENTS: Call<(), Vec<api::AgentSummary>> = Call::new(Get, path::RESOURCE_AGENTS).within(25);
 pub const FENCE_AGENTS: Call<(), Vec<api::AgentSummary>> = Call::new(Get, path::FENCE_AGENTS).within(25);
 pub const RESOURCE_AGENT_METADATA: Call<(), api::AgentMetadata> =

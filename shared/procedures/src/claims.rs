@@ -113,7 +113,7 @@ pub(crate) async fn check_risk(cluster: &dyn Cluster, terms: &Terms, responding:
     obstacle.map_or(Ok(()), |text| Err(Failure::refused(text)))
 }
 
-fn is_at_rest(view: &View) -> bool {
+pub(crate) fn is_at_rest(view: &View) -> bool {
     let is_busy = |service| is_changing(service) || is_moving(service) || awaits_client_check(service);
     view.is_stopped || view.live().is_some_and(|it| view.failure().is_none() && !it.services.iter().any(is_busy))
 }

@@ -96,8 +96,8 @@ pub enum Note<'a> {
     OfStep(&'static str, Option<&'a NodeName>),
     /// A `fence_test::Check`. luci keeps all of them for its pages; no procedure reads one.
     FenceCheck,
-    /// A `fence_test::PowerCycle`.
-    PowerCycle,
+    /// The `fence_test::PowerCycle` of a node.
+    PowerCycle(&'a NodeName),
     /// A `drill::Record`.
     Drill,
 }
@@ -108,7 +108,7 @@ impl fmt::Display for Note<'_> {
         match self {
             Self::OfStep(step, node) => write!(f, "{step}/{}", node.map_or("", NodeName::as_str)),
             Self::FenceCheck => f.write_str("fence-check"),
-            Self::PowerCycle => f.write_str("power-cycle"),
+            Self::PowerCycle(node) => write!(f, "power-cycle/{node}"),
             Self::Drill => f.write_str("drill"),
         }
     }

@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use management::wire::api::FenceKey;
+use procedures::fence_test::Depth;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use shared::ids::NodeName;
@@ -148,7 +149,8 @@ async fn test_fencing(
     Path((_, node)): Path<(String, String)>,
     Body(tests): Body<FenceTests>,
 ) -> Answer<Response> {
-    Ok(begun(app.prove_fencing(&who, &cluster, &node, tests.power_cycle).await?))
+    let depth = if tests.power_cycle { Depth::PowerCycle } else { Depth::Checks };
+    Ok(begun(app.prove_fencing(&who, &cluster, &[&node], depth).await?))
 }
 
 async fn action(

@@ -1,8 +1,15 @@
 //! The panels of tasks.
 
+use shared::sentence::Text;
+
 use crate::app::{App, AppError, Who};
+use crate::http::error::PageError;
+use crate::http::pages::{at, form_shell, shell, snapshot};
+use crate::repo::clusters::Cluster;
 use crate::repo::tasks::{Task, TaskState};
 use crate::repo::users::Role;
+use crate::views::Shell;
+use crate::views::guide::Guide;
 use crate::views::tasks::{TaskLine, TaskPanel, TasksPanel};
 
 /// The most recent tasks.
@@ -28,9 +35,29 @@ pub(in crate::http) async fn task_panel(app: &App, who: &Who, id: &str) -> Resul
         }
     }
     let cluster = match task.cluster_id {
-        Some(cluster) => app.repo.cluster(cluster).await?.map(|cluster| cluster.name),
+        Some(cluster) => app.repo.cluster(cluster).await?,
         None => None,
     };
-    let panel = TaskPanel::new(&task, &steps, &nodes, cluster.as_deref(), who.csrf(), who.may(Role::Administrator));
+    let name = cluster.as_ref().map(|cluster| cluster.name.as_str());
+    let mut panel = TaskPanel::new(&task, &steps, &nodes, name, who.csrf(), who.may(Role::Administrator));
+    if let Some(cluster) = cluster.filter(|_| panel.is_done() && panel.administrator && panel.sets_up()) {
+        let conf = app.known_conf(cluster.id).await?;
+        panel.next = Guide::new(&at(&cluster, ""), &snapshot(app, &cluster), conf.as_deref()).next_way();
+    }
     Ok(TaskPanel { stopping: app.repo.is_stop_requested(id).await?, ..panel })
+}
+
+/// The frame of a task's pages: that of its cluster, if it has one.
+pub(in crate::http) async fn task_shell(app: &App, who: Who, id: &str, title: Text) -> Result<Shell, PageError> {
+    match cluster_of(app, id).await? {
+        Some(cluster) => form_shell(app, who, &cluster, title, "tasks").await,
+        None => shell(app, who, title, "tasks").await,
+    }
+}
+
+pub(in crate::http) async fn cluster_of(app: &App, task: &str) -> Result<Option<Cluster>, AppError> {
+    match app.repo.task(task).await?.and_then(|task| task.cluster_id) {
+        Some(cluster) => Ok(app.repo.cluster(cluster).await?),
+        None => Ok(None),
+    }
 }

@@ -16,7 +16,7 @@ use crate::views::services::templates::ServiceLoginPage;
 
 pub(crate) async fn login(State(app): State<App>, who: Who, Path(task): Path<String>) -> Page {
     let login = app.service_login(&who, &task).await?;
-    let shell = shell(&app, who, "Login for clients", "tasks").await?;
+    let shell = task_shell(&app, who, &task, "Login for clients".into()).await?;
     render(&ServiceLoginPage { shell, task, login })
 }
 

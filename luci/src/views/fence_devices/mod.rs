@@ -2,6 +2,7 @@
 
 pub mod agents;
 pub mod form;
+pub mod setup;
 
 use askama::Template;
 

@@ -281,7 +281,7 @@ mod tests {
         assert_eq!(by_name("mountpoint").words.first, "The mount point for the filesystem.");
         assert_eq!(by_name("options").placeholder, "default: noatime");
         // The table sets this parameter to false, regardless of the agent's default.
-        assert_eq!(by_name("force_unmount").options().unwrap()[0].1, "default (false)");
+        assert_eq!(by_name("force_unmount").options().unwrap()[0].1, "default (off)");
         assert!(names(&form.fields).contains(&"self_fence"), "the engine acts on it");
         assert!(names(&form.older).contains(&"quick_status") && by_name("quick_status").deprecated);
         assert!(form.all().filter(|field| field.required).count() == 3);

@@ -155,7 +155,7 @@ Shared storage (requires -h):
   --addsbd DISK[,DISK,DISK] [timeout=SECONDS] [erase=DISK,...] [softdog=1]
 Templates, tests and maintenance (require -h):
   --addfromtemplate NAME template=TEMPLATE [OPTIONS] [--dry-run]
-  --rehearse SERVICE  --runfencetest NODE [powercycle]
+  --rehearse SERVICE  --runfencetest NODE[,...] [powercycle]
   --rundrill node=NODE|service=SERVICE [--dry-run]
   --rollingmaintenance [update] [reboot] [nodes=NODE,...]
   --retry TASK (continue a task that has failed or was interrupted)

@@ -4,7 +4,7 @@ use management::setup::databases::{NewDatabase, Review};
 use procedures::copy::AddCopy;
 use procedures::database::AddDatabase;
 use procedures::drill::{self, Drill, DrillReport, DrillTarget};
-use procedures::fence_test::FenceTest;
+use procedures::fence_test::{Depth, FenceTest};
 use procedures::leave::DestroyCluster;
 use procedures::maintenance::Maintenance;
 use procedures::rehearsal::Rehearsal;
@@ -210,16 +210,21 @@ fn maintain(options: &Options, host: Remote, words: &[String]) -> Result<String,
 }
 
 fn test_fencing(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
-    let (name, power) = match words {
-        [name] => (name, false),
-        [name, word] if word.eq_ignore_ascii_case("powercycle") => (name, true),
+    let (listed, depth) = match words {
+        [listed] => (listed, Depth::Checks),
+        [listed, word] if word.eq_ignore_ascii_case("powercycle") => (listed, Depth::EveryMethod),
         _ => return Err(options.misused()),
     };
-    let (name, nodes) = (NodeName::from(name.as_str()), Nodes::of_host(options, host)?);
-    if !nodes.names().contains(&name) {
-        return Err(Fault::new(format!("there is no node {name}")));
+    let (nodes, mut names) = (Nodes::of_host(options, host)?, Vec::new());
+    for name in listed.split(',').map(|name| NodeName::from(name.trim())) {
+        if !nodes.names().contains(&name) {
+            return Err(Fault::new(format!("there is no node {name}")));
+        }
+        if !names.contains(&name) {
+            names.push(name);
+        }
     }
-    let test = block_on(FenceTest::plan(&nodes, &name, &nodes.names(), power))?;
+    let test = block_on(FenceTest::plan(&nodes, &names, &nodes.names(), depth))?;
     admit_and_start(options, &nodes, test.into())
 }
 

@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use shared::conf::watchdog::{ITCO, Settings};
+use shared::conf::watchdog::{ITCO, Settings, TIMEOUT_S};
 use shared::ids::Time;
 use shared::sentence;
 use shared::status::{Alarm, AlarmKind};
@@ -123,6 +123,14 @@ impl Found {
             fixed.filter(|seconds: &u64| *seconds > 0).ok_or_else(|| Unfit::failed(&self.path, &error))
         })?;
         Ok(if self.driver == ITCO { timeout_s.saturating_mul(2) } else { timeout_s })
+    }
+}
+
+/// Whether the default settings would find a watchdog, if necessary by loading softdog.
+pub fn has_watchdog(root: &Path) -> bool {
+    match Found::find(root, None, &Settings { device: None, timeout_s: TIMEOUT_S, softdog_in_vm: false }) {
+        Ok(_) => true,
+        Err(unfit) => unfit == Unfit::NoDevice && !may_be_virtual(root),
     }
 }
 

@@ -21,6 +21,7 @@ use engine::WatchdogDevice;
 use shared::conf::watchdog::Settings;
 
 use self::devices::Found;
+pub use self::devices::has_watchdog;
 pub(crate) use self::devices::{Unfit, without_end};
 
 /// How often the device is fed. The shortest timeout that drivers offer in practice is a few seconds.

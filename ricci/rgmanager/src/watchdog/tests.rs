@@ -116,6 +116,12 @@ fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
 }
 
 #[test]
+fn watchdog_is_proposed_unless_a_virtual_machine_would_need_softdog() {
+    let machines = [machine(false, &[]), machine(true, &[HARD]), machine(true, &[SOFT]), machine(true, &[])];
+    assert_eq!(machines.map(|root| has_watchdog(&root.path().canonicalize().unwrap())), [true, true, false, false]);
+}
+
+#[test]
 fn intel_watchdog_counts_twice_its_timeout_and_needs_a_test_in_a_virtual_machine() {
     for (is_virtual, devices, accepts_softdog, expected) in [
         (false, &[INTEL, HARD][..], false, (INTEL.0, 14_000, false)),

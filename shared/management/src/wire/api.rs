@@ -132,6 +132,10 @@ pub mod path {
     pub const PACKAGE_UPDATE: &str = "/v1/packages/update";
     /// POST `FenceTest` → `FenceTested`.
     pub const FENCE_TEST: &str = "/v1/fence/test";
+    /// GET → `FenceHardware`.
+    pub const FENCE_HARDWARE: &str = "/v1/fence/hardware";
+    /// POST `WatchdogTest` → `FenceTested`, when the node has reset.
+    pub const WATCHDOG_TEST: &str = "/v1/fence/watchdog-test";
     /// GET → `Vec<AgentSummary>`: resource agents installed on this node.
     pub const RESOURCE_AGENTS: &str = "/v1/agents/resource";
     /// GET → `Vec<AgentSummary>`: fence agents installed on this node.
@@ -452,6 +456,21 @@ pub struct StopCluster {
     /// Also no longer start at boot.
     #[serde(default)]
     pub disable: bool,
+}
+
+/// What a node has that can fence it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FenceHardware {
+    /// The address of its management board (BMC); `null` if the node cannot read it.
+    pub board: Option<String>,
+    /// Whether it has a watchdog that rgmanager accepts with the default settings.
+    pub has_watchdog: bool,
+}
+
+/// Fences another node with its watchdog only, as `fence_node -w` does.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct WatchdogTest {
+    pub node: NodeName,
 }
 
 /// Runs a fence agent on this node without switching power.

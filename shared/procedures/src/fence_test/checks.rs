@@ -89,20 +89,24 @@ pub(super) async fn target(cluster: &dyn Cluster, name: &NodeName) -> Result<Nod
     }
 }
 
-/// Runs all checks from the node of the step.
-pub(super) async fn run(ctx: &Context<'_>, name: &NodeName) -> Result<Text> {
-    let target = target(ctx.cluster, name).await?;
-    let mut failures = Vec::new();
+/// Runs all checks of the other nodes from the node of the step.
+pub(super) async fn run(ctx: &Context<'_>, names: &[NodeName]) -> Result<Text> {
+    let (tester, mut failures) = (ctx.node()?, Vec::new());
     let (mut passed, mut doubtful) = (0, 0);
-    for method in &target.methods {
-        for device in &method.devices {
+    for name in names.iter().filter(|name| *name != tester) {
+        let target = target(ctx.cluster, name).await?;
+        let devices = Vec::from_iter(target.methods.iter().flat_map(|one| one.devices.iter().map(move |it| (one, it))));
+        for (method, device) in devices {
             for mut result in climb(ctx, &target, device).await? {
                 result.method.clone_from(&method.name);
                 match result.verdict {
                     RungVerdict::Passed => passed += 1,
                     RungVerdict::Doubtful => doubtful += 1,
                     RungVerdict::NotApplicable => {}
-                    RungVerdict::Failed => failures.push(failure(&result)),
+                    RungVerdict::Failed if names.len() == 1 => failures.push(failure(&result)),
+                    RungVerdict::Failed => {
+                        failures.push(sentence!("{node}: {text}", node = name, text = failure(&result)).into());
+                    }
                 }
                 ctx.keep(Note::FenceCheck, &result).await?;
             }
@@ -180,6 +184,7 @@ async fn climb(ctx: &Context<'_>, target: &Node, device: &FenceInstance) -> Resu
         let test = FenceTest { agent: device.agent.clone(), arguments, action };
         let is_watchdog = device.agent == shared::conf::watchdog::AGENT;
         let asked = if is_watchdog {
+            super::watchdog::wait_until_armed(ctx, &target.name).await?;
             Ok(watchdog_state(&ctx.cluster.view().await, &target.name))
         } else {
             ctx.call(calls::TEST_FENCE, &test).await

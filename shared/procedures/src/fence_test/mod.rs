@@ -1,8 +1,10 @@
-//! Tests a node's fence methods: checks that switch nothing from every node that may have to fence it, then optionally
-//! a real power cycle of the drained node. Only a new boot ID proves a method; the agent's report is not enough.
+//! Tests the fence methods of nodes: checks that switch nothing from every node that may have to fence them, then
+//! optionally a real power cycle of one drained node after the other. Only a new boot ID proves a method; the agent's
+//! report is not enough.
 
 mod checks;
 mod power_cycle;
+mod watchdog;
 
 use calls::claims::Claim;
 use serde::{Deserialize, Serialize};
@@ -22,35 +24,61 @@ pub use power_cycle::{PowerCycle, ProofVerdict};
 steps! {
     Check = "fence-test": "Test fence devices from this node",
     Drain = "drain": "Move services away",
+    Watchdog = "watchdog-reset": "Reset by the watchdog",
     PowerCycle = "power-cycle": "Power cycle",
     ComeBack = "come-back": "Reboot",
 }
 
+/// How far a test goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Depth {
+    /// No power is switched.
+    Checks,
+    /// The cluster fences each node as after a failure.
+    PowerCycle,
+    /// A watchdog behind a fence device also resets its node.
+    EveryMethod,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceTest {
-    pub node: NodeName,
-    /// The nodes that may have to fence it.
+    pub nodes: Vec<NodeName>,
+    /// The nodes that may have to fence one of them.
     pub testers: Vec<NodeName>,
     /// Up to a real power cycle.
     pub power: bool,
+    /// The nodes that their watchdog resets before the power cycle.
+    pub watchdogs: Vec<NodeName>,
 }
 
 impl FenceTest {
     /// `reachable`: the nodes that can run checks.
-    pub async fn plan(cluster: &dyn Cluster, name: &NodeName, reachable: &[NodeName], power: bool) -> Result<Self> {
-        let conf = model(&cluster.conf().await?)?;
-        if conf.node(name).is_none_or(|node| node.methods.is_empty()) {
-            return Err(Failure::refused(sentence!("{name} has no fence method; add one first", name)));
-        }
-        // Any member may have to fence the node. A power cycle begins only when all nodes are members, and if the
-        // members are unknown, all nodes are tested.
-        let view = cluster.view().await;
-        let may_fence = |other: &&NodeName| *other != name && (power || view.live().is_none() || view.is_member(other));
+    pub async fn plan(cluster: &dyn Cluster, nodes: &[NodeName], reachable: &[NodeName], depth: Depth) -> Result<Self> {
+        let (conf, view, power) = (model(&cluster.conf().await?)?, cluster.view().await, depth != Depth::Checks);
+        // Any member may have to fence a node. A power cycle begins only when all nodes are members, and if the members
+        // are unknown, all nodes are tested.
+        let may_fence = |other: &&NodeName| {
+            nodes.iter().any(|name| name != *other) && (power || view.live().is_none() || view.is_member(other))
+        };
         let testers: Vec<NodeName> = reachable.iter().filter(may_fence).cloned().collect();
-        if testers.is_empty() {
-            return Err(Failure::refused(sentence!("no other paired cluster member can fence {name}", name)));
+        let mut watchdogs = Vec::new();
+        for name in nodes {
+            let Some(node) = conf.node(name).filter(|node| !node.methods.is_empty()) else {
+                return Err(Failure::refused(sentence!("{name} has no fence method; add one first", name)));
+            };
+            if testers.iter().all(|tester| tester == name) {
+                return Err(Failure::refused(sentence!("no other paired cluster member can fence {name}", name)));
+            }
+            if depth == Depth::EveryMethod && node.methods.len() > 1 && node.watchdog_method().is_some() {
+                watchdogs.push(name.clone());
+            }
         }
-        Ok(Self { node: name.clone(), testers, power })
+        Ok(Self { nodes: nodes.to_vec(), testers, power, watchdogs })
+    }
+
+    /// Releases up to 0.3.0 have stored the request of a single node without its name.
+    fn request_word(&self, node: &NodeName) -> String {
+        if self.nodes.len() == 1 { "fence".to_owned() } else { format!("fence-{node}") }
     }
 }
 
@@ -58,37 +86,59 @@ impl Procedure for FenceTest {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Testing the fencing of {name} in {cluster}", name = self.node, cluster = called(cluster))
+        let (name, cluster) = (Text::list(self.nodes.iter().map(|node| Text::from(node.as_str()))), called(cluster));
+        if self.power {
+            sentence!("Testing the fencing of {name} in {cluster}", name, cluster)
+        } else {
+            sentence!("Checking the fence devices of {name} in {cluster}", name, cluster)
+        }
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
-        let cycle = [Step::Drain, Step::PowerCycle, Step::ComeBack].map(|step| Stage::at(step, &self.node));
-        [Stage::on(Step::Check, &self.testers)].into_iter().chain(cycle.into_iter().filter(|_| self.power)).collect()
+        let mut stages = vec![Stage::on(Step::Check, &self.testers)];
+        for node in self.nodes.iter().filter(|_| self.power) {
+            let steps = [Step::Drain, Step::Watchdog, Step::PowerCycle, Step::ComeBack].into_iter();
+            let steps = steps.filter(|step| *step != Step::Watchdog || self.watchdogs.contains(node));
+            stages.extend(steps.map(|step| Stage::at(step, node)));
+        }
+        stages
     }
 
-    fn terms(&self, step: Step, _: Option<&NodeName>) -> Terms {
-        match step {
-            _ if !self.power => Terms::of(Claim::Nothing),
-            Step::Check | Step::Drain | Step::PowerCycle => Terms::node(&self.node, Risk::Planned),
-            Step::ComeBack => Terms::node(&self.node, Risk::None),
+    fn terms(&self, step: Step, node: Option<&NodeName>) -> Terms {
+        let node = if step == Step::Check { self.nodes.first() } else { node };
+        match node.filter(|_| self.power) {
+            None => Terms::of(Claim::Nothing),
+            Some(node) if step == Step::ComeBack => Terms::node(node, Risk::None),
+            Some(node) => Terms::node(node, Risk::Planned),
         }
     }
 
     async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
-        target(cluster, &self.node).await?;
-        if self.power { power_cycle::require_members(&cluster.view().await, &self.node) } else { Ok(()) }
+        for node in &self.nodes {
+            target(cluster, node).await?;
+            if self.power {
+                power_cycle::require_members(&cluster.view().await, node)?;
+            }
+        }
+        Ok(())
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        let node = ctx.node()?;
         match step {
-            Step::Check => checks::run(ctx, &self.node).await,
-            Step::Drain => power_cycle::drain(ctx).await,
-            Step::PowerCycle => power_cycle::fence(ctx).await,
+            Step::Check => checks::run(ctx, &self.nodes).await,
+            Step::Drain if self.nodes.first() == Some(node) => power_cycle::drain(ctx).await,
+            Step::Drain => {
+                power_cycle::wait_for_rest(ctx).await?;
+                power_cycle::drain(ctx).await
+            }
+            Step::Watchdog => watchdog::reset(ctx, &self.testers).await,
+            Step::PowerCycle => power_cycle::fence(ctx, &self.request_word(node)).await,
             Step::ComeBack => power_cycle::come_back(ctx).await,
         }
     }
 
     async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
-        power_cycle::end_standby(ctx, &self.node).await
+        power_cycle::end_standby(ctx, ctx.node()?).await
     }
 }

@@ -10,7 +10,8 @@ use shared::sentence::Text;
 use shared::status::{Command, FencedHow, NodeStatus};
 
 use super::checks::{fingerprint, target};
-use crate::cluster::View;
+use crate::claims::is_at_rest;
+use crate::cluster::{View, unsolved};
 use crate::context::{Context, LOOK_EVERY};
 use crate::failure::{Failure, Result};
 use crate::task::{Note, RequestState};
@@ -20,7 +21,7 @@ const DRAIN_WAIT: Duration = Duration::from_secs(600);
 /// Longer than the timeout of methods whose devices hang.
 const FENCE_WAIT: Duration = Duration::from_secs(900);
 /// Allows for the memory test of large servers at boot.
-const RETURN_WAIT: Duration = Duration::from_secs(1800);
+pub(super) const RETURN_WAIT: Duration = Duration::from_secs(1800);
 /// Some devices respond before the power is off. A node that still responds after this time was not powered off.
 const STILL_UP_MS: i64 = 30_000;
 /// The claim is held this long for a node that has booted and is joining.
@@ -81,6 +82,14 @@ fn owned(view: &View, name: &NodeName) -> Vec<String> {
     services.filter(|service| service.owner.as_ref() == Some(name)).map(|service| service.name.to_string()).collect()
 }
 
+/// Waits until the previous node is in service again, with the copies of its databases.
+pub(super) async fn wait_for_rest(ctx: &Context<'_>) -> Result<()> {
+    if ctx.until(DRAIN_WAIT, &is_at_rest).await?.is_some() {
+        return Ok(());
+    }
+    ctx.cluster.view().await.failure().map_or(Ok(()), |problem| Err(unsolved(problem)))
+}
+
 /// Moves the node's services away and keeps them off until the test ends.
 pub(super) async fn drain(ctx: &Context<'_>) -> Result<Text> {
     let name = ctx.node()?;
@@ -88,7 +97,7 @@ pub(super) async fn drain(ctx: &Context<'_>) -> Result<Text> {
     require_members(&view, name)?;
     let unknown = || Failure::refused(sentence!("the boot ID of {name} is unknown; cannot verify a reboot", name));
     let own = view.node(name).ok_or_else(unknown)?;
-    if ctx.recall::<PowerCycle>(Note::PowerCycle).await?.is_none() {
+    if ctx.recall::<PowerCycle>(Note::PowerCycle(name)).await?.is_none() {
         let card = PowerCycle {
             node: name.to_string(),
             methods: fingerprint(&target),
@@ -105,7 +114,7 @@ pub(super) async fn drain(ctx: &Context<'_>) -> Result<Text> {
             back_at: None,
             verdict: ProofVerdict::UnderWay,
         };
-        ctx.keep(Note::PowerCycle, &card).await?;
+        ctx.keep(Note::PowerCycle(name), &card).await?;
     }
     if !own.standby {
         ctx.request(Command::Standby { node: name.clone() }).await?;
@@ -141,11 +150,19 @@ fn answer(card: &PowerCycle) -> Text {
 }
 
 async fn card(ctx: &Context<'_>) -> Result<PowerCycle> {
-    ctx.recall(Note::PowerCycle).await?.ok_or_else(|| Failure::refused("the power cycle has no record"))
+    let name = ctx.node()?;
+    ctx.recall(Note::PowerCycle(name)).await?.ok_or_else(|| Failure::refused("the power cycle has no record"))
 }
 
-/// Has the cluster fence the node with its configured methods.
-pub(super) async fn fence(ctx: &Context<'_>) -> Result<Text> {
+/// The node has rebooted since its drain, which must not count for the power cycle.
+pub(super) async fn begin_again(ctx: &Context<'_>, own: &NodeStatus) -> Result<()> {
+    let boot_before = own.boot_id.as_ref().map(ToString::to_string).unwrap_or_default();
+    let card = PowerCycle { boot_before, fenced_before: fenced_mark(own), ..card(ctx).await? };
+    ctx.keep(Note::PowerCycle(&own.name), &card).await
+}
+
+/// Has the cluster fence the node with its configured methods. `word` names the request.
+pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
     let (name, mut card) = (ctx.node()?, card(ctx).await?);
     if card.fenced_at.is_some() {
         return Ok(answer(&card));
@@ -154,14 +171,14 @@ pub(super) async fn fence(ctx: &Context<'_>) -> Result<Text> {
     let is_new = |own: &NodeStatus| own.last_fenced.is_some() && fenced_mark(own) != before;
     let view = ctx.cluster.view().await;
     if !view.node(name).is_some_and(is_new) {
-        let request = ctx.task.request("fence").await?;
+        let request = ctx.task.request(word).await?;
         if request == RequestState::NotSent || (request == RequestState::Sending && view.is_member(name)) {
             // A retry can come long after the drain.
             drain(ctx).await?;
             card.asked_at = ctx.cluster.now_ms();
-            ctx.keep(Note::PowerCycle, &card).await?;
+            ctx.keep(Note::PowerCycle(name), &card).await?;
         }
-        ctx.request_once("fence", Command::Fence { node: name.clone() }).await?;
+        ctx.request_once(word, Command::Fence { node: name.clone() }).await?;
     }
     let failed = |own: &NodeStatus| {
         let last = own.fencing.as_ref()?.last.as_ref()?;
@@ -174,7 +191,7 @@ pub(super) async fn fence(ctx: &Context<'_>) -> Result<Text> {
     let mut now = ctx.until(FENCE_WAIT, &|view| has_result(view) || is_gone(view)).await?;
     if now.as_ref().is_some_and(is_gone) {
         card.lost_at.get_or_insert(ctx.cluster.now_ms());
-        ctx.keep(Note::PowerCycle, &card).await?;
+        ctx.keep(Note::PowerCycle(name), &card).await?;
         now = ctx.until(FENCE_WAIT, &has_result).await?;
     }
     let own = now.as_ref().and_then(|now| now.node(name));
@@ -194,13 +211,13 @@ pub(super) async fn fence(ctx: &Context<'_>) -> Result<Text> {
             card.verdict = ProofVerdict::Failed;
             card.answer = "the node was marked as fenced without a fence agent".into();
         }
-        ctx.keep(Note::PowerCycle, &card).await?;
+        ctx.keep(Note::PowerCycle(name), &card).await?;
         return Ok(answer(&card));
     }
     let said = failed(own).unwrap_or_default().join("; ");
     card.verdict = ProofVerdict::Failed;
     card.answer = sentence!("failed: {said}", said).text();
-    ctx.keep(Note::PowerCycle, &card).await?;
+    ctx.keep(Note::PowerCycle(name), &card).await?;
     Err(Failure::refused(sentence!(
         "the agent failed: {said}. The cluster keeps retrying; correct the fence device, or confirm that the node is off",
         said
@@ -225,6 +242,15 @@ fn boot_verdict(before: &str, seen: &str, since_fenced_ms: i64) -> Option<ProofV
     }
 }
 
+pub(super) fn not_back(name: &NodeName) -> Failure {
+    let minutes = RETURN_WAIT.as_secs() / 60;
+    Failure::unreachable(sentence!(
+        "{name} did not return within {minutes} minutes; power it on, then try again",
+        name,
+        minutes
+    ))
+}
+
 /// Waits for the node to return and determines the verdict.
 pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
     let (name, mut card) = (ctx.node()?, card(ctx).await?);
@@ -236,16 +262,13 @@ pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
             break (boot, joins, verdict);
         }
         if deadline.has_passed(ctx.cluster) {
-            let minutes = RETURN_WAIT.as_secs() / 60;
-            let text =
-                sentence!("{name} did not return within {minutes} minutes; power it on, then try again", name, minutes);
-            return Err(Failure::unreachable(text));
+            return Err(not_back(name));
         }
         ctx.wait(LOOK_EVERY, None).await?;
     };
     let back_at = *card.back_at.get_or_insert(ctx.cluster.now_ms());
     (card.verdict, card.boot_after) = (verdict, Some(boot));
-    ctx.keep(Note::PowerCycle, &card).await?;
+    ctx.keep(Note::PowerCycle(name), &card).await?;
     end_standby(ctx, name).await?;
     if verdict != ProofVerdict::Proven {
         let text =
@@ -261,7 +284,7 @@ pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
 
 /// Ends the node's standby if the test has started it.
 pub(super) async fn end_standby(ctx: &Context<'_>, name: &NodeName) -> Result<()> {
-    let is_ours = ctx.recall::<PowerCycle>(Note::PowerCycle).await?.is_some_and(|card| card.standby);
+    let is_ours = ctx.recall::<PowerCycle>(Note::PowerCycle(name)).await?.is_some_and(|card| card.standby);
     if is_ours && ctx.cluster.view().await.node(name).is_none_or(|own| own.standby) {
         ctx.request(Command::Unstandby { node: name.clone() }).await?;
     }

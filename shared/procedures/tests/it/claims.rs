@@ -18,7 +18,7 @@ fn reboots(nodes: &[&str]) -> Maintenance {
 }
 
 fn fence_test(node: &str, power: bool) -> FenceTest {
-    FenceTest { node: node.into(), testers: vec!["n3".into()], power }
+    FenceTest { nodes: vec![node.into()], testers: vec!["n3".into()], power, watchdogs: Vec::new() }
 }
 
 fn failure(end: Option<Result<End>>) -> String {

@@ -127,8 +127,17 @@ fn cluster_is_destroyed() {
 fn fencing_is_tested_with_one_power_cycle() {
     withstands(
         three,
-        |fake| fake.get(fence_test::FenceTest::plan(fake, &"n1".into(), &names(3), true)).into(),
+        |fake| fake.get(fence_test::FenceTest::plan(fake, &names(1), &names(3), fence_test::Depth::PowerCycle)).into(),
         |world| world.deeds == ["fence n1"] && world.is_online(&"n1".into()),
+    );
+}
+
+#[test]
+fn watchdog_and_fence_device_of_one_node_after_the_other_are_tested_once() {
+    withstands(
+        three,
+        |_| fence_test::FenceTest { nodes: names(2), testers: names(3), power: true, watchdogs: names(1) }.into(),
+        |world| world.deeds == ["watchdog n1", "fence n1", "fence n2"] && world.most_down == 1,
     );
 }
 

@@ -8,7 +8,7 @@ use calls::claims::Leases;
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverStep};
 use management::setup::databases::{Contents, CopyFacts, Installed};
 use management::setup::storage::{Disk, NodeStorage, Session};
-use management::wire::api::{CheckConf, FenceTest, ProblemCode, Secret};
+use management::wire::api::{CheckConf, FenceTest, ProblemCode, Secret, WatchdogTest};
 use management::wire::servers::{self, ServerFacts};
 use procedures::Event;
 use serde::Serialize;
@@ -309,6 +309,10 @@ impl World {
             () if is(calls::COROSYNC_KEY.spec) || is(calls::MAKE_COROSYNC_KEY.spec) => json!({ "key_base64": "a2V5" }),
             () if is(calls::PUT_COROSYNC_KEY.spec) || is(calls::PUT_WITNESS_CERTIFICATE.spec) => Value::Null,
             () if is(calls::WITNESS_VOTE.spec) => json!({ "votes": true, "needs_restart": false, "log": "" }),
+            () if is(calls::TEST_WATCHDOG.spec) => {
+                self.restart(&body::<WatchdogTest>(exchange).node, "watchdog");
+                json!({"succeeded": true, "code": 0, "output": "", "duration_ms": 1})
+            }
             () if is(calls::TEST_FENCE.spec) => {
                 let is_wrong =
                     body::<FenceTest>(exchange).arguments.iter().any(|(_, value)| value.starts_with("no-such"));

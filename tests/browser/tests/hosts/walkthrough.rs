@@ -180,7 +180,8 @@ async fn the_service_is_moved_by_command_and_the_page_changes(stage: &Stage) -> 
 /// "Let the kernel of the active machine crash: the other one takes over, and the service is not interrupted."
 async fn the_active_node_crashes(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
-    window.go("[data-test=tab-what-if]").await?;
+    window.go("[data-test=tab-checks]").await?;
+    window.go("[data-test=ready-what-if]").await?;
     window.choose("#lost", "node2").await?;
     window.go("[data-test=ask-lost]").await?;
     let foreseen = window.read("[data-test=\"change-service:web\"]").await?;

@@ -1,0 +1,166 @@
+//! One form for the fencing of all nodes: their management boards with one login, the watchdog behind them, and a test.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use procedures::fence_test::Depth;
+use shared::agents::sbd;
+use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
+use shared::conf::model::{Conf, Node};
+use shared::conf::watchdog;
+use shared::sentence;
+
+use super::conf::{frame, known};
+use super::error::PageError;
+use super::fenced_nodes::{self, METHOD, has_no_device};
+use super::forms::Fields;
+use super::pages::{Page, at, render};
+use super::session::Posted;
+use super::submit::respond;
+use crate::app::conf::Current;
+use crate::app::setup::check_host_name;
+use crate::app::{App, AppError, FieldError, Who};
+use crate::repo::clusters::Cluster;
+use crate::views::fence_devices::setup::{AGENTS, BoardRow, FenceSetupPage, IPMI, login_fields, options_of};
+use crate::views::form_errors::FormErrors;
+
+fn unfenced(conf: &Conf) -> impl Iterator<Item = &Node> {
+    conf.nodes.iter().filter(|node| has_no_device(node))
+}
+
+/// sbd and rgmanager cannot use the same watchdog.
+fn is_watchdog_free(conf: &Conf) -> bool {
+    conf.fence_devices.iter().all(|device| ![watchdog::AGENT, sbd::AGENT].contains(&device.agent.as_str()))
+}
+
+fn address_field(node: &Node) -> String {
+    format!("address-{}", node.name)
+}
+
+async fn page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    sent: Option<&Fields>,
+    errors: FormErrors,
+) -> Result<FenceSetupPage, PageError> {
+    let known = known(app, &who, &cluster.name).await?;
+    let (conf, hardware) = (&known.conf, app.fence_hardware(cluster).await?);
+    let row = |node: &Node| {
+        let (field, own) = (address_field(node), hardware.get(&node.name).and_then(|it| it.board.clone()));
+        let address = sent.map_or_else(|| own.clone().unwrap_or_default(), |fields| fields.text(&field).to_owned());
+        BoardRow { node: node.name.to_string(), is_own: own.as_ref() == Some(&address), field, address }
+    };
+    let lacking = hardware.iter().filter(|(_, it)| !it.has_watchdog).map(|(node, _)| node.as_str());
+    let without_watchdog = Vec::from_iter(lacking).join(", ");
+    let has_watchdogs = without_watchdog.is_empty() && hardware.len() == conf.nodes.len();
+    let text = |name: &str| sent.map(|fields| fields.text(name).to_owned()).unwrap_or_default();
+    let [login, options] = login_fields(text);
+    let (shell, head) = frame(app, who, cluster, "fence-devices").await?;
+    Ok(FenceSetupPage {
+        root: at(cluster, ""),
+        base: known.base(),
+        agent: text("agent"),
+        login,
+        options,
+        boards: unfenced(conf).map(row).collect(),
+        watchdog: is_watchdog_free(conf).then(|| sent.map_or(has_watchdogs, |fields| fields.checked("watchdog"))),
+        needs_witness: watchdog::allows_two_quorums(conf),
+        without_watchdog,
+        power_cycle: (conf.services.is_empty() && shell.draft.is_none()).then(|| !text("power").is_empty()),
+        shell,
+        head,
+        errors,
+    })
+}
+
+pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    render(&page(&app, who, &cluster, None, FormErrors::default()).await?)
+}
+
+/// The attributes that all devices share.
+fn read_login(fields: &Fields, agent: &str, wrong: &mut Vec<FieldError>) -> Attributes {
+    let mut attributes: Attributes = fields.prefixed("a-").into_iter().filter(|(_, value)| !value.is_empty()).collect();
+    for name in ["username", "password"] {
+        if attributes.remove(name).is_none() {
+            wrong.push(FieldError::new(format!("a-{name}"), "enter the user name and the password of the boards"));
+        }
+    }
+    for name in attributes.keys().filter(|name| !options_of(agent).contains(&name.as_str())) {
+        wrong.push(FieldError::new(format!("a-{name}"), sentence!("{agent} has no option {name}", agent, name)));
+    }
+    if attributes.get("cipher").is_some_and(|cipher| cipher.parse::<u8>().is_err()) {
+        wrong.push(FieldError::new("a-cipher", "enter the number of a cipher suite, such as 3 or 17"));
+    }
+    attributes.insert("username".into(), fields.text("a-username").into());
+    attributes.insert("password".into(), fields.raw("a-password").into());
+    // The other IPMI agents use IPMI 2.0 by default.
+    attributes.extend((agent == IPMI).then(|| ("lanplus".to_owned(), "1".to_owned())));
+    attributes
+}
+
+fn check_addresses(fields: &Fields, conf: &Conf, wrong: &mut Vec<FieldError>) {
+    let mut owners = BTreeMap::new();
+    for node in unfenced(conf) {
+        let field = address_field(node);
+        let address = fields.text(&field);
+        if let Err(error) = check_host_name(&field, address) {
+            wrong.push(error);
+        } else if let Some(other) = owners.insert(address.to_lowercase(), &node.name) {
+            let text = sentence!("{other} has the same address; each node has a board of its own", other);
+            wrong.push(FieldError::new(field, text));
+        }
+    }
+}
+
+fn method(name: &str, device: &str) -> MethodSpec {
+    let devices = vec![InstanceSpec { device: device.to_owned(), attributes: Attributes::new() }];
+    MethodSpec { name: name.to_owned(), devices }
+}
+
+/// A device for each node that has none, as its first method, and the watchdog as the last method of every node.
+fn edits(current: &Current, fields: &Fields) -> Result<Vec<Edit>, AppError> {
+    let conf = current.loaded.conf.as_ref();
+    let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
+    let agent = AGENTS.into_iter().find(|agent| *agent == fields.text("agent"));
+    let agent = agent.ok_or_else(|| AppError::field("agent", "choose the type of the boards"))?;
+    let mut wrong = Vec::new();
+    let login = read_login(fields, agent, &mut wrong);
+    check_addresses(fields, conf, &mut wrong);
+    if !wrong.is_empty() {
+        return Err(AppError::Invalid { fields: wrong });
+    }
+    let (mut devices, mut methods) = (Vec::new(), Vec::new());
+    let adds_watchdog = fields.checked("watchdog") && is_watchdog_free(conf);
+    for node in conf.nodes.iter().filter(|node| adds_watchdog || has_no_device(node)) {
+        let mut own = MethodSpec::read(&current.loaded.document, &node.name).unwrap_or_default();
+        if has_no_device(node) {
+            let (name, mut attributes) = (format!("bmc-{}", node.name), login.clone());
+            attributes.insert("ip".into(), fields.text(&address_field(node)).into());
+            own.insert(0, method(METHOD, &name));
+            devices.push(Edit::AddFenceDevice { name, agent: agent.to_owned(), attributes });
+        }
+        own.extend(adds_watchdog.then(|| method(watchdog::NAME, watchdog::NAME)));
+        methods.push(Edit::SetFenceMethods { node: node.name.clone(), methods: own });
+    }
+    if adds_watchdog {
+        let (name, agent) = (watchdog::NAME.to_owned(), watchdog::AGENT.to_owned());
+        devices.push(Edit::AddFenceDevice { name, agent, attributes: Attributes::new() });
+    }
+    Ok([devices, methods].concat())
+}
+
+pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
+    let result = async {
+        let conf = known(&app, &who, &cluster.name).await?.conf;
+        let nodes: Vec<String> = unfenced(&conf).map(|node| node.name.to_string()).collect();
+        let message = sentence!("fencing of {nodes} set up", nodes = nodes.join(", "));
+        let done = app.change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, &fields)).await?;
+        // With services, a power cycle needs its own confirmation.
+        let depth =
+            if fields.checked("power") && conf.services.is_empty() { Depth::EveryMethod } else { Depth::Checks };
+        Ok(fenced_nodes::test(&app, &who, &cluster, (&nodes, depth), (sentence!("Fencing set up"), done)).await)
+    };
+    let next = Box::pin(result).await;
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, Some(&fields), errors)).await
+}
