@@ -31,6 +31,8 @@ pub struct LogChoice {
     /// Only warnings and errors, unless it is empty, `false` or `0`.
     pub problems: String,
     pub lines: String,
+    /// The time of a failure in milliseconds since 1970; the page marks its first line.
+    pub failure: String,
 }
 
 impl LogChoice {

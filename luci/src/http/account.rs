@@ -70,14 +70,14 @@ pub(super) async fn set_preferences(State(app): State<App>, Posted { who, fields
         app.set_preferences(who.id, &Preferences { theme, language, lines }).await
     };
     // The message is shown on a page that already uses the new language.
-    let next = result.await.map(|()| Next::message(HERE, "preferences saved"));
+    let next = result.await.map(|()| Next::message(HERE, "Preferences saved"));
     respond_here(&app, who, next).await
 }
 
 pub(super) async fn end_session(State(app): State<App>, Path(session): Path<i64>, Posted { who, .. }: Posted) -> Page {
     let user = app.own_account(&who).await?;
     let ended = app.revoke_session(&who, &user, SessionId(session)).await;
-    respond_here(&app, who, ended.map(|()| Next::message(HERE, "session ended"))).await
+    respond_here(&app, who, ended.map(|()| Next::message(HERE, "Session ended"))).await
 }
 
 /// Responds with the page instead of a redirect: the secret is shown only once.
@@ -99,5 +99,5 @@ pub(super) async fn add_token(State(app): State<App>, Posted { who, fields }: Po
 pub(super) async fn revoke_token(State(app): State<App>, Path(token): Path<i64>, Posted { who, .. }: Posted) -> Page {
     let user = app.own_account(&who).await?;
     let revoked = app.revoke_api_token(&who, &user, TokenId(token)).await;
-    respond_here(&app, who, revoked.map(|()| Next::message(HERE, "token revoked"))).await
+    respond_here(&app, who, revoked.map(|()| Next::message(HERE, "Token revoked"))).await
 }

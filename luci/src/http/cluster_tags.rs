@@ -37,6 +37,6 @@ pub(super) async fn form(State(app): State<App>, who: Who, cluster: Cluster) -> 
 pub(super) async fn set(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     let text = fields.text("tags");
     let done = app.set_cluster_tags(&who, &cluster, text).await;
-    let next = done.map(|()| Next::message("/clusters", sentence!("tags of {name} changed", name = cluster.name)));
+    let next = done.map(|()| Next::message("/clusters", sentence!("Tags of {name} changed", name = cluster.name)));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, text, errors)).await
 }

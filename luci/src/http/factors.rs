@@ -70,7 +70,7 @@ pub(super) async fn confirm(State(app): State<App>, Posted { who, fields }: Post
 pub(super) async fn remove(State(app): State<App>, Posted { who, fields }: Posted) -> Page {
     let password = fields.raw("factor-password").to_owned();
     let removed = app.remove_own_factor(&who, password, fields.text("code")).await;
-    let next = removed.map(|()| Next::message(HERE, "two-factor authentication is off"));
+    let next = removed.map(|()| Next::message(HERE, "Two-factor authentication is off"));
     respond(&app, who, next, |who, errors| factor_page(&app, who, FactorStep::Off, errors)).await
 }
 
@@ -81,13 +81,13 @@ pub(super) async fn demand(State(app): State<App>, Posted { who, fields }: Poste
     if role.is_none() && !from.is_empty() {
         return Err(AppError::field("from", "choose a role or nobody").into());
     }
-    let next = app.demand_factor(&who, role).await.map(|()| Next::message("/users", "requirement saved"));
+    let next = app.demand_factor(&who, role).await.map(|()| Next::message("/users", "Requirement saved"));
     respond(&app, who, next, |who, errors| users_page(&app, who, NewUserForm::default(), errors)).await
 }
 
 /// Turns off the second factor for another account.
 pub(super) async fn remove_of(State(app): State<App>, Path(name): Path<String>, Posted { who, .. }: Posted) -> Page {
     app.remove_factor(&who, &name).await?;
-    let text = sentence!("two-factor authentication is off for {name}, who is now logged out everywhere", name);
+    let text = sentence!("Two-factor authentication is off for {name}, who is now logged out everywhere", name);
     go(&app, &who, &format!("/users/{}", part(&name)), "ok", text).await
 }

@@ -10,7 +10,7 @@ use shared::sentence::Text;
 
 use super::conf::frame;
 use super::error::PageError;
-use super::pages::{Page, at, form_shell, render, snapshot};
+use super::pages::{Page, at, form_shell, go, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::{App, AppError, Who};
@@ -104,9 +104,6 @@ async fn due_nodes(app: &App, cluster: &Cluster) -> Result<Vec<String>, AppError
     let due = standings.iter().filter(|one| are_all_proven || !one.standing.is_proven());
     let mut nodes: Vec<String> = due.map(|one| one.node.to_string()).collect();
     nodes.dedup();
-    if nodes.is_empty() {
-        return Err(AppError::Conflict("no node has a fence method; set up fencing first".into()));
-    }
     Ok(nodes)
 }
 
@@ -121,7 +118,8 @@ async fn all_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) ->
     if conf.iter().flat_map(|conf| &conf.nodes).any(|node| node.methods.len() > 1 && node.watchdog_method().is_some()) {
         paragraphs.push("Each node reboots twice, because its watchdog is tested first.".into());
     }
-    let command = ["ccs", "-h", &nodes[0], "--runfencetest", &nodes.join(","), "powercycle"];
+    let host = nodes.first().map_or("", String::as_str);
+    let command = ["ccs", "-h", host, "--runfencetest", &nodes.join(","), "powercycle"];
     Ok(ConfirmPage {
         shell: form_shell(app, who, cluster, &heading, "fence-devices").await?,
         heading,
@@ -139,6 +137,9 @@ async fn all_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) ->
 }
 
 pub(super) async fn confirm_all(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
+    if due_nodes(&app, &cluster).await?.is_empty() {
+        return go(&app, &who, &at(&cluster, "/fence-devices"), "warn", "No node has a fence method yet").await;
+    }
     render(&all_page(&app, who, &cluster, FormErrors::default()).await?)
 }
 

@@ -77,6 +77,9 @@ pub(super) struct Wanted {
     drill: Option<String>,
     #[serde(default)]
     version: Option<u64>,
+    /// The range of the graphs.
+    #[serde(default)]
+    hours: Option<i64>,
     /// The request that the page's message follows.
     #[serde(default)]
     request: Option<RequestId>,
@@ -233,7 +236,9 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                 None => continue,
             },
             "graphs" => match &wanted.node {
-                Some(node) => crate::http::parts::nodes::graphs_panel(app, cluster, node, &snapshot).await?.render()?,
+                Some(node) => {
+                    crate::http::parts::nodes::graphs_panel(app, cluster, node, wanted.hours).await?.render()?
+                }
                 None => continue,
             },
             "usage" => UsagePanel::new(&snapshot, known_conf(app, cluster).await?.as_deref()).render()?,
@@ -268,6 +273,7 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                     let panel =
                         crate::http::parts::services::service_panel(app, who, cluster, service, &snapshot).await?;
                     parts.push(Part::Drawn { id: "panel-requests".to_owned(), html: panel.requests.render()? });
+                    parts.push(Part::Drawn { id: "panel-status".to_owned(), html: panel.cards().render()? });
                     panel.render()?
                 }
                 None => continue,

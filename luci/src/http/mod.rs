@@ -406,6 +406,11 @@ fn configuration_pages() -> Vec<Route> {
             Rule::Cluster(ADMINISTRATOR),
             versions::bring_back,
         ),
+        get(
+            "/clusters/{cluster}/configure/versions/{version}/bring-back",
+            Rule::Cluster(ADMINISTRATOR),
+            versions::confirm_bring_back,
+        ),
         get("/clusters/{cluster}/configure/compare", Rule::Cluster(VIEWER), versions::compare),
         get("/clusters/{cluster}/draft", Rule::Cluster(ADMINISTRATOR), drafts::review),
         post("/clusters/{cluster}/draft/begin", Rule::Cluster(ADMINISTRATOR), drafts::begin),

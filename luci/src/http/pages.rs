@@ -55,7 +55,7 @@ async fn frame(
         // At the beginning, because pages append to the list of panels at the end.
         live = live.replacen('?', &format!("?request={}&", part(id.as_str())), 1);
     }
-    Ok(Shell { title: title.into(), side, tab, flash, draft: None, live: Some(live), who })
+    Ok(Shell { title: title.into(), side, tab, object: None, flash, draft: None, live: Some(live), who })
 }
 
 /// The frame of a page; its menu updates live.
@@ -181,7 +181,7 @@ fn under_way(command: &Command) -> Sentence {
         Command::Migrate { to: node, .. } => sentence!("Migrating {object} to {node}…", object, node),
         Command::Fence { .. } => sentence!("Fencing {object}…", object),
         Command::Standby { .. } => sentence!("Moving services away from {object}…", object),
-        _ => sentence!("{verb} {object}: in progress", verb, object),
+        _ => sentence!("{^verb} {object}: in progress", verb, object),
     }
 }
 
@@ -197,11 +197,15 @@ fn progress(request: &StoredRequest) -> (&'static str, Sentence) {
     match request.state {
         RequestState::Sending => (
             "warn",
-            sentence!("{verb} {object}: no response from the cluster yet, retrying for up to one minute", verb, object),
+            sentence!(
+                "{^verb} {object}: no response from the cluster yet, retrying for up to one minute",
+                verb,
+                object
+            ),
         ),
         RequestState::Accepted => ("busy", under_way(&request.command)),
-        RequestState::Done => ("ok", sentence!("{verb} {object}: {text}", verb, object, text)),
-        RequestState::Refused => ("bad", sentence!("{verb} {object}: refused. {text}", verb, object, text)),
-        RequestState::Failed | RequestState::Lost => ("bad", sentence!("{verb} {object}: {text}", verb, object, text)),
+        RequestState::Done => ("ok", sentence!("{^verb} {object}: {text}", verb, object, text)),
+        RequestState::Refused => ("bad", sentence!("{^verb} {object}: refused. {text}", verb, object, text)),
+        RequestState::Failed | RequestState::Lost => ("bad", sentence!("{^verb} {object}: {text}", verb, object, text)),
     }
 }

@@ -20,7 +20,7 @@ use super::submit::{Next, respond};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::form_errors::{FormErrors, explain};
-use crate::views::placement::{CapacityLine, PlacementPage, RebalancePage, RuleLine};
+use crate::views::placement::{CapacityLine, PlacementPage, RebalancePage, RuleLine, unmet};
 
 fn attributes_text(node: &Node) -> String {
     node.attributes.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
@@ -58,6 +58,7 @@ async fn page(
     let line = |rule: &PlacementRule| RuleLine {
         text: rule.sentence().into(),
         value: serde_json::to_string(rule).unwrap_or_default(),
+        unmet: snapshot.live().and_then(|status| unmet(rule, conf, status)),
     };
     let findings = shared::conf::load(&known.stored.text).findings;
     let warnings = findings.iter().filter(|it| matches!(it.rule.as_str(), "rules-contradict" | "rule-unmet"));
@@ -113,10 +114,16 @@ fn read_relation(fields: &Fields, conf: &Conf) -> Result<(Vec<Edit>, Sentence), 
         let guest = ServiceName::from(format!("vm:{}", name.bare()));
         if !exists(&name) && exists(&guest) { guest } else { name }
     };
-    let typed = fields.text("names").replace(['\u{ff0c}', '\u{3001}'], ",");
-    let services: Vec<ServiceName> = read_names(&typed, exists).into_iter().map(complete).collect();
+    let typed = fields.all("names").join(", ").replace(['\u{ff0c}', '\u{3001}'], ",");
+    let mut services: Vec<ServiceName> = read_names(&typed, exists).into_iter().map(complete).collect();
+    if let Some(first) = fields.optional("first").map(|name| ServiceName::parse(&name)) {
+        let place = services.iter().position(|service| *service == first);
+        let place =
+            place.ok_or_else(|| AppError::field("first", sentence!("select {first}, too", first = first.bare())))?;
+        services[..=place].rotate_right(1);
+    }
     if services.len() < 2 {
-        return Err(AppError::field("names", "enter at least two services"));
+        return Err(AppError::field("names", "select at least two services"));
     }
     Ok(added(match fields.text("relation") {
         "together" => PlacementRule::Together { services },

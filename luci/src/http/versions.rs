@@ -3,9 +3,10 @@
 use axum::extract::{Path, Query, State};
 use axum::response::IntoResponse;
 use serde::Deserialize;
+use shared::conf::delta::{Delta, ServiceChange, ServiceDelta};
 use shared::conf::diff::diff;
 use shared::conf::secret;
-use shared::ids::ConfVersion;
+use shared::ids::{ConfVersion, ResourceName};
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -20,10 +21,14 @@ use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::repo::versions::StoredConf;
 use crate::secrets;
+use crate::views::confirm::ConfirmPage;
 use crate::views::drafts::RolloutPanel;
 use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
 use crate::views::versions::{ConfigurePage, FindingLine, TextPage, VersionLine, VersionPage};
+
+/// A confirmation counts the further ones.
+const CHANGES_SHOWN: usize = 8;
 
 async fn configure_page(app: &App, who: Who, name: &str) -> Result<ConfigurePage, PageError> {
     let mut known = known(app, &who, name).await?;
@@ -127,6 +132,75 @@ pub(super) async fn compare(State(app): State<App>, who: Who, cluster: Cluster, 
     let from = stored(&app, &cluster, pair.from).await?;
     let to = stored(&app, &cluster, pair.to).await?;
     render(&version_page(&app, who, &cluster, Some(from), to).await?)
+}
+
+/// What a version would do to the services.
+async fn effect(app: &App, cluster: &Cluster, now: &StoredConf, next: &StoredConf) -> Result<Vec<Text>, AppError> {
+    let Some((old, new)) = shared::conf::load_view(&now.text).zip(shared::conf::load_view(&next.text)) else {
+        return Ok(Vec::new());
+    };
+    let of_service = |delta: &ServiceDelta| {
+        let service = delta.name.bare();
+        let names = |names: &[ResourceName]| Vec::from_iter(names.iter().map(ToString::to_string)).join(", ");
+        let (stop, start) = (names(&delta.tree.stop), names(&delta.tree.start));
+        Some(match delta.change {
+            ServiceChange::Removed => sentence!("{service} will stop and be removed.", service),
+            ServiceChange::Added { starts: true } => sentence!("{service} will start.", service),
+            ServiceChange::Changed if !stop.is_empty() => sentence!("{service} will stop {stop}.", service, stop),
+            ServiceChange::Changed if !start.is_empty() => sentence!("{service} will start {start}.", service, start),
+            ServiceChange::Added { .. } | ServiceChange::Changed => return None,
+        })
+    };
+    let mut effects: Vec<Text> =
+        Delta::between(&old, &new).services.iter().filter_map(of_service).map(Text::from).collect();
+    if app.disturbs(cluster, &next.text).await? {
+        effects.push("Running services can stop or move. You see the prediction before this is applied.".into());
+    } else if effects.is_empty() {
+        effects.push("Nothing restarts.".into());
+    }
+    Ok(effects)
+}
+
+/// Asks before an earlier version is restored. For the previous one, that undoes the last change.
+pub(super) async fn confirm_bring_back(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, version)): Path<(String, u64)>,
+) -> Page {
+    let (old, now) = (stored(&app, &cluster, version).await?, app.current_conf(&cluster).await?.stored);
+    let later = app.repo.confs(cluster.id).await?.into_iter().filter(|it| it.accepted && it.version > old.version);
+    let (heading, button, back) = match later.count() {
+        1 => (sentence!("Undo “{change}”?", change = now.message), sentence!("Undo"), at(&cluster, "")),
+        _ => (
+            sentence!("Restore version {version}?", version),
+            sentence!("Restore version {version}", version),
+            at(&cluster, "/configure"),
+        ),
+    };
+    let mut changes = words(&now.text, &old.text);
+    let more = changes.split_off(changes.len().min(CHANGES_SHOWN)).len();
+    changes.extend((more > 0).then(|| sentence!("{more} more changes", more).into()));
+    let mut paragraphs = vec![match changes.is_empty() {
+        true => "No effective changes.".into(),
+        false => sentence!("This changes: {changes}.", changes = Text::clauses(changes)).into(),
+    }];
+    paragraphs.extend(effect(&app, &cluster, &now, &old).await?);
+    let base = app.working_conf(&who, &cluster).await?.map(|working| working.version.to_string());
+    render(&ConfirmPage {
+        shell: cluster_shell(&app, who, &cluster, "configure", "").await?,
+        heading: heading.into(),
+        paragraphs,
+        action: at(&cluster, &format!("/configure/versions/{version}/bring-back")),
+        button: button.into(),
+        danger: false,
+        type_name: None,
+        base,
+        hidden: Vec::new(),
+        commands: Vec::new(),
+        back,
+        error: None,
+    })
 }
 
 pub(super) async fn bring_back(

@@ -97,6 +97,9 @@ pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
                 let reworded = match part {
                     Value::Sentence(part) => without_codes(part),
                     Value::Text(line) if name == "cause" || name == "output" => own_cause(line),
+                    Value::Text(origin) if name == "origin" => {
+                        origin.strip_suffix(" via luci").map(|user| sentence!("{user} via luci", user))
+                    }
                     Value::Text(_) => None,
                 };
                 if let Some(part) = reworded {

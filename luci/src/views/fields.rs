@@ -69,7 +69,7 @@ pub struct Field {
     pub deprecated: bool,
     pub placeholder: Text,
     pub widget: Widget,
-    /// For [`Widget::Options`]: value and label.
+    /// Value and label: the options of [`Widget::Options`], or proposals for a text.
     pub choices: Vec<(String, Text)>,
     pub value: String,
     pub required: bool,

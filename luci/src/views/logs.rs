@@ -17,12 +17,19 @@ use crate::url::part;
 
 /// The logs of an incident begin this long before it and end this long after it.
 const AROUND_MS: i64 = 60_000;
+/// Enough to reach from the end of an incident back to its failure.
+const LINES_OF_INCIDENT: usize = 1000;
+/// How far apart the members log one event.
+const SAME_EVENT_US: u64 = 1_000_000;
 
 /// A row of the log.
 #[derive(Debug)]
 pub struct LogRow {
     pub at: String,
-    pub node: String,
+    at_us: u64,
+    /// All nodes that have logged this line.
+    pub nodes: Vec<String>,
+    pub is_failure: bool,
     pub program: String,
     /// Only warnings and errors have one.
     pub level: Option<Badge>,
@@ -38,8 +45,35 @@ impl LogRow {
             LogLevel::Info => None,
         };
         let at = at.replace('T', " ").replace('Z', " UTC");
-        Self { at, node: node.into(), program: entry.program, level, text: entry.text }
+        Self {
+            at,
+            at_us: entry.at_us,
+            nodes: vec![node.into()],
+            is_failure: false,
+            program: entry.program,
+            level,
+            text: entry.text,
+        }
     }
+}
+
+/// Every member logs each event of the cluster; such lines become one row. Newest first.
+fn fold(entries: Vec<MergedEntry>) -> Vec<LogRow> {
+    let mut rows: Vec<LogRow> = Vec::new();
+    for new in entries.into_iter().map(LogRow::new) {
+        let near = rows.iter_mut().rev().take_while(|row| row.at_us.abs_diff(new.at_us) <= SAME_EVENT_US);
+        let is_same = |row: &&mut LogRow| {
+            row.text == new.text && row.program == new.program && !row.nodes.contains(&new.nodes[0])
+        };
+        match near.filter(is_same).last() {
+            Some(row) => {
+                row.nodes.extend(new.nodes);
+                row.nodes.sort();
+            }
+            None => rows.push(new),
+        }
+    }
+    rows
 }
 
 /// The lines, newest first.
@@ -55,11 +89,14 @@ pub struct LogsPanel {
 impl LogsPanel {
     pub fn new(cluster: &str, choice: &LogChoice, log: ClusterLog) -> Self {
         let older = log.older.map(|until| LogChoice { since: log.since, until, ..choice.clone() });
-        Self {
-            rows: log.entries.into_iter().map(LogRow::new).collect(),
-            unreachable: log.unreachable,
-            older: older.map(|choice| address(cluster, &choice)),
+        let mut rows = fold(log.entries);
+        let failure_us = choice.failure.parse::<u64>().ok().map(|ms| ms.saturating_mul(1000));
+        let first = rows.iter().rposition(|row| failure_us.is_some_and(|at| row.at_us >= at));
+        // On a full page, the failure may be among the older lines.
+        if let Some(first) = first.filter(|first| first + 1 < rows.len() || older.is_none()) {
+            rows[first].is_failure = true;
         }
+        Self { rows, unreachable: log.unreachable, older: older.map(|choice| address(cluster, &choice)) }
     }
 }
 
@@ -106,9 +143,9 @@ pub struct BundlePage {
 
 /// The fields that are not empty, each as `&name=value`.
 pub fn parameters(choice: &LogChoice) -> String {
-    let LogChoice { service, node, since, until, words, problems, lines } = choice;
-    let names = ["service", "node", "since", "until", "words", "problems", "lines"];
-    let fields = names.into_iter().zip([service, node, since, until, words, problems, lines]);
+    let LogChoice { service, node, since, until, words, problems, lines, failure } = choice;
+    let names = ["service", "node", "since", "until", "words", "problems", "lines", "failure"];
+    let fields = names.into_iter().zip([service, node, since, until, words, problems, lines, failure]);
     fields.filter(|(_, value)| !value.is_empty()).map(|(name, value)| format!("&{name}={}", part(value))).collect()
 }
 
@@ -124,5 +161,36 @@ fn address(cluster: &str, choice: &LogChoice) -> String {
 pub fn around(cluster: &str, from: i64, until: Option<i64>) -> String {
     let until = until.map(|until| until + AROUND_MS).filter(|until| *until < clock::now_ms());
     let (since, until) = (clock::text(from - AROUND_MS), until.map(clock::text).unwrap_or_default());
-    address(cluster, &LogChoice { since, until, ..LogChoice::default() })
+    let lines = if until.is_empty() { String::new() } else { LINES_OF_INCIDENT.to_string() };
+    address(cluster, &LogChoice { since, until, lines, failure: from.to_string(), ..LogChoice::default() }) + "#failure"
+}
+
+#[cfg(test)]
+mod tests {
+    use management::wire::logs::LogEntry;
+
+    use super::*;
+
+    #[test]
+    fn equal_lines_of_the_members_are_one_row_and_the_failure_is_marked() {
+        let lines = [
+            (9000, "n1", "lost"),
+            (5200, "n2", "lost"),
+            (5100, "n2", "fencing"),
+            (5000, "n1", "lost"),
+            (4900, "n1", "lost"),
+            (10, "n1", "ok"),
+        ];
+        let entry = |(ms, node, text): (u64, &str, &str)| MergedEntry {
+            node: node.into(),
+            entry: LogEntry { at_us: ms * 1000, level: LogLevel::Info, program: "rgmanager".into(), text: text.into() },
+        };
+        let choice = LogChoice { failure: "4000".into(), ..LogChoice::default() };
+        let panel =
+            LogsPanel::new("c", &choice, ClusterLog { entries: lines.map(entry).into(), ..ClusterLog::default() });
+        let rows = Vec::from_iter(
+            panel.rows.iter().map(|row| format!("{} {} {}", row.nodes.join("+"), row.text, row.is_failure)),
+        );
+        assert_eq!(rows, ["n1 lost false", "n1+n2 lost false", "n2 fencing false", "n1 lost true", "n1 ok false"]);
+    }
 }

@@ -37,3 +37,12 @@ pub struct MaintenancePage {
     pub reboot: bool,
     pub errors: FormErrors,
 }
+
+impl MaintenancePage {
+    /// If no node can update its packages for one reason, the first node stands for all.
+    fn common_no_update(&self) -> Option<&Text> {
+        let reason = |line: &MaintenanceLine| line.no_update.as_ref().map(|text| text.replace(&line.name, ""));
+        let (first, others) = self.nodes.split_first().filter(|(_, others)| !others.is_empty())?;
+        first.no_update.as_ref().filter(|_| others.iter().all(|line| reason(line) == reason(first)))
+    }
+}

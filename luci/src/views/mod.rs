@@ -80,6 +80,8 @@ pub struct Shell {
     pub side: SidePanel,
     /// The active tab on cluster pages.
     pub tab: &'static str,
+    /// The service or node that the page shows, for the breadcrumb.
+    pub object: Option<String>,
     pub flash: Option<Flash>,
     /// The user's draft for the current cluster.
     pub draft: Option<drafts::DraftLine>,
@@ -103,6 +105,11 @@ impl Shell {
 
     pub fn draft_strip<'a>(&'a self, cluster: &'a str) -> Option<DraftStrip<'a>> {
         self.draft.as_ref().map(|draft| DraftStrip { draft, cluster })
+    }
+
+    #[must_use]
+    pub fn about(self, object: &str) -> Self {
+        Self { object: Some(object.to_owned()), ..self }
     }
 
     pub fn is_at(&self, tab: &str) -> bool {

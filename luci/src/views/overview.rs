@@ -44,7 +44,6 @@ pub struct LastChange {
     message: Text,
     author: Option<String>,
     at: String,
-    version: ConfVersion,
     /// The version that undoes it.
     before: ConfVersion,
 }
@@ -58,6 +57,6 @@ impl LastChange {
         let last = accepted.next().filter(|last| now - last.at < Self::RECENT_MS)?;
         let before = accepted.find(|before| before.version < last.version)?.version;
         let (message, author) = (last.message.clone(), last.author.clone());
-        Some(Self { message, author, at: super::time(last.at), version: last.version, before })
+        Some(Self { message, author, at: super::time(last.at), before })
     }
 }

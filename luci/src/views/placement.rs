@@ -1,19 +1,62 @@
 //! Placement rules, the capacity and attributes of nodes, and the preview of a rebalance.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
+use shared::conf::model::Conf;
+use shared::conf::placement::PlacementRule;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
 use shared::sentence::Text;
+use shared::status::ClusterStatus;
+use shared::text::ServiceState;
 
 use super::Shell;
+use super::badge::{Badge, Kind};
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
 use super::predictions::WhatIf;
 use crate::language::filters;
+
+const NOT_MET: Badge = Badge { kind: Kind::Warn, word: "not met" };
 
 #[derive(Debug, Clone)]
 pub struct RuleLine {
     pub text: Text,
     /// The rule as JSON, for the form that deletes it.
     pub value: String,
+    /// How the running services break it.
+    pub unmet: Option<Text>,
+}
+
+/// Where the services run, if that is against the rule. A service that does not run breaks none.
+pub fn unmet(rule: &PlacementRule, conf: &Conf, status: &ClusterStatus) -> Option<Text> {
+    let owner =
+        |name: &ServiceName| status.service(name).filter(|it| it.state == ServiceState::Started)?.owner.as_ref();
+    let by_node = |services: &[ServiceName]| {
+        let mut nodes: BTreeMap<&NodeName, Vec<String>> = BTreeMap::new();
+        for (node, service) in services.iter().filter_map(|name| Some((owner(name)?, name.bare().to_owned()))) {
+            nodes.entry(node).or_default().push(service);
+        }
+        Vec::from_iter(nodes)
+    };
+    let places = match rule {
+        PlacementRule::Apart { services, .. } => {
+            by_node(services).into_iter().filter(|(_, there)| there.len() > 1).collect()
+        }
+        PlacementRule::Together { services } => Some(by_node(services)).filter(|nodes| nodes.len() > 1)?,
+        PlacementRule::Require { service, condition } | PlacementRule::Prefer { service, condition } => {
+            if condition.is_met_by(conf.node(owner(service)?)?) {
+                Vec::new()
+            } else {
+                by_node(std::slice::from_ref(service))
+            }
+        }
+    };
+    let place = |(node, there): &(&NodeName, Vec<String>)| {
+        Text::from(sentence!("{services} on {node}", services = there.join(", "), node = *node))
+    };
+    (!places.is_empty()).then(|| Text::clauses(places.iter().map(place)))
 }
 
 /// The fields of one node.
@@ -50,8 +93,8 @@ impl PlacementPage {
         self.sent.iter().find(|(name, _)| name == field).map_or("", |(_, value)| value.as_str())
     }
 
-    fn is_chosen(&self, service: &str) -> bool {
-        self.typed("service") == service
+    fn has(&self, field: &str, service: &str) -> bool {
+        self.sent.iter().any(|(name, value)| name == field && value == service)
     }
 
     fn choices(&self, field: &str, all: &[(&'static str, &'static str)]) -> Choices {

@@ -13,8 +13,9 @@ use crate::language::filters;
 use crate::repo::usage::{KEPT_MS, STEP_MS, UsagePoint};
 use crate::watcher::{NodeSeen, Snapshot};
 
-/// One unit for each stored mean, and one for the present.
-pub const WIDTH: i64 = KEPT_MS / STEP_MS + 1;
+const HOUR_MS: i64 = 3600 * 1000;
+/// The ranges of the graphs in hours, with the minutes between their ticks.
+const RANGES: [(i64, i64); 3] = [(1, 15), (6, 120), (KEPT_MS / HOUR_MS, 360)];
 pub const HEIGHT: u64 = 100;
 
 const DOWN: Badge = Badge { kind: Kind::Bad, word: "down" };
@@ -33,7 +34,7 @@ pub struct Series {
     pub path: String,
 }
 
-/// One measure for the last day.
+/// One measure.
 #[derive(Debug)]
 pub struct Graph {
     pub marker: &'static str,
@@ -41,8 +42,9 @@ pub struct Graph {
     /// What the whole is.
     pub note: Text,
     pub series: Vec<Series>,
-    /// The value at the upper edge.
+    /// The values at the upper edge and in the middle.
     pub top: String,
+    pub half: String,
     pub peak: String,
 }
 
@@ -56,17 +58,42 @@ pub struct GraphsPanel {
     pub gaps: Vec<(i64, i64)>,
     /// Why the present values are unknown.
     pub why: Option<Text>,
+    pub hours: i64,
+    /// One unit for each stored mean, and one for the present.
+    pub width: i64,
+    /// The labels of the time axis, at equal distances.
+    pub ticks: Vec<Text>,
 }
 
 impl GraphsPanel {
-    pub fn new(seen: Option<&NodeSeen>, history: &[UsagePoint], now: i64) -> Self {
+    /// Without a known range in `hours`, the shortest one that has all data.
+    pub fn new(seen: Option<&NodeSeen>, history: &[UsagePoint], now: i64, hours: Option<i64>) -> Self {
         let usage = seen.and_then(NodeSeen::current_usage);
-        let place = |at: i64| WIDTH - 1 - (now / STEP_MS - at / STEP_MS);
-        let past =
-            history.iter().map(|point| (place(point.at), point.load)).filter(|(x, _)| (0..WIDTH - 1).contains(x));
-        let points: Vec<(i64, Load)> = past.chain(usage.map(|usage| (WIDTH - 1, usage.load))).collect();
-        let why = seen.and_then(|seen| seen.usage.clone()?.err());
-        Self { graphs: if points.is_empty() { Vec::new() } else { graphs(&points, usage) }, gaps: gaps(&points), why }
+        let age = history.first().map_or(0, |oldest| now - oldest.at);
+        let chosen = RANGES.into_iter().find(|range| Some(range.0) == hours);
+        let (hours, tick) = chosen.or(RANGES.into_iter().find(|range| range.0 * HOUR_MS >= age)).unwrap_or(RANGES[2]);
+        let last = hours * HOUR_MS / STEP_MS;
+        let place = |at: i64| last - (now / STEP_MS - at / STEP_MS);
+        let past = history.iter().map(|point| (place(point.at), point.load)).filter(|(x, _)| (0..last).contains(x));
+        let points: Vec<(i64, Load)> = past.chain(usage.map(|usage| (last, usage.load))).collect();
+        let label = |minutes: i64| match minutes {
+            0 => Text::from("now"),
+            _ if tick < 60 => sentence!("−{minutes} min", minutes).into(),
+            _ => sentence!("−{hours} h", hours = minutes / 60).into(),
+        };
+        Self {
+            graphs: if points.is_empty() && history.is_empty() { Vec::new() } else { graphs(&points, usage) },
+            gaps: gaps(&points, last + 1),
+            why: seen.and_then(|seen| seen.usage.clone()?.err()),
+            hours,
+            width: last + 1,
+            ticks: (0..=hours * 60 / tick).rev().map(|number| label(number * tick)).collect(),
+        }
+    }
+
+    /// The hours of each range, and whether it is shown.
+    fn ranges(&self) -> [(i64, bool); 3] {
+        RANGES.map(|(hours, _)| (hours, hours == self.hours))
     }
 }
 
@@ -83,7 +110,15 @@ fn graphs(points: &[(i64, Load)], usage: Option<&NodeUsage>) -> Vec<Graph> {
             now: usage.map_or_else(|| "–".to_owned(), |usage| shown(value(&usage.load))),
             path: path(points, value, top),
         };
-        Graph { marker, title, note, series: measures.iter().map(series).collect(), top: shown(top), peak: shown(peak) }
+        Graph {
+            marker,
+            title,
+            note,
+            series: measures.iter().map(series).collect(),
+            top: shown(top),
+            half: shown(top / 2),
+            peak: shown(peak),
+        }
     };
     let processors = note(|usage| match usage.processors {
         1 => sentence!("1 processor").into(),
@@ -117,9 +152,9 @@ fn path(points: &[(i64, Load)], value: fn(&Load) -> u64, top: u64) -> String {
     path
 }
 
-fn gaps(points: &[(i64, Load)]) -> Vec<(i64, i64)> {
+fn gaps(points: &[(i64, Load)], width: i64) -> Vec<(i64, i64)> {
     let starts = std::iter::once(0).chain(points.iter().map(|(x, _)| x + 1));
-    let ends = points.iter().map(|(x, _)| *x).chain([WIDTH]);
+    let ends = points.iter().map(|(x, _)| *x).chain([width]);
     starts.zip(ends).filter(|(start, end)| end > start).map(|(start, end)| (start, end - start)).collect()
 }
 
@@ -246,6 +281,7 @@ mod tests {
             None,
             &[point(300, 1000, 0), point(5, 250, 1_200_000), point(4, 500, 0), point(1, 0, 0)],
             now,
+            None,
         );
         let (processor, network) = (&panel.graphs[0], &panel.graphs[4]);
         assert_eq!(processor.series[0].path, "M283 75h1V50h1M287 100h1");
@@ -254,6 +290,10 @@ mod tests {
             [&processor.peak, &processor.series[0].now, &network.peak, &network.top],
             ["50 %", "–", "1.2 MB/s", "2 MB/s"]
         );
-        assert!(GraphsPanel::new(None, &[], now).graphs.is_empty());
+        assert_eq!(panel.ticks, ["−24 h", "−18 h", "−12 h", "−6 h", "now"]);
+        assert!(GraphsPanel::new(None, &[], now, None).graphs.is_empty());
+        let young = |hours| GraphsPanel::new(None, &[point(2, 500, 0)], now, hours);
+        assert_eq!((young(None).graphs[0].series[0].path.as_str(), young(None).width), ("M10 50h1", 13));
+        assert_eq!(young(Some(6)).ticks, ["−6 h", "−4 h", "−2 h", "now"]);
     }
 }

@@ -591,7 +591,7 @@ fn things() -> Vec<Story> {
             of_cluster!("/placement/relation"),
             alpha!("/placement"),
             alpha!("/placement/relation"),
-            &[("names", "web, news")],
+            &[("names", "service:web"), ("names", "service:news"), ("first", "service:web")],
             Check::Conf("<apart services=\"service:web, service:news\"/>"),
         ),
         story(
@@ -1252,6 +1252,9 @@ async fn set_up(seat: Seat) {
 const ELSEWHERE: &[&str] = &[
     // `take_over` on hosts.
     "/tasks/{task}/hand-back",
+    // `fence_setup` here, and `first_service` on hosts.
+    "/clusters/{cluster}/set-up-fencing",
+    "/clusters/{cluster}/fence-test",
     // `placement`.
     "/clusters/{cluster}/rebalance",
     "/clusters/{cluster}/add-database",

@@ -349,19 +349,20 @@ async fn after_a_restart_the_last_state_is_shown_as_unknown_since_then() {
 }
 
 #[tokio::test]
-async fn an_edit_on_an_old_version_is_refused_and_says_what_came_between() {
+async fn an_edit_on_an_old_version_is_refused_only_if_it_concerns_what_came_between() {
     let (_luci, fake, _nodes, mut browser) = cluster().await;
-    let page = "/clusters/alpha/add-failover-domain";
+    let (page, other) = ("/clusters/alpha/configure/network", "/clusters/alpha/add-failover-domain");
     let stale = browser.get(page).await;
     let (token, base) = (stale.hidden("csrf").expect("token"), stale.hidden("base").expect("base"));
-    browser.submit(page, page, &[("name", "first"), ("node", "node1")]).await;
-    let fields = [("csrf", token.as_str()), ("base", &base), ("name", "second"), ("node", "node2")];
-    let answer = browser.post(page, &fields).await;
+    let form = |timeout| [("csrf", token.as_str()), ("base", &base), ("a-token", timeout)];
+    browser.submit(other, other, &[("name", "first"), ("node", "node1")]).await;
+    assert_eq!(browser.post(page, &form("4000")).await.status, StatusCode::SEE_OTHER);
+    let answer = browser.post(page, &form("5000")).await;
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY);
-    assert!(answer.text().contains("failover domain first added"), "{}", answer.text());
+    assert!(answer.text().contains("version 3 by"), "{}", answer.text());
     let conf = fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");
-    assert!(conf.contains("\"first\"") && !conf.contains("\"second\""), "{conf}");
-    assert!(conf.contains("config_version=\"2\""), "{conf}");
+    assert!(conf.contains("\"first\"") && conf.contains("token=\"4000\""), "{conf}");
+    assert!(conf.contains("config_version=\"3\""), "{conf}");
 }
 
 #[tokio::test]

@@ -190,9 +190,10 @@ async fn undo(user: &mut User) {
     user.begin(2).await;
     user.sees("@last-change", "west").await;
     user.click(&["@undo-change"]).await;
-    user.sees("@bring-back", "Restore version 3").await;
+    user.sees("h1", "Undo “failover domain west added”?").await;
+    user.sees(".question", "Nothing restarts.").await;
     assert_complete(&user.window, "everyday-undo").await;
-    user.click(&["@bring-back"]).await;
+    user.click(&["@confirm"]).await;
     user.conf_has("west", false).await;
 }
 

@@ -1186,6 +1186,7 @@ async fn test_fence(State(server): State<Server>, Json(test): Json<FenceTest>) -
     let (code, output) = match test.action {
         FenceTestAction::List => (0, "1,first\n2,second\n"),
         FenceTestAction::ValidateAll => (0, ""),
+        _ if test.agent == "fence_ipmilan" && plug.is_empty() => (0, "Status: ON"),
         _ if ["1", "2"].contains(&plug.as_str()) => (0, "Status: ON"),
         _ => (1, "Failed: no such plug"),
     };

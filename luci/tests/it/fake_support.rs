@@ -1,4 +1,4 @@
-//! Usage, logs and bundle parts of the fake nodes. Their journal has the cluster's events and the lines that a test
+//! Hardware, usage, logs and bundle parts of the fake nodes. Their journal has the cluster's events and the lines that a test
 //! adds; the product's own code selects and masks them.
 
 use axum::extract::State;
@@ -7,7 +7,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use management::formats::masking::Mask;
 use management::formats::period::Period;
-use management::wire::api::{FileSystem, path};
+use management::wire::api::{FenceHardware, FileSystem, path};
 use management::wire::bundle::{BundleFile, BundlePart};
 use management::wire::logs::{LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Record, Selection};
 use management::wire::usage::{LinkLatency, Load, NodeUsage};
@@ -17,7 +17,17 @@ use shared::status::FactSeverity;
 use super::{NodeState, Server, World, no_path};
 
 pub(super) fn routes() -> Router<Server> {
-    Router::new().route(path::USAGE, get(usage)).route(path::LOGS, post(logs)).route(path::BUNDLE, post(bundle))
+    Router::new()
+        .route(path::FENCE_HARDWARE, get(fence_hardware))
+        .route(path::USAGE, get(usage))
+        .route(path::LOGS, post(logs))
+        .route(path::BUNDLE, post(bundle))
+}
+
+/// node3 has no watchdog, and cannot read its board.
+async fn fence_hardware(State(server): State<Server>) -> Json<FenceHardware> {
+    let has_both = server.name != "node3";
+    Json(FenceHardware { board: has_both.then(|| server.name.replace("node", "192.0.2.")), has_watchdog: has_both })
 }
 
 /// A line of a unit in the journal.

@@ -20,6 +20,7 @@ mod disk;
 mod drafts;
 mod everyday;
 mod fake;
+mod fence_setup;
 mod fencing;
 mod forms;
 mod guide;

@@ -289,7 +289,7 @@ async fn message_of_a_request_ends_red_with_the_cause() {
         .expect("stored");
     stage.fake.change(|world| world.locked = true);
     let text = pushed.until("toast bad").await;
-    assert!(text.contains(&format!("relocate web001: {cause}")), "{text}");
+    assert!(text.contains(&format!("Relocate web001: {cause}")), "{text}");
 }
 
 #[tokio::test]

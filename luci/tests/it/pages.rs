@@ -22,6 +22,7 @@ const MORE: &[(&str, &[&str])] = &[
     ("/clusters/{cluster}/nodes/{node}", &["", "?1#system", "?2#settings"]),
     ("/clusters/{cluster}/services/{service}", &["", "?1#settings"]),
     ("/clusters/{cluster}/add-fence-device", &["", "?agent=fence_ipmilan", "?agent=fence_unheard"]),
+    ("/clusters/{cluster}/add-service", &["", "?copies=all"]),
     ("/clusters/{cluster}/add-resource", &["", "?q=web", "?q=nothing-like-it", "?kind=ip", "?kind=fs", UNSEEN]),
     ("/clusters/{cluster}/services/{service}/add-resource", &["", "?parent=0", "?kind=script", UNSEEN]),
     ("/clusters", &["", "?q=web&only=problems", "?q=nothing-like-it"]),

@@ -53,16 +53,19 @@ async fn rules_are_added_listed_and_deleted() {
         ("comparison", "at_least"),
         ("value", "3"),
     ];
-    let relation = [("names", "db，web"), ("relation", "apart")];
+    let relation = [("names", "service:web"), ("names", "service:db"), ("first", "service:db"), ("relation", "apart")];
     for (form, fields) in [("nodes", &nodes[..]), ("condition", &condition[..]), ("relation", &relation[..])] {
         let answer = send(&mut anna, form, fields).await;
         assert_eq!(answer.status, StatusCode::SEE_OTHER, "{form}: {}", answer.text());
     }
     let page = anna.get(PAGE).await;
-    for words in ["db, web run on different nodes if possible", "prefers gpus ≥ 3, which no node has"] {
+    for words in
+        ["db, web run on different nodes if possible", "prefers gpus ≥ 3, which no node has", "db, web on node1"]
+    {
         assert!(page.text().contains(words), "{words}: {}", page.text());
     }
     assert!(page.body.contains("value=\"8G\"") && page.body.contains("value=\"gpus=2, site=east\""), "{}", page.body);
+    assert_eq!(page.body.matches("rule-unmet").count(), 2, "{}", page.text());
     let apart = json!({ "kind": "apart", "services": ["service:db", "service:web"], "always": false });
     assert_eq!(read(&luci, "placement-rules").await[0], apart);
 
@@ -85,8 +88,9 @@ async fn rules_are_added_listed_and_deleted() {
 async fn invalid_rules_are_refused_and_rules_that_move_services_are_reviewed_first() {
     let (luci, _fake, _nodes, mut anna) = stage().await;
     for (form, fields, words) in [
-        ("relation", [("names", "web"), ("relation", "apart")], "enter at least two services"),
-        ("relation", [("names", "web, dbb"), ("relation", "apart")], "did you mean db?"),
+        ("relation", [("names", "service:web"), ("relation", "apart")], "select at least two services"),
+        ("relation", [("names", "service:web"), ("names", "dbb")], "did you mean db?"),
+        ("relation", [("names", "service:web"), ("first", "service:db")], "select db, too"),
         ("nodes", [("memory-node1", "lots"), ("cpus-node1", "4")], "is not a valid amount"),
         ("nodes", [("attributes-node1", "east"), ("cpus-node1", "")], "as name=value"),
     ] {

@@ -258,3 +258,15 @@ async fn address_in_a_cloud_gets_its_agent() {
         assert_eq!(stage.conf("node1").contains("auth_type=\"role\""), entries == role);
     }
 }
+
+#[tokio::test]
+async fn program_for_every_node_needs_only_a_name_and_a_unit() {
+    let mut stage = crate::stage::stage(crate::fake::Fake::new(), &["node1", "node2"]).await;
+    let (to, page) = ("/clusters/alpha/add-service", "/clusters/alpha/add-service?copies=all");
+    let fields = |unit| [("name", "agent"), ("copies", "on"), ("autostart", "on"), ("unit", unit)];
+    let refused = stage.browser.submit(page, to, &fields(" ")).await;
+    assert!(refused.body.contains("every-node\"") && refused.text().contains("name of a systemd unit"));
+    stage.done(page, to, &fields("agent.service")).await;
+    let conf = stage.conf("node1");
+    assert!(conf.contains("copies=\"all\"") && conf.contains("unit=\"agent.service\""), "{conf}");
+}

@@ -2,6 +2,7 @@
 //! show the resulting configuration, and forms add changes to the draft. If the configuration has changed in the
 //! meantime, the user decides for each conflicting object.
 
+mod catch_up;
 mod keep_both;
 mod merge;
 
@@ -25,6 +26,7 @@ use crate::repo::clusters::Cluster;
 use crate::repo::drafts::{Draft, Step, StepContent};
 use crate::repo::versions::StoredConf;
 use crate::watcher::Link;
+use catch_up::has_same_effect;
 use keep_both::keep_both;
 use merge::merge;
 
@@ -263,10 +265,29 @@ impl App {
         message: &Text,
         make: Derive<'_, Vec<Edit>>,
     ) -> Result<Changed, AppError> {
-        if base.to_draft || self.repo.draft(cluster.id, who.id).await?.is_some() {
-            return self.change_in_draft(who, cluster, base.version, message, make).await;
+        let has_draft = self.repo.draft(cluster.id, who.id).await?.is_some();
+        let (version, make) =
+            if has_draft { (base.version, make) } else { self.catch_up(cluster, base.version, make).await? };
+        if base.to_draft || has_draft {
+            return self.change_in_draft(who, cluster, version, message, make).await;
         }
-        self.edit_conf(who, cluster, base.version, message, make).await
+        self.edit_conf(who, cluster, version, message, make).await
+    }
+
+    /// The latest version in place of the one that a form has shown, if the changes since do not concern the form.
+    async fn catch_up<'a>(
+        &self,
+        cluster: &Cluster,
+        shown: ConfVersion,
+        make: Derive<'a, Vec<Edit>>,
+    ) -> Result<(ConfVersion, Derive<'a, Vec<Edit>>), AppError> {
+        let is_outdated = self.known_conf(cluster.id).await?.is_some_and(|latest| latest.version > shown);
+        let seen = if is_outdated { self.repo.conf(cluster.id, shown).await? } else { None };
+        let Some(seen) = seen else { return Ok((shown, make)) };
+        let current = self.current_conf(cluster).await?;
+        let edits = make(&current);
+        let is_unrelated = edits.as_ref().is_ok_and(|edits| has_same_effect(&seen.text, &current.stored.text, edits));
+        Ok((if is_unrelated { current.stored.version } else { shown }, Box::new(move |_| edits)))
     }
 
     /// Saves changes that can move or stop running services. If they do, they are added to a draft, whose review
@@ -352,7 +373,7 @@ impl App {
     }
 
     /// Whether a running service would stop, restart partly or be placed by other rules with this configuration.
-    async fn disturbs(&self, cluster: &Cluster, text: &str) -> Result<bool, AppError> {
+    pub async fn disturbs(&self, cluster: &Cluster, text: &str) -> Result<bool, AppError> {
         let snapshot = self.watchers.snapshot(cluster.id);
         if snapshot.as_ref().is_some_and(|snapshot| matches!(snapshot.link, Link::NotRunning { .. })) {
             return Ok(false);

@@ -3,12 +3,12 @@
 pub(super) mod orders;
 pub(super) mod pairing;
 
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use shared::conf::edit::{AttributeChanges, Edit};
 use shared::sentence;
 
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
-use super::parts::nodes::{node_address, node_page, nodes_panel};
+use super::parts::nodes::{graphs_panel, node_address, node_page, nodes_panel};
 use super::session::Posted;
 use super::submit::{Next, respond};
 use crate::app::{App, Who};
@@ -28,8 +28,25 @@ pub(super) async fn nodes(State(app): State<App>, who: Who, cluster: Cluster) ->
     })
 }
 
-pub(super) async fn node(State(app): State<App>, who: Who, Path((cluster, node)): Path<(String, String)>) -> Page {
-    render(&node_page(&app, who, &cluster, &node, FormErrors::default()).await?)
+/// The range of the graphs.
+#[derive(Debug, serde::Deserialize)]
+pub(super) struct Range {
+    hours: Option<i64>,
+}
+
+pub(super) async fn node(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, node)): Path<(String, String)>,
+    Query(Range { hours }): Query<Range>,
+) -> Page {
+    let mut page = node_page(&app, who, &cluster.name, &node, FormErrors::default()).await?;
+    if let Some(hours) = hours {
+        page.graphs = graphs_panel(&app, &cluster, &node, Some(hours)).await?;
+        page.shell.live = page.shell.live.map(|live| format!("{live}&hours={hours}"));
+    }
+    render(&page)
 }
 
 pub(super) async fn properties(

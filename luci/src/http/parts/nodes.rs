@@ -49,10 +49,11 @@ pub(in crate::http) async fn graphs_panel(
     app: &App,
     cluster: &Cluster,
     name: &str,
-    snapshot: &Snapshot,
+    hours: Option<i64>,
 ) -> Result<GraphsPanel, PageError> {
     let (node, now) = (app.node(cluster, name).await?, clock::now_ms());
-    Ok(GraphsPanel::new(snapshot.nodes.get(&node.name), &app.repo.usage_of(node.id, now).await?, now))
+    let history = app.repo.usage_of(node.id, now).await?;
+    Ok(GraphsPanel::new(snapshot(app, cluster).nodes.get(&node.name), &history, now, hours))
 }
 
 pub(in crate::http) async fn node_page(
@@ -81,7 +82,7 @@ pub(in crate::http) async fn node_page(
     Ok(NodePage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         node: node_panel(app, &who, &cluster, name, &snapshot).await?,
-        graphs: graphs_panel(app, &cluster, name, &snapshot).await?,
+        graphs: graphs_panel(app, &cluster, name, None).await?,
         events: EventsPanel::new(&events, &incidents).with_logs(&cluster.name, &who),
         name: name.to_owned(),
         root: node_address(&cluster, name),
@@ -101,7 +102,8 @@ pub(in crate::http) async fn node_page(
             "nodes",
             &format!("head,node,graphs,standings,events&node={}", part(name)),
         )
-        .await?,
+        .await?
+        .about(name),
         cluster: cluster.name,
     })
 }

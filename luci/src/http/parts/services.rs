@@ -120,7 +120,7 @@ pub(in crate::http) async fn service_page(
         form,
         base: known.base(),
         tags: known.conf.service(&name).iter().flat_map(|service| service.tags.iter().cloned()).collect(),
-        shell: cluster_shell(app, who, &known.cluster, "services", &panels).await?,
+        shell: cluster_shell(app, who, &known.cluster, "services", &panels).await?.about(name.bare()),
         root: service_address(&known.cluster, name.as_str()),
         name: name.into(),
         entered: Vec::new(),

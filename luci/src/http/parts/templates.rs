@@ -16,7 +16,7 @@ use crate::http::pages::{Page, at, form_errors, render, render_refused};
 use crate::http::session::Posted;
 use crate::repo::clusters::Cluster;
 use crate::views::form_errors::FormErrors;
-use crate::views::services::templates::{ENTRIES, ReviewPanel, ServiceTemplatePage, template_fields};
+use crate::views::services::templates::{ENTRIES, ReviewPanel, ServiceTemplatePage, shared_disks, template_fields};
 
 fn found(id: &str) -> Result<ServiceTemplate, AppError> {
     ServiceTemplate::parse(id).ok_or_else(|| AppError::NoSuch { what: "template", name: id.to_owned() })
@@ -33,6 +33,10 @@ async fn page(
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
     let text = |name: &str| sent.map(|fields| fields.text(name).to_owned()).unwrap_or_default();
     let [main, more] = template_fields(template, text);
+    let (mut data, main): (Vec<_>, Vec<_>) = main.into_iter().partition(|field| field.name.starts_with("fs-"));
+    if let Some(disk) = data.first_mut() {
+        disk.choices = shared_disks(&app.seen_storage(&known.cluster).await?);
+    }
     Ok(ServiceTemplatePage {
         shell,
         head,
@@ -41,6 +45,7 @@ async fn page(
         domain: text("domain"),
         domains: known.conf.domains.iter().map(|domain| domain.name.to_string()).collect(),
         main,
+        data,
         more,
         base: known.base(),
         save: text("save"),

@@ -10,7 +10,6 @@ use shared::sentence::Text;
 
 use crate::app::conf::Current;
 use crate::app::services::check_name as check_service_name;
-use crate::app::templates::ServiceTemplate;
 use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
@@ -24,6 +23,7 @@ use crate::repo::clusters::Cluster;
 use crate::views::confirm::ConfirmPage;
 use crate::views::form_errors::FormErrors;
 use crate::views::services::form::{NewServicePage, ServiceForm};
+use crate::views::services::tiles::tiles;
 
 /// Rows for shared resources in the form of a new service.
 const SHARED_PLACES: usize = 5;
@@ -88,11 +88,14 @@ async fn new_page(
 ) -> Result<NewServicePage, PageError> {
     chosen.resize(chosen.len().max(SHARED_PLACES), String::new());
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
+    let [databases, servers] = tiles();
     Ok(NewServicePage {
         shell,
         head,
         form,
-        templates: ServiceTemplate::ALL,
+        databases,
+        servers,
+        unit: None,
         shared: choices(&known.conf),
         chosen,
         base: known.base(),
@@ -105,6 +108,7 @@ async fn new_page(
 pub(crate) struct NewService {
     #[serde(default)]
     template: String,
+    copies: Option<String>,
 }
 
 pub(crate) async fn create_form(
@@ -118,7 +122,10 @@ pub(crate) async fn create_form(
     }
     let known = known(&app, &who, &cluster.name).await?;
     let form = ServiceForm::empty(&known.conf);
-    render(&new_page(&app, who, known, form, Vec::new(), FormErrors::default()).await?)
+    // The form of a template, which usually follows, proposes the shared disks.
+    app.follow_storage(&cluster).await?;
+    let page = new_page(&app, who, known, form, Vec::new(), FormErrors::default()).await?;
+    render(&NewServicePage { unit: new.copies.map(|_| String::new()), ..page })
 }
 
 /// Nests each shared resource in the previous one, if selected in the form.
@@ -144,6 +151,13 @@ pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
         if fields.checked("nested") {
             resources = nest(resources);
         }
+        if fields.checked("unit") {
+            let unit =
+                fields.optional("unit").ok_or_else(|| AppError::field("unit", "enter the name of a systemd unit"))?;
+            let attributes = [("name".to_owned(), bare.clone()), ("unit".to_owned(), unit)].into();
+            let (kind, actions, children) = ("systemd".to_owned(), Vec::new(), Vec::new());
+            resources.push(ResourceSpec { kind, reference: None, attributes, actions, children });
+        }
         let changes = service_attributes(&fields)?;
         let attributes = changes.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
         let edit = Edit::AddService { service: ServiceSpec { name: name.clone(), attributes, resources } };
@@ -154,7 +168,8 @@ pub(crate) async fn create(State(app): State<App>, cluster: Cluster, Posted { wh
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         let form = sent_form(&fields, &known);
-        new_page(&app, who, known, form, chosen, errors).await
+        let unit = fields.checked("unit").then(|| fields.text("unit").to_owned());
+        Ok(NewServicePage { unit, ..new_page(&app, who, known, form, chosen, errors).await? })
     };
     respond(&app, who, next, form).await
 }

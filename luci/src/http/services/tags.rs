@@ -56,7 +56,13 @@ pub(crate) async fn set(
         let edits = |current: &Current| tags::set(current, &name, fields.text("tags"));
         app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
     };
-    let next = result.await.map(|done| Next::version(service_address(&cluster, name.as_str()), &message, done));
+    let next = result.await.map(|done| {
+        Next::version(
+            service_address(&cluster, name.as_str()),
+            sentence!("Tags of {name} changed", name = name.bare()),
+            done,
+        )
+    });
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         page(&app, who, &known, of_one(&cluster, &name, fields.text("tags")), errors).await
@@ -90,6 +96,6 @@ pub(crate) async fn change_several(State(app): State<App>, cluster: Cluster, Pos
         let edits = |current: &Current| tags::change(current, &services, &add, &remove);
         app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
     };
-    let next = result.await.map(|done| Next::version(at(&cluster, "/services"), &message, done));
+    let next = result.await.map(|done| Next::version(at(&cluster, "/services"), "Tags changed", done));
     respond(&app, who, next, |who, errors| page(&app, who, &known, short, errors)).await
 }

@@ -7,8 +7,9 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use crate::app::{App, Who};
-use crate::http::pages::{Page, form_shell, render, shell};
+use crate::http::pages::{Page, form_shell, render};
 use crate::http::parts::services::service_address;
+use crate::http::parts::tasks::task_shell;
 use crate::http::session::Posted;
 use crate::repo::clusters::Cluster;
 use crate::views::confirm::ConfirmPage;

@@ -4,7 +4,7 @@ use askama::Template;
 use shared::conf::edit::Attributes;
 use shared::conf::model::{Conf, Recovery, Service};
 
-use crate::app::templates::ServiceTemplate;
+use super::tiles::KindTile;
 use crate::language::filters;
 use crate::views::Shell;
 use crate::views::form_errors::FormErrors;
@@ -161,7 +161,10 @@ pub struct NewServicePage {
     pub head: HeadPanel,
     pub cluster: String,
     pub form: ServiceForm,
-    pub templates: &'static [ServiceTemplate],
+    pub databases: Vec<KindTile>,
+    pub servers: Vec<KindTile>,
+    /// The unit of a program for every node; the page then has only that form.
+    pub unit: Option<String>,
     /// Shared resources: reference (`kind:name`) and label.
     pub shared: Vec<(String, String)>,
     /// The selected ones in order; empty for a free row.

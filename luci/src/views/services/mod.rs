@@ -7,6 +7,7 @@ pub mod effect;
 pub mod form;
 pub mod offers;
 pub mod templates;
+pub mod tiles;
 
 use askama::Template;
 use management::judgement::health::why;
@@ -168,6 +169,8 @@ pub struct ServicePanel {
     pub next_attempt: Option<String>,
     pub failed: bool,
     pub is_vm: bool,
+    /// It is started, but has nothing to run.
+    pub is_empty: bool,
     pub may_rehearse: bool,
     /// Reasons for disabled buttons.
     pub offers: Offers,
@@ -240,6 +243,10 @@ impl ServicePanel {
             next_attempt: status.and_then(|status| status.next_attempt).map(|at| time(crate::clock::ms(at))),
             failed: status.is_some_and(|status| status.state == ServiceState::Failed),
             offers: live.and_then(|live| Some(Offers::of(live.service(name)?, live))).unwrap_or_default(),
+            is_empty: live.and(status).is_some_and(|status| status.state == ServiceState::Started)
+                && conf
+                    .and_then(|conf| conf.service(name))
+                    .is_some_and(|it| it.tree.is_empty() && it.database.is_none()),
             is_vm: name.as_str().starts_with("vm:"),
             blocked,
             csrf: who.csrf().to_owned(),
@@ -248,7 +255,24 @@ impl ServicePanel {
     }
 }
 
+/// The cards of the first tab. They are a live part of their own, because the tabs stand between them and the headline.
+#[derive(Debug, Template)]
+#[template(path = "services/service_status.html")]
+pub struct StatusCards<'a>(&'a ServicePanel);
+
+impl std::ops::Deref for StatusCards<'_> {
+    type Target = ServicePanel;
+
+    fn deref(&self) -> &ServicePanel {
+        self.0
+    }
+}
+
 impl ServicePanel {
+    pub fn cards(&self) -> StatusCards<'_> {
+        StatusCards(self)
+    }
+
     /// The main button and why it is disabled, if it is.
     pub fn withheld(&self) -> Option<(&'static str, &impl Speech)> {
         let (button, why) = if self.runs { ("Relocate", &self.offers.relocate) } else { ("Start", &self.offers.start) };
@@ -308,7 +332,8 @@ pub struct ServicePage {
 impl ServicePage {
     /// The usual first resource types, with their titles.
     pub fn beginnings(&self) -> Vec<(&'static str, String)> {
-        BEGINNINGS.into_iter().map(|kind| (kind, kind_title(kind))).collect()
+        let kinds = if self.form.as_ref().is_some_and(|form| form.copies) { BEGINNINGS_OF_COPIES } else { BEGINNINGS };
+        kinds.iter().map(|kind| (*kind, kind_title(kind))).collect()
     }
 
     /// The top level of the resource tree.
@@ -324,7 +349,9 @@ impl ServicePage {
 }
 
 /// Resource types that most services start with.
-const BEGINNINGS: [&str; 5] = ["ip", "lvm", "fs", "netfs", "script"];
+const BEGINNINGS: &[&str] = &["ip", "lvm", "fs", "netfs", "systemd", "script"];
+/// Copies cannot have an address or a disk that only one node may use.
+const BEGINNINGS_OF_COPIES: &[&str] = &["systemd", "script"];
 
 /// Same format as `clustat`: the last owner in parentheses. A service with copies has their nodes instead.
 pub fn owner_text(service: &ServiceStatus) -> Named {

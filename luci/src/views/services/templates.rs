@@ -7,6 +7,7 @@ use shared::agents::mapping;
 use shared::conf::edit::Attributes;
 use shared::sentence::Text;
 
+use crate::app::known_storage::SeenNode;
 use crate::app::templates::{Review, ServiceLogin, ServiceTemplate};
 use crate::language::filters;
 use crate::views::Shell;
@@ -108,6 +109,17 @@ pub fn template_fields(template: ServiceTemplate, value: impl Fn(&str) -> String
     })
 }
 
+/// The disks that every node reaches and none uses: path, and size with the model.
+pub fn shared_disks(nodes: &[SeenNode]) -> Vec<(String, Text)> {
+    let storages: Option<Vec<_>> = nodes.iter().map(|node| node.facts.storage.as_ref().ok()).collect();
+    let storages = storages.unwrap_or_default();
+    let is_free = |id: &str| storages.iter().all(|own| own.disks.iter().any(|it| it.id == id && it.users.is_empty()));
+    let disks = storages.first().into_iter().flat_map(|first| &first.disks).filter(|disk| is_free(&disk.id));
+    disks
+        .filter_map(|it| Some((it.link.clone()?, format!("{} {}", size_text(it.size_bytes), it.model).into())))
+        .collect()
+}
+
 /// The result of the checks, above the form.
 #[derive(Debug)]
 pub struct ReviewPanel {
@@ -161,6 +173,8 @@ pub struct ServiceTemplatePage {
     pub domain: String,
     pub domains: Vec<String>,
     pub main: Vec<Field>,
+    /// The answer to "Where is the data?"; empty for a virtual machine.
+    pub data: Vec<Field>,
     pub more: Vec<Field>,
     pub base: String,
     /// The button that led to the review.
