@@ -14,7 +14,7 @@ Name:           luci
 Version:        ${Version}
 Release:        ${Release}%{?dist}
 Summary:        Web console for high-availability clusters
-License:        MIT OR Apache-2.0
+License:        (MIT OR Apache-2.0) AND OFL-1.1
 Packager:       ${Maintainer}
 Source0:        luci-%{version}.tar.xz
 %if ! 0%{?programs:1}

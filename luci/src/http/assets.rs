@@ -1,4 +1,4 @@
-//! Style sheet and script, embedded in the binary.
+//! Style sheet, scripts and font, embedded in the binary.
 
 use axum::extract::Path;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -22,10 +22,14 @@ pub(super) async fn asset(Path(path): Path<String>, headers: HeaderMap) -> Respo
         Some("css") => "text/css; charset=utf-8",
         Some("js") => "text/javascript; charset=utf-8",
         Some("svg") => "image/svg+xml",
+        Some("woff2") => "font/woff2",
+        Some("txt") => "text/plain",
         _ => "application/octet-stream",
     };
+    // A font that is revalidated on every page appears late, and moves the text.
+    let cache = if kind == "font/woff2" { "max-age=604800" } else { "no-cache" };
     let headers =
-        [(header::CONTENT_TYPE, kind.to_owned()), (header::ETAG, tag), (header::CACHE_CONTROL, "no-cache".to_owned())];
+        [(header::CONTENT_TYPE, kind.to_owned()), (header::ETAG, tag), (header::CACHE_CONTROL, cache.to_owned())];
     (headers, file.data.into_owned()).into_response()
 }
 
