@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-/// Timeout for a luci task.
-const TASK: Duration = Duration::from_secs(120);
+/// Timeout for a luci task. The longest one reboots every node twice.
+const TASK: Duration = Duration::from_secs(600);
 
 /// A console session.
 pub struct Console {
@@ -103,7 +103,18 @@ impl Console {
 
     /// Creates a cluster from nodes that share one password, and waits for completion.
     pub async fn create_cluster(&self, name: &str, nodes: &[String], password: &str) -> Result<()> {
-        let mut fields: Vec<(String, String)> = vec![("name".into(), name.into()), ("same-secret".into(), "on".into())];
+        self.create_cluster_with(name, nodes, password, Vec::new()).await
+    }
+
+    /// Like `create_cluster`, with further fields of the form.
+    pub async fn create_cluster_with(
+        &self,
+        name: &str,
+        nodes: &[String],
+        password: &str,
+        mut fields: Vec<(String, String)>,
+    ) -> Result<()> {
+        fields.extend([("name".into(), name.into()), ("same-secret".into(), "on".into())]);
         for (row, node) in nodes.iter().enumerate() {
             fields.push((format!("node-{row}-name"), node.clone()));
             fields.push((format!("node-{row}-host"), node.clone()));

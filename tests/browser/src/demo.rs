@@ -1,12 +1,11 @@
-//! The cluster of `cargo xtask demo` and of the pictures in the documents: tested fencing, and five services of
-//! different kinds with client checks. The hosts share no disk: PostgreSQL is replicated, and each other server has its
-//! own data on every host.
+//! The cluster of `cargo xtask demo` and of the pictures in the documents: two links, tested fencing with the
+//! watchdog behind it, and five services of different kinds with client checks. The hosts share no disk: PostgreSQL is
+//! replicated, and each other server has its own data on every host.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use lab::cluster::ClusterOptions;
-use lab::{Place, host_name};
+use lab::{BMC_PASSWORD, BMC_USER, Place, bmc_address, host_name};
 use serde_json::Value;
 
 use crate::console::Console;
@@ -35,16 +34,13 @@ pub async fn create(suite: &Suite, console: &Console, progress: impl Fn(&str)) -
     }
     progress("creating the cluster through luci");
     let nodes: Vec<String> = (1..=hosts).map(host_name).collect();
-    console.create_cluster(CLUSTER, &nodes, RICCI_PASSWORD).await?;
-    let fenced = ClusterOptions { rm: String::new(), ..ClusterOptions::web(hosts) };
-    let conf = |text: &str| fenced.conf(version(text) + 1).replace("name=\"lab\"", &format!("name=\"{CLUSTER}\""));
-    console.change_conf(CLUSTER, "fence devices", conf).await?;
+    let second_link =
+        nodes.iter().enumerate().map(|(row, node)| (format!("setup-address-{row}"), format!("{node}-r1")));
+    console.create_cluster_with(CLUSTER, &nodes, RICCI_PASSWORD, second_link.collect()).await?;
     // A single node has no peer to fence it.
-    for node in nodes.iter().filter(|_| hosts > 1) {
-        progress(&format!("testing the fencing of {node}"));
-        let form = format!("/clusters/{CLUSTER}/nodes/{node}/fence-test");
-        let task = console.submit(&form, &form, &[("power", "1"), ("type-name", node)]).await?;
-        console.see_task_through(&task.path).await?;
+    if hosts > 1 {
+        progress("setting up fencing, and testing each fence method with a reboot");
+        set_up_fencing(console, hosts).await?;
         wait_until(suite, "all nodes to be members", |status| {
             all(&status["nodes"], |node| node["member"] == "member" && node["standby"] != true)
         })
@@ -66,6 +62,18 @@ pub async fn create(suite: &Suite, console: &Console, progress: impl Fn(&str)) -
         all(&status["services"], |service| all(&service["checks"], |check| check["state"] == "passed"))
     })
     .await
+}
+
+async fn set_up_fencing(console: &Console, hosts: usize) -> Result<()> {
+    let form = format!("/clusters/{CLUSTER}/set-up-fencing");
+    let boards =
+        Vec::from_iter((1..=hosts).map(|it| (format!("address-{}", host_name(it)), bmc_address(it).to_string())));
+    let mut fields = vec![("agent", "fence_ipmilan"), ("a-username", BMC_USER), ("a-password", BMC_PASSWORD)];
+    fields.extend([("a-cipher", "3"), ("power", "on")]);
+    fields.extend(boards.iter().map(|(field, address)| (field.as_str(), address.as_str())));
+    // Two nodes would need a witness for it.
+    fields.extend((hosts > 2).then_some(("watchdog", "on")));
+    console.see_task_through(&console.submit(&form, &form, &fields).await?.path).await
 }
 
 async fn add_database(console: &Console, nodes: &[String]) -> Result<()> {

@@ -87,10 +87,14 @@ impl Stage {
         }
     }
 
+    /// Leaves the agents for IPMI, addresses, Apache, file systems and NFS.
+    pub fn remove_unused_agents(&self) -> Result<()> {
+        let lab = &self.suite.lab;
+        (1..=lab.hosts()).try_for_each(|host| lab.sh_ok(Place::Host(host), REMOVE_UNUSED_AGENTS).map(drop))
+    }
+
     async fn prepare(&self, change: impl FnOnce(&mut ClusterOptions)) -> Result<()> {
-        for host in 1..=self.suite.lab.hosts() {
-            self.suite.lab.sh_ok(Place::Host(host), REMOVE_UNUSED_AGENTS)?;
-        }
+        self.remove_unused_agents()?;
         let console = self.console()?;
         console.set_up(self.suite.setup_token(), USER, PASSWORD).await?;
         let nodes: Vec<String> = (1..=self.suite.lab.hosts()).map(host_name).collect();

@@ -5,6 +5,7 @@ mod databases;
 mod everyday;
 mod fencing;
 mod fencing_xvm;
+mod first_service;
 mod maintenance;
 mod monitoring;
 mod observers;

@@ -7,7 +7,7 @@ use browser::person::{SOON, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, Told, USER, tell};
 use browser::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
-use lab::{Place, host_name};
+use lab::{BMC_PASSWORD, BMC_USER, Place, bmc_address, host_name};
 
 const CLUSTER: &str = "shop";
 
@@ -63,19 +63,21 @@ async fn two_nodes_join_a_cluster(stage: &Stage) -> Result<()> {
     window.go_well("[data-test=apply-totem]").await
 }
 
-/// "Fence Devices → add"; each with its node, and tested at once.
+/// "Fence Devices → add". One form gives each node its device, and checks them.
 async fn fence_devices_and_methods(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
+    window.go("[data-test=tab-fence-devices]").await?;
+    window.go("[data-test=set-up-fencing]").await?;
+    window.fill("#a-username", BMC_USER).await?;
+    window.fill("#a-password", BMC_PASSWORD).await?;
     for host in 1..=2 {
-        stage.fill_fence_device(host).await?;
-        if host == 1 {
-            picture(stage, "3-fence-device").await?;
-        }
-        window.tick(&format!("#fences-{}", host_name(host)), true).await?;
-        window.go_well("[data-test=save-and-test]").await?;
-        window.wait_within("[data-test=task-done]", FAILOVER).await?;
-        window.go("[data-test=task-cluster]").await?;
+        window.fill(&format!("#address-{}", host_name(host)), &bmc_address(host).to_string()).await?;
     }
+    window.click(".advanced > summary").await?;
+    window.fill("#a-cipher", "3").await?;
+    picture(stage, "3-fence-device").await?;
+    window.go_well("[data-test=save-and-test]").await?;
+    window.wait_within("[data-test=task-done]", FAILOVER).await?;
     window.go("[data-test=tab-nodes]").await?;
     window.go(&format!("[data-test=node-{}] [data-test=open-node]", host_name(2))).await?;
     window.wait("[data-test=method-power]").await?;
@@ -150,7 +152,7 @@ async fn an_address_and_apache_are_one_service(stage: &Stage) -> Result<()> {
         window.choose("#domain", "webfail").await?;
         window.fill("#a-ip-address", &format!("{SERVICE_ADDRESS}/24")).await
     };
-    window.illustrate_both("walkthrough-template", 420, fill_template).await?;
+    window.illustrate_both("walkthrough-template", 600, fill_template).await?;
     picture(stage, "6-template").await?;
     window.go("[data-test=submit-service]").await?;
     // The pages stay on the local disks.
