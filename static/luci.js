@@ -115,6 +115,30 @@
   document.addEventListener("redrawn", countDown);
   setInterval(countDown, 500);
 
+  // An age counts on from what luci sent. Ages with the same beginning share one clock, so they never differ.
+  const beginnings = new Map();
+  const counted = new WeakSet();
+  const countUp = () => {
+    const units = document.querySelector("[data-units]")?.dataset.units.split("|");
+    const ages = units ? [...document.querySelectorAll("[data-since]")] : [];
+    for (const age of ages.filter((age) => !counted.has(age))) {
+      counted.add(age);
+      beginnings.set(age.dataset.since, Date.now() - age.dataset.elapsed);
+    }
+    const now = Date.now();
+    for (const age of ages) {
+      const all = Math.max(0, Math.floor((now - beginnings.get(age.dataset.since)) / 1000));
+      const parts = { seconds: all % 60, minutes: Math.floor(all / 60) % 60, hours: Math.floor(all / 3600) };
+      const text = units[(all >= 60) + (all >= 3600)].replace(/\{(\w+)\}/g, (_, unit) => parts[unit]);
+      const shown = age.querySelector("strong");
+      // luci counts in days from here on.
+      if (parts.hours < 48 && shown.textContent !== text) shown.textContent = text;
+    }
+  };
+  countUp();
+  document.addEventListener("redrawn", (event) => event.target.querySelector("[data-since]") && countUp());
+  setInterval(countUp, 500);
+
   // Selectors for an element and its ancestors. The ancestors distinguish equal buttons in different rows.
   const pathOf = (element) => {
     const path = [];

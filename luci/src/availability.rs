@@ -253,6 +253,27 @@ pub struct Record {
     pub known_until: i64,
 }
 
+/// The last 30 days, by day.
+#[derive(Debug)]
+pub struct Month {
+    /// The start of each day, and the time of the computation.
+    pub edges: Vec<i64>,
+    pub cluster: Vec<Spent>,
+    pub services: BTreeMap<String, Vec<Spent>>,
+}
+
+impl Month {
+    pub fn edges(now: i64) -> Vec<i64> {
+        edges(now, 24 * 3_600_000, 30)
+    }
+
+    pub fn new(record: &Record, edges: Vec<i64>) -> Self {
+        let services = record.services(edges[0]).into_iter();
+        let services = services.map(|name| (name.to_owned(), record.spent(Some(name), &edges))).collect();
+        Self { cluster: record.spent(None, &edges), services, edges }
+    }
+}
+
 /// A state transition of a service.
 type Change = fn(&mut Now);
 

@@ -1,11 +1,16 @@
 //! Availability of a cluster and its services: stores observations for pages and the API.
 
+use std::sync::Arc;
+
 use super::{App, AppError};
-use crate::availability::{Known, Record, changes};
+use crate::availability::{Known, Month, Record, changes};
 use crate::clock;
 use crate::repo::availability::{Changes, DOWNTIMES_MAX, Followed};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::Event;
+
+/// Without a new downtime, the figures of the overview are computed again after this time.
+const MONTH_MS: i64 = 20_000;
 
 impl App {
     /// Stores the known downtimes of a cluster. `events`: the latest, newest first.
@@ -37,7 +42,26 @@ impl App {
         if !changes.put.is_empty() {
             self.repo.trim_downtimes(cluster.id, DOWNTIMES_MAX).await?;
         }
+        let has_new_service = changes.followed.iter().any(|one| !one.service.is_empty());
+        if has_new_service || !changes.put.is_empty() || !changes.gone.is_empty() {
+            let recent = self.recent_events.of(cluster.id);
+            *recent.month.lock().await = None;
+            self.touch(cluster.id);
+        }
         Ok(())
+    }
+
+    /// The availability of the last 30 days; cached, because every open overview needs it after every change.
+    pub async fn month(&self, cluster: &Cluster) -> Result<Arc<Month>, AppError> {
+        let recent = self.recent_events.of(cluster.id);
+        let mut cached = recent.month.lock().await;
+        let now = clock::now_ms();
+        if let Some(month) = cached.as_ref().filter(|month| month.edges.last() > Some(&(now - MONTH_MS))) {
+            return Ok(Arc::clone(month));
+        }
+        let edges = Month::edges(now);
+        let month = Month::new(&self.availability(cluster, edges[0]).await?, edges);
+        Ok(Arc::clone(cached.insert(Arc::new(month))))
     }
 
     /// The stored availability after `since`.

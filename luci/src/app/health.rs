@@ -1,20 +1,40 @@
 //! Collects the stored inputs of a cluster's health for its snapshot, and accepts problems.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use management::judgement::health::{Acceptance, FailingChannel, Health, Problem, Records, UnprovenMethod};
+use shared::agents::fence_names::is_same_argument;
 use shared::conf::model::Conf;
-use shared::ids::NodeName;
+use shared::ids::{NodeName, Time};
 
 use super::fence_tests::{MethodStanding, Standing};
 use super::{App, AppError, FieldError, Who};
 use crate::clock;
+use crate::incidents::Incident;
 use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::fence_tests::RungVerdict;
 
 /// An acceptance must be renewed at least once a year.
 const ACCEPTED_MS_MAX: i64 = 367 * 24 * 3600 * 1000;
 const REASON_MAX: usize = 500;
+
+/// When each node failed that is not fenced yet, and each service that is still down.
+fn open_failures(incidents: &[Incident]) -> BTreeMap<String, Time> {
+    let losses = incidents.iter().flat_map(|incident| &incident.losses).map(|loss| (&loss.node, loss.from, loss.until));
+    let outages =
+        incidents.iter().flat_map(|incident| &incident.outages).map(|one| (&one.service, one.from, one.until));
+    let open = losses.chain(outages).filter(|(.., until)| until.is_none());
+    open.map(|(name, from, _)| (name.clone(), clock::time(from))).collect()
+}
+
+fn device_addresses(conf: &Conf) -> BTreeMap<String, String> {
+    let addresses = conf.fence_devices.iter().filter_map(|device| {
+        let (_, address) = device.attributes.iter().find(|(name, _)| is_same_argument(name, "ip"))?;
+        Some((device.name.clone(), address.clone()))
+    });
+    addresses.collect()
+}
 
 impl App {
     /// Reads what the database knows about a cluster's problems into its snapshot. `history` calls it after every
@@ -49,7 +69,9 @@ impl App {
                 })
                 .collect(),
             acceptances: self.repo.acceptances(cluster.id, clock::now_ms()).await?,
-            ..Records::default()
+            failures: open_failures(&self.recent_incidents(cluster).await?),
+            device_addresses: conf.map(device_addresses).unwrap_or_default(),
+            work: self.work(cluster, &nodes).await?,
         };
         self.watchers.set_records(cluster.id, Arc::new(records));
         Ok(())

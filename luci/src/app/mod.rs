@@ -54,6 +54,7 @@ pub mod tasks;
 pub mod templates;
 pub mod users;
 pub mod witness;
+mod work;
 
 use std::sync::Arc;
 

@@ -79,7 +79,7 @@ pub fn view(snapshot: &Snapshot) -> View {
     View {
         status: snapshot.live().and(snapshot.status.clone()),
         is_stopped: matches!(snapshot.link, Link::NotRunning { .. }),
-        problems: snapshot.health().problems,
+        problems: snapshot.health_without_work().problems,
         revision: snapshot.revision,
     }
 }

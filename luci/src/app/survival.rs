@@ -1,17 +1,20 @@
-//! The failures that stop a service, as a member's engine finds them. The overview gets a cached answer and never waits
-//! for a node.
+//! The failures that stop a service, and the recovery from a present one, as a member's engine predicts them. The
+//! overview gets cached answers and never waits for a node.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::status::{ClusterStatus, Membership};
+use shared::status::{ClusterStatus, Command, Membership};
 use shared::survival::{Survival, SurvivalQuery, WeakPoint};
+use shared::text::ServiceState;
+use shared::why::Assumption;
 use tokio::time::Instant;
 
-use super::memory::survival::{Entry, Found};
+use super::memory::survival::{Answers, Entry, Found, Starts};
 use super::predictions::Told;
 use super::{App, AppError, Who};
+use crate::clock;
 use crate::repo::clusters::Cluster;
 
 /// Longer than the timeout of one member.
@@ -22,6 +25,8 @@ const DRAFT_WAIT: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_secs(1);
 /// A failed query is repeated after this time.
 const RETRY: Duration = Duration::from_secs(20);
+/// A fencing that ends sooner is not delayed by a prediction.
+const QUICK_FENCING_MS: i64 = 2_000;
 
 /// How a draft changes the weak points.
 #[derive(Debug, Default)]
@@ -56,33 +61,60 @@ impl App {
         }
     }
 
+    /// The weak points for this status, if they are cached.
+    pub fn cached_survival(&self, cluster: &Cluster, status: &ClusterStatus) -> Option<Found> {
+        self.cached(&self.survival_cache.weak_points, cluster, status, |app, cluster| async move {
+            Ok(app.survival(&cluster, &SurvivalQuery::default()).await?.what)
+        })
+    }
+
+    /// Where the services start that wait for fencing; empty if that is not cached.
+    pub fn cached_starts(&self, cluster: &Cluster, status: &ClusterStatus) -> Arc<Starts> {
+        let long_ago = clock::time(clock::now_ms() - QUICK_FENCING_MS);
+        let waiting = status.nodes.iter().find(|node| node.fencing.as_ref().is_some_and(|it| it.since < long_ago));
+        let Some(node) = waiting.filter(|_| status.quorum.quorate) else { return Arc::default() };
+        let fenced = Assumption::Request { command: Command::AcknowledgeFence { node: node.name.clone() } };
+        let found = self.cached(&self.survival_cache.starts, cluster, status, |app, cluster| async move {
+            let changes = app.predict(&cluster, &fenced).await?.what.changes.into_iter();
+            let started = changes.filter(|change| change.to.0 == ServiceState::Started);
+            Ok(started.filter_map(|change| Some((change.service, change.to.1?))).collect())
+        });
+        found.and_then(Result::ok).unwrap_or_default()
+    }
+
     /// The answer for this status, if it is cached. Otherwise a member is queried in the background, and the cluster's
     /// pages are updated afterwards.
-    pub fn cached_survival(&self, cluster: &Cluster, status: &ClusterStatus) -> Option<Found> {
+    fn cached<T, W>(
+        &self,
+        answers: &Arc<Answers<T>>,
+        cluster: &Cluster,
+        status: &ClusterStatus,
+        ask: impl FnOnce(Self, Cluster) -> W,
+    ) -> Option<Found<T>>
+    where
+        T: Default + Send + Sync + 'static,
+        W: Future<Output = Result<T, AppError>> + Send + 'static,
+    {
         let state = fingerprint(status);
-        let mut entries = self.survival_cache.lock();
+        let mut entries = answers.lock();
         let entry = entries.entry(cluster.id).or_default();
         let current = entry.answer.as_ref().filter(|(known, ..)| *known == state);
         let is_due = current.is_none_or(|(_, at, found)| found.is_err() && at.elapsed() > RETRY);
         let found = current.map(|(.., found)| found.clone());
         if is_due && !std::mem::replace(&mut entry.is_asking, true) {
             let earliest = entry.answer.as_ref().map_or_else(Instant::now, |(_, at, _)| *at + PAUSE);
-            let (app, cluster) = (self.clone(), cluster.clone());
+            let asked = ask(self.clone(), cluster.clone());
+            let (app, cluster, answers) = (self.clone(), cluster.clone(), Arc::clone(answers));
             self.background.spawn("survival", async move {
                 tokio::time::sleep_until(earliest).await;
-                app.refresh_survival(&cluster).await;
+                let state = app.watchers.snapshot_or_unknown(&cluster).live().map_or(0, fingerprint);
+                let found = asked.await.map(Arc::new).map_err(|error| error.text());
+                let entry = Entry { answer: Some((state, Instant::now(), found)), is_asking: false };
+                answers.lock().insert(cluster.id, entry);
+                app.touch(cluster.id);
             });
         }
         found
-    }
-
-    async fn refresh_survival(&self, cluster: &Cluster) {
-        let state = self.watchers.snapshot_or_unknown(cluster).live().map_or(0, fingerprint);
-        let told = self.survival(cluster, &SurvivalQuery::default()).await;
-        let found = told.map(|told| Arc::new(told.what)).map_err(|error| error.text());
-        let entry = Entry { answer: Some((state, Instant::now(), found)), is_asking: false };
-        self.survival_cache.lock().insert(cluster.id, entry);
-        self.touch(cluster.id);
     }
 
     /// The weak points that the user's draft creates and removes; `None` without an answer of the cluster.

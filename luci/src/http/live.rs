@@ -26,21 +26,22 @@ use super::parts::clusters::Asked;
 use super::parts::fence_tests::standings_panel;
 use super::parts::logs::logs_panel;
 use super::parts::notifications::notifications_panel;
-use super::parts::overview::{events_panel, incidents_panel, requests_panel, trouble_panel};
+use super::parts::overview::{
+    events_panel, head_panel, history, incidents_panel, requests_panel, tiles_panel, trouble_panel,
+};
 use super::parts::storage::storage_panel;
-use super::parts::survival::survival_panel;
 use super::resources::balancer::balancer_now;
 use super::side::{Side, Sides};
 use crate::app::logs::LogChoice;
 use crate::app::{App, AppError, Who};
 use crate::language;
 use crate::repo::clusters::Cluster;
-use crate::repo::events::{self, EventFilter};
+use crate::repo::events::EventFilter;
 use crate::repo::users::Role;
 use crate::views::FlashPanel;
 use crate::views::drafts::RolloutPanel;
 use crate::views::head::HeadPanel;
-use crate::views::matrix::{MatrixPanel, digest};
+use crate::views::matrix::{History, MatrixPanel, digest};
 use crate::views::usage::UsagePanel;
 use crate::watcher::Snapshot;
 
@@ -102,7 +103,7 @@ enum Part {
     /// HTML of an element, by element ID.
     Drawn { id: String, html: String },
     /// The data of the matrix. It is built last, so that pages that wait for the database do not each hold a copy.
-    Matrix { cluster: String, snapshot: Snapshot, conf: Option<Arc<Conf>>, events: Arc<Vec<events::Event>> },
+    Matrix { cluster: String, snapshot: Snapshot, conf: Option<Arc<Conf>>, history: History },
 }
 
 type Parts = Vec<Part>;
@@ -197,27 +198,19 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
     }
     for panel in wanted.panels.split(',') {
         let html = match panel {
+            "head" if wanted.tab == "overview" => head_panel(app, who, cluster, &snapshot).await?.render()?,
             "head" => HeadPanel::new(&cluster.name, &snapshot, who).render()?,
             "matrix" => {
                 let conf = known_conf(app, cluster).await?;
-                let events = app.latest_events(cluster).await?;
-                parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf, events });
+                let history = history(app, cluster, &snapshot).await?;
+                parts.push(Part::Matrix { cluster: cluster.name.clone(), snapshot: snapshot.clone(), conf, history });
                 continue;
             }
             "watchdog" => crate::http::parts::watchdog::drawn_panel(app, cluster).await?,
             "standings" => standings_panel(app, cluster, wanted.node.as_deref()).await?.render()?,
-            "trouble" => {
-                let panel = trouble_panel(app, who, cluster, &snapshot).await?;
-                parts.push(Part::Drawn { id: panel.proofs.id.to_owned(), html: panel.proofs.render()? });
-                panel.render()?
-            }
-            "incidents" => {
-                let panel = incidents_panel(app, cluster).await?.with_logs(&cluster.name, who);
-                let tile = panel.tile(&cluster.name);
-                parts.push(Part::Drawn { id: tile.id.to_owned(), html: tile.render()? });
-                panel.render()?
-            }
-            "survival" => survival_panel(app, cluster, &snapshot).await?.render()?,
+            "trouble" => trouble_panel(app, who, cluster, &snapshot).await?.render()?,
+            "tiles" => tiles_panel(app, who, cluster, &snapshot).await?.render()?,
+            "incidents" => incidents_panel(app, cluster).await?.with_logs(&cluster.name, who).render()?,
             "drill" => match &wanted.drill {
                 Some(id) => crate::http::parts::drills::drill_panel(app, who, cluster, id).await?.render()?,
                 None => continue,
@@ -401,8 +394,9 @@ impl<T> Reader<T> {
                         news.push((id, html));
                     }
                 }
-                Part::Matrix { cluster, snapshot, conf, events } => {
-                    let matrix = MatrixPanel::new(&cluster, &snapshot, conf.as_deref(), &self.who).with_costs(&events);
+                Part::Matrix { cluster, snapshot, conf, history } => {
+                    let matrix =
+                        MatrixPanel::new(&cluster, &snapshot, conf.as_deref(), &self.who).with_history(&history);
                     self.news_of_matrix(&matrix, &mut news)?;
                 }
             }

@@ -99,6 +99,7 @@ impl Scan {
             ended_by: one.ended_by,
             detected: one.detected,
             fenced: one.fenced.clone(),
+            requested: one.requested,
         };
         let mut outages: Vec<Outage> = down().map(|one| self.outage(one)).collect();
         outages.sort_by_key(|outage| Reverse(outage.until.unwrap_or(i64::MAX).saturating_sub(outage.from)));

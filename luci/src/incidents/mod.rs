@@ -94,6 +94,9 @@ pub struct Loss {
     /// How the node was fenced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<Text>,
+    /// An operator or a drill had the node fenced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requested: bool,
 }
 
 /// What revealed the failure of a node.

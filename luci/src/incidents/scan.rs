@@ -50,10 +50,10 @@ pub(super) struct Lost {
     pub(super) decided: Option<i64>,
     /// Since when services of the node were down.
     pub(super) down_from: i64,
-    /// Nothing failed: an operator had the node fenced, or it ran nothing.
+    /// The node was fenced without a failure, and ran nothing.
     pub(super) planned: bool,
-    /// An operator had an idle node fenced, as in a fencing test: its silence afterwards is no failure.
-    requested: bool,
+    /// An operator had the node fenced, as in a fencing test or a drill: its silence afterwards is no failure.
+    pub(super) requested: bool,
     fence_delay_ms: i64,
     #[serde(default)]
     pub(super) detected: Option<Detected>,
@@ -214,9 +214,9 @@ impl Scan {
                 // Fenced at an operator's request, or before it ever joined.
                 let asked_ago = self.fence_asked.take().map_or(i64::MAX, |asked| event.at - asked);
                 let runs_nothing = !self.owners.values().any(|owner| owner == node);
-                self.begin_loss(event, event.at, asked_ago < CLOCKS_APART_MS || runs_nothing);
+                self.begin_loss(event, event.at, runs_nothing);
                 let index = self.losses.len() - 1;
-                self.losses[index].requested = asked_ago < GRACE_MS && runs_nothing;
+                self.losses[index].requested = asked_ago < GRACE_MS;
                 index
             }
         };

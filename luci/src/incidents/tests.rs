@@ -158,6 +158,20 @@ fn planned_moves_and_restarts_of_single_resources_are_no_incidents() {
 }
 
 #[test]
+fn requested_fencing_of_a_node_with_services_is_an_outage_from_the_request() {
+    let before = "1000 service:web service-started Service service:web is now running on n1
+        10000 - request-accepted Request fence by anna was accepted
+        10000 n1 fence-decided Fencing n1 from n2, attempt 1";
+    let after = "12000 n1 fenced n1 was fenced from n2 with method power
+        12000 service:web service-recovering Service service:web is recovering, was on n1
+        12400 service:web service-started Service service:web is now running on n2";
+    for between in ["\n", "\n11000 n1 node-lost n1 stopped responding\n"] {
+        let events = events(&[before, between, after].concat());
+        assert_eq!(told(&events, None, 100_000), ["service:web 10000-12400: Fenced 2000, Started 400"]);
+    }
+}
+
+#[test]
 fn services_keep_running_while_only_rgmanager_is_away() {
     let returned = events(
         "1000 service:web service-started Service service:web is now running on n1

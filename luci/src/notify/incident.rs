@@ -99,6 +99,7 @@ fn names<'a>(outages: impl ExactSizeIterator<Item = &'a Outage>) -> String {
 fn causes(incident: &Incident) -> Vec<String> {
     let losses = incident.losses.iter().map(|loss| match loss.node.as_str() {
         "" => "The cluster lost quorum".to_owned(),
+        node if loss.requested => format!("{node} was fenced on request"),
         node => format!("{node} stopped responding"),
     });
     losses.chain(incident.outages.iter().filter_map(|outage| outage.failure.clone().map(String::from))).collect()

@@ -7,7 +7,7 @@ use shared::sentence::Text;
 use super::csv::cell;
 use super::head::HeadPanel;
 use super::{Shell, time};
-use crate::availability::{Record, Spent, edges};
+use crate::availability::{Month, Record, Spent, edges};
 use crate::clock;
 use crate::clock::seconds;
 use crate::language::filters;
@@ -115,15 +115,14 @@ fn column(place: i64, from: i64, spent: &Spent) -> Column {
     }
 }
 
-fn row(record: &Record, service: Option<&str>, edges: &[i64]) -> Row {
-    let spent = record.spent(service, edges);
-    let all = Spent::sum(&spent);
+fn row(service: Option<&str>, edges: &[i64], spent: &[Spent]) -> Row {
+    let all = Spent::sum(spent);
     let known = all.known_ms();
     let share = |ms: i64| (ms > 0).then(|| Share { time: seconds(ms), percent: percent(parts(ms, known)) });
     Row {
         service: service.unwrap_or_default().to_owned(),
         name: service.map(|service| ServiceName::parse(service).bare().to_owned()).unwrap_or_default(),
-        columns: (0..).zip(edges).zip(&spent).map(|((place, from), spent)| column(place, *from, spent)).collect(),
+        columns: (0..).zip(edges).zip(spent).map(|((place, from), spent)| column(place, *from, spent)).collect(),
         available: (known > 0).then(|| percent(100_000 - parts(all.unplanned_ms, known))),
         unplanned: share(all.unplanned_ms),
         planned: share(all.planned_ms),
@@ -137,7 +136,12 @@ pub fn periods(record: &Record, now: i64) -> Vec<Period> {
         let edges = edges(now, unit, count);
         let services = record.services(edges[0]);
         let rows = [None].into_iter().chain(services.into_iter().map(Some));
-        Period { title, axis, width: count * STEP, rows: rows.map(|service| row(record, service, &edges)).collect() }
+        Period {
+            title,
+            axis,
+            width: count * STEP,
+            rows: rows.map(|service| row(service, &edges, &record.spent(service, &edges))).collect(),
+        }
     };
     vec![
         period("Last 24 hours", HOUR_MS, 24, ["−24 h", "−12 h", "0"]),
@@ -146,8 +150,36 @@ pub fn periods(record: &Record, now: i64) -> Vec<Period> {
 }
 
 /// The whole cluster in the last 30 days.
-pub fn month(record: &Record, now: i64) -> Row {
-    row(record, None, &edges(now, DAY_MS, 30))
+pub fn month(month: &Month) -> Row {
+    row(None, &month.edges, &month.cluster)
+}
+
+/// The days of one service in little space: an overview can have hundreds.
+#[derive(Debug, Default, Hash)]
+pub struct Days {
+    /// The class and the SVG path of each run of equal days. A day is one unit wide.
+    pub paths: Vec<(&'static str, String)>,
+    /// The number of days with unplanned downtime.
+    pub bad: usize,
+}
+
+impl Days {
+    pub fn new(days: &[Spent]) -> Self {
+        let class = |day: &Spent| match day {
+            Spent { unplanned_ms: 1.., .. } => "bad",
+            Spent { up_ms: 1.., .. } => "ok",
+            Spent { planned_ms: 1.., .. } => "off",
+            _ => "",
+        };
+        let mut paths = Vec::new();
+        let mut from = 0;
+        for run in days.chunk_by(|one, next| class(one) == class(next)) {
+            paths.push((class(&run[0]), format!("M{from} 1h{}", run.len())));
+            from += run.len();
+        }
+        paths.retain(|(class, _)| !class.is_empty());
+        Self { paths, bad: days.iter().filter(|day| day.unplanned_ms > 0).count() }
+    }
 }
 
 /// The start of the earliest day in the period.

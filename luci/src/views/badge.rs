@@ -210,5 +210,6 @@ pub mod cluster {
     pub const STOPPED: Badge = badge(Kind::Off, "Not running");
     pub const UNKNOWN: Badge = badge(Kind::Unknown, "Status unknown");
     pub const CREATING: Badge = badge(Kind::Busy, "Being created");
+    pub const PLANNED_WORK: Badge = badge(Kind::Busy, "Planned work");
     pub const PROBLEM: Badge = badge(Kind::Warn, "Needs attention");
 }

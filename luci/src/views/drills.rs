@@ -6,15 +6,21 @@ use shared::sentence::Text;
 
 use super::badge::{Badge, Kind};
 use super::head::HeadPanel;
+use super::incidents::IncidentView;
 use super::tasks::{StepLine, step_line};
 use super::{Shell, time};
-use crate::clock::seconds;
+use crate::clock::{now_ms, seconds};
+use crate::incidents::Incident;
 use crate::language::filters;
 use crate::repo::drills::{Drill, DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget};
 use crate::repo::tasks::{Step, StepState};
 
 /// Limits of an interruption that are closer than this are shown as one time.
 const PRECISE_MS: i64 = 300;
+/// A fencing that exceeds its estimate by more than this is pointed out.
+const SLOWER_MS: i64 = 3_000;
+/// The clocks of luci and the nodes can differ by this much.
+const CLOCKS_APART_MS: i64 = 5_000;
 
 pub fn result_badge(result: DrillResult) -> Badge {
     let (kind, word) = match result {
@@ -167,6 +173,10 @@ pub struct DrillPanel {
     /// The result in a sentence.
     pub summary: Text,
     pub detected: Option<Text>,
+    /// The fencing took much longer than the overview estimates.
+    pub is_slow: bool,
+    /// The outage with its phases.
+    pub incident: Option<IncidentView>,
     pub rows: Vec<DrillRow>,
     pub steps: Vec<StepLine>,
     /// The form token, if the user can abort the drill.
@@ -191,11 +201,12 @@ impl DrillPanel {
             }
         };
         let detected = drill.report.detected_ms.map(seconds).map(|time| match &drill.report.target {
-            DrillTarget::Node(node) => sentence!(
-                "{node} was fenced after {time}. A real failure takes longer: the cluster must first detect it.",
-                node,
-                time
-            ),
+            DrillTarget::Node(node) => match drill.report.estimated_ms.map(seconds) {
+                Some(estimate) => {
+                    sentence!("{node} was fenced after {time}; the estimate was {estimate}.", node, time, estimate)
+                }
+                None => sentence!("{node} was fenced after {time}.", node, time),
+            },
             DrillTarget::Service(_) => sentence!("The cluster detected the failure after {time}.", time),
         });
         // The summary has the error; a step shows only what it waits for.
@@ -212,10 +223,28 @@ impl DrillPanel {
             line: DrillLine::new(drill),
             summary,
             detected: detected.map(Text::from),
+            is_slow: drill
+                .report
+                .detected_ms
+                .zip(drill.report.estimated_ms)
+                .is_some_and(|(took, estimate)| took > estimate + SLOWER_MS),
+            incident: None,
             rows: drill.report.services.iter().map(DrillRow::new).collect(),
             steps: steps.iter().filter(is_shown).map(line).collect(),
             abort: csrf.filter(|_| is_running).map(str::to_owned),
         }
+    }
+
+    /// Adds the first incident after the failure that the drill caused. `incidents` are sorted newest first.
+    pub fn with_incident(mut self, drill: &Drill, incidents: &[Incident]) -> Self {
+        let period = drill.caused_at.map(|at| at - CLOCKS_APART_MS..drill.ended_at.unwrap_or(i64::MAX));
+        let is_hit = |incident: &&Incident| match &drill.report.target {
+            DrillTarget::Node(node) => incident.losses.iter().any(|loss| loss.node == node.as_str()),
+            DrillTarget::Service(service) => incident.outages.iter().any(|outage| outage.service == service.as_str()),
+        };
+        let own = period.and_then(|period| incidents.iter().filter(is_hit).rfind(|one| period.contains(&one.from)));
+        self.incident = own.map(|incident| IncidentView::new(incident, now_ms()));
+        self
     }
 }
 

@@ -6,7 +6,6 @@ use shared::sentence;
 use shared::sentence::Text;
 
 use super::events::EventLine;
-use super::tile::Tile;
 use super::time;
 use crate::app::Who;
 use crate::clock::{self, seconds};
@@ -29,14 +28,14 @@ const SHOWN: usize = 3;
 pub struct IncidentView {
     /// The service that was down longest; empty if no service was.
     pub service: String,
-    /// The failure, if no service was down.
+    /// What failed.
     pub name: Text,
     /// Duration of the longest outage.
     pub time: Text,
     pub since: String,
     pub ongoing: bool,
     /// Other services with the durations of their outages.
-    pub others: String,
+    pub others: Text,
     /// What failed, if it was a resource or a client check.
     pub cause: Option<Text>,
     /// How the failures of nodes were detected, and how the nodes were fenced.
@@ -44,8 +43,8 @@ pub struct IncidentView {
     pub parts: Vec<PartView>,
     /// One lane for each node and service; empty if there is only one.
     pub lanes: Vec<Lane>,
-    /// Evenly spaced times since the beginning, for the parts and the lanes.
-    pub axis: Vec<Text>,
+    /// Round times since the beginning, each with its position in per cent.
+    pub axis: Vec<(i64, Text)>,
     /// Start and end of the whole incident.
     pub period: (i64, Option<i64>),
     /// Address of its logs, if the user may read them.
@@ -118,25 +117,26 @@ impl IncidentView {
     pub fn new(incident: &Incident, now: i64) -> Self {
         let worst = incident.outages.first();
         let (from, until) = worst.map_or((incident.from, incident.until), |outage| (outage.from, outage.until));
-        let others = incident.outages.iter().skip(1);
-        let others = others.map(|outage| format!("{} ({})", bare(&outage.service), seconds(outage.duration_ms(now))));
+        let others = incident.outages.iter().skip(1).map(|outage| match (bare(&outage.service), outage.until) {
+            (service, None) => Text::from(service),
+            (service, Some(_)) => {
+                sentence!("{service} ({time})", service, time = seconds(outage.duration_ms(now))).into()
+            }
+        });
         Self {
             service: worst.map(|outage| bare(&outage.service)).unwrap_or_default(),
-            name: match incident.losses.iter().map(|loss| loss.node.as_str()).find(|node| !node.is_empty()) {
-                Some(name) => sentence!("{name} stopped responding", name).into(),
-                None => "The cluster lost quorum".into(),
-            },
+            name: what_failed(incident),
             time: seconds(until.unwrap_or(now) - from),
-            since: time(from),
+            since: time(incident.from),
             ongoing: incident.until.is_none(),
-            others: others.collect::<Vec<_>>().join(", "),
+            others: Text::list(others),
             cause: incident.outages.iter().find_map(|outage| outage.failure.clone()),
             course: incident.losses.iter().flat_map(Loss::course).collect(),
             parts: worst.map(|outage| parts(outage, incident, now)).unwrap_or_default(),
             lanes: lanes(incident, now),
             period: (incident.from, incident.until),
             logs: None,
-            axis: (0..=4).map(|mark| seconds(duration_ms(incident, now) * mark / 4)).collect(),
+            axis: axis(duration_ms(incident, now)),
         }
     }
 
@@ -160,6 +160,58 @@ impl IncidentView {
         };
         kinds.into_iter().map(line).collect()
     }
+}
+
+/// The cause of an incident, as a heading.
+fn what_failed(incident: &Incident) -> Text {
+    let nodes: Vec<&Loss> = incident.losses.iter().filter(|loss| !loss.node.is_empty()).collect();
+    let mut names: Vec<&str> = nodes.iter().map(|loss| loss.node.as_str()).collect();
+    names.dedup();
+    let name = names.join(", ");
+    match incident.outages.first() {
+        _ if nodes.len() < incident.losses.len() => sentence!("The cluster lost quorum"),
+        Some(outage) if nodes.is_empty() => sentence!("{name} failed", name = bare(&outage.service)),
+        _ if nodes.iter().all(|loss| loss.requested) => sentence!("Requested fencing of {name}", name),
+        _ if nodes.iter().all(|loss| loss.ended_by == Phase::Fenced) => sentence!("{name} failed", name),
+        _ => sentence!("{name} stopped responding", name),
+    }
+    .into()
+}
+
+/// How long the incident lasted, and its cause and effect in one line.
+pub(super) fn summary(incident: &Incident, now: i64) -> (Text, Text) {
+    let cause = what_failed(incident);
+    let line = match incident.outages.as_slice() {
+        _ if incident.losses.is_empty() => cause,
+        [] => sentence!("{cause}; no service was down", cause).into(),
+        [only] => sentence!("{cause}; {service} was down", cause, service = bare(&only.service)).into(),
+        all => sentence!("{cause}; {count} services were down", cause, count = all.len()).into(),
+    };
+    let longest = incident.outages.first().map(|outage| outage.duration_ms(now));
+    (seconds(longest.unwrap_or_else(|| duration_ms(incident, now))), line)
+}
+
+/// Whether the overview still shows an incident.
+pub(super) fn is_recent(incident: &Incident, now: i64) -> bool {
+    incident.until.is_none_or(|until| now - until < SHOWN_MS)
+}
+
+/// At most five ticks, at multiples of a round time.
+fn axis(total_ms: i64) -> Vec<(i64, Text)> {
+    const MINUTE: i64 = 60_000;
+    const HOUR: i64 = 60 * MINUTE;
+    let short = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 15_000, 30_000].into_iter();
+    let steps = short.chain([1, 2, 5, 10, 15, 30].map(|minutes| minutes * MINUTE));
+    let mut steps = steps.chain([1, 2, 6, 12].map(|hours| hours * HOUR));
+    let step = steps.find(|step| total_ms / step < 5).unwrap_or((total_ms / (96 * HOUR) + 1) * 24 * HOUR);
+    let label = |ms: i64| match step {
+        ..1_000 => seconds(ms),
+        1_000..MINUTE => sentence!("{seconds} s", seconds = ms / 1_000).into(),
+        MINUTE..HOUR => sentence!("{minutes} min", minutes = ms / MINUTE).into(),
+        _ => sentence!("{hours} h", hours = ms / HOUR).into(),
+    };
+    let ticks = (0..=total_ms / step).map(|tick| tick * step);
+    ticks.map(|ms| (ms * (WIDTH - AFTERWARDS) * 100 / WIDTH / total_ms, label(ms))).collect()
 }
 
 fn duration_ms(incident: &Incident, now: i64) -> i64 {
@@ -238,28 +290,15 @@ impl IncidentsPanel {
         self
     }
 
-    /// The newest incident as a figure.
-    pub fn tile(&self, cluster: &str) -> Tile {
-        let (value, note) = match self.cards.first().map(|card| &card.incident) {
-            None => (Default::default(), sentence!("None in the last 24 hours").into()),
-            Some(last) if last.service.is_empty() => (last.time.clone(), last.name.clone()),
-            Some(last) if last.ongoing => (Default::default(), sentence!("{name} is down", name = last.service).into()),
-            Some(last) => (last.time.clone(), sentence!("{service} was down", service = last.service).into()),
-        };
-        let href = format!("/clusters/{}/events", crate::url::part(cluster));
-        Tile { id: "tile-incident", href, caption: "Last incident", value, note }
-    }
-
     /// `events`: the latest, newest first.
     pub fn new(incidents: &[Incident], events: &[Event]) -> Self {
         let now = clock::now_ms();
-        let current = |incident: &&Incident| incident.until.is_none_or(|until| now - until < SHOWN_MS);
         let card = |incident: &Incident| Card {
             id: incident.id(),
             incident: IncidentView::new(incident, now),
             events: events.iter().filter(|event| incident.has(event)).map(EventLine::new).collect(),
         };
-        Self { cards: incidents.iter().filter(current).take(SHOWN).map(card).collect() }
+        Self { cards: incidents.iter().filter(|incident| is_recent(incident, now)).take(SHOWN).map(card).collect() }
     }
 }
 
@@ -298,7 +337,16 @@ mod tests {
         assert_eq!(parts, ["noticed 3.8 s", "fenced 0.7 s", "started 0.8 s"]);
         let starting = view.parts.last().expect("parts");
         assert_eq!((starting.from, starting.width), (798, 142), "the same place as in the service's lane");
-        assert_eq!(view.axis, ["0.0 s", "1.3 s", "2.7 s", "4.0 s", "5.3 s"]);
+        assert_eq!(view.name, "node2 failed");
+    }
+
+    #[test]
+    fn axis_has_round_ticks() {
+        let ticks = |ms| axis(ms).iter().map(|(at, time)| format!("{time} at {at}")).collect::<Vec<_>>().join(", ");
+        assert_eq!(ticks(450), "0.0 s at 0, 0.1 s at 20, 0.2 s at 41, 0.3 s at 62, 0.4 s at 83");
+        assert_eq!(ticks(5_300), "0 s at 0, 2 s at 35, 4 s at 70");
+        assert_eq!(ticks(189_000), "0 min at 0, 1 min at 29, 2 min at 59, 3 min at 89");
+        assert_eq!(ticks(100 * 3_600_000), "0 h at 0, 48 h at 45, 96 h at 90");
     }
 
     #[test]

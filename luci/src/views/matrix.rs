@@ -6,24 +6,29 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::Arc;
 
 use askama::Template;
-use management::judgement::health::why;
-use shared::conf::model::{Conf, Resource, Service};
-use shared::ids::NodeName;
+use management::judgement::health::{Health, Kind as ProblemKind, Problem, Severity, why};
+use management::setup::databases::words;
+use shared::conf::model::{Conf, Service};
+use shared::ids::{NodeName, ServiceName};
 use shared::placement::is_allowed;
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, Membership, NodeStatus, ReadyState, ServiceStatus};
+use shared::status::{ClusterStatus, CopyRole, Membership, NodeStatus, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 
-use super::badge::{self, Badge};
+use super::age::Age;
+use super::availability::Days;
+use super::badge::{self, Badge, Kind};
 use super::moves::costs;
 use super::named::Named;
 use super::nodes::{fencing_note, node_badge};
+use super::service_type::{flatten, service_type};
 use super::services::offers::{Occupancy, Offers};
 use super::services::owner_text;
-use super::time;
 use super::usage::Meters;
 use crate::app::Who;
+use crate::app::memory::survival::Starts;
+use crate::availability::Month;
 use crate::language::filters;
 use crate::repo::events::Event;
 use crate::repo::users::Role;
@@ -51,6 +56,8 @@ pub struct Nodes {
     cluster: Arc<str>,
     columns: Vec<Column>,
     as_cards: bool,
+    /// Whether rows show their last 30 days in place of their state.
+    has_days: bool,
     /// The nodes that this user can put in standby.
     drainable: Vec<NodeName>,
 }
@@ -91,7 +98,7 @@ pub struct Row {
     pub place: usize,
     pub name: String,
     pub bare: String,
-    /// The type of its main resource.
+    /// What the service is: `PostgreSQL`.
     pub kind: String,
     pub address: String,
     /// CSS classes, for the filter.
@@ -103,7 +110,12 @@ pub struct Row {
     pub flags: Vec<&'static str>,
     pub why: Text,
     pub request: Option<Text>,
-    pub failure: Option<Text>,
+    /// Since when it is down; `None` while a node works on it.
+    pub down: Option<Age>,
+    /// Whether the heading of its group gives the reason for its state.
+    pub is_explained: bool,
+    /// Replaces the state, if the cell of a node shows that.
+    pub days: Option<Days>,
     pub cells: Vec<Cell>,
     /// The downtime of a move, as far as it was measured.
     pub cost: Option<Text>,
@@ -130,12 +142,27 @@ pub struct Cell {
 pub enum CellKind {
     /// The service is on this node, in this state.
     Here(Badge),
+    /// The service is down, and this node is where it ran.
+    Down(Age),
+    /// The service will start here after the pending fencing.
+    StartsHere,
+    /// The node has a copy of the database, in this role.
+    Replica(&'static str),
     /// The service can run on this node.
     Allowed,
-    /// The failover domain does not allow this node.
+    /// The failover domain does not allow this node, or the node is not in the cluster.
     Forbidden,
     /// Another relation, as a catalogue text.
     Word(&'static str),
+}
+
+/// What the rows show beside the status.
+#[derive(Debug, Clone)]
+pub struct History {
+    /// Newest first.
+    pub events: Arc<Vec<Event>>,
+    pub month: Arc<Month>,
+    pub starts: Arc<Starts>,
 }
 
 /// The matrix: which service runs on which node, and why.
@@ -153,7 +180,7 @@ pub struct MatrixPanel {
 
 impl MatrixPanel {
     pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, who: &Who) -> Self {
-        let live = snapshot.live().is_some();
+        let (live, health) = (snapshot.live().is_some(), snapshot.health());
         let cluster: Arc<str> = cluster.into();
         let status = snapshot.status.as_deref();
         let columns = status.map_or_else(
@@ -172,26 +199,37 @@ impl MatrixPanel {
                 occupancy: Occupancy::of(status),
                 columns: if as_cards { &[] } else { &status.nodes },
             };
-            groups(snapshot, status, &around)
+            groups(&health, status, &around)
         });
         let totals = Totals {
             all: services.len(),
             problems: groups.iter().filter(|group| group.cause.is_some()).map(|group| group.rows.len()).sum(),
-            stopped: services.iter().filter(|service| service.state != ServiceState::Started).count(),
+            stopped: groups.iter().flat_map(|group| &group.rows).filter(|row| row.class.contains("stopped")).count(),
         };
-        let active = snapshot.live().filter(|_| who.may(Role::Operator)).into_iter().flat_map(|status| &status.nodes);
+        // A cluster that lacks a node already needs the others.
+        let active = snapshot.live().filter(|_| who.may(Role::Operator) && !health.is_disturbed());
+        let active = active.into_iter().flat_map(|status| &status.nodes);
         let active = active.filter(|node| node.member == Membership::Member && !node.standby);
         let drainable = active.map(|node| node.name.clone()).collect();
-        let nodes = Nodes { cluster: Arc::clone(&cluster), columns, as_cards, drainable };
+        let has_days = groups.iter().flat_map(|group| &group.rows).any(|row| row.days.is_some());
+        let nodes = Nodes { cluster: Arc::clone(&cluster), columns, as_cards, has_days, drainable };
         Self { cluster, nodes, totals, groups, stale: !live, administrator: who.may(Role::Administrator) }
     }
 
-    /// Adds the cost to each row that offers a move. `events` are sorted newest first.
-    pub fn with_costs(mut self, events: &[Event]) -> Self {
+    /// Adds the last 30 days, the cost of each move that is offered, and the nodes on which waiting services start.
+    pub fn with_history(mut self, History { events, month, starts }: &History) -> Self {
         let costs = costs(events);
-        let rows = self.groups.iter_mut().flat_map(|group| &mut group.rows);
-        for row in rows.filter(|row| row.runs && row.cells.iter().any(|cell| cell.button.is_some())) {
-            row.cost = costs.get(row.name.as_str()).map(|cost| cost.text());
+        for row in self.groups.iter_mut().flat_map(|group| &mut group.rows) {
+            if row.runs && row.cells.iter().any(|cell| cell.button.is_some()) {
+                row.cost = costs.get(row.name.as_str()).map(|cost| cost.text());
+            }
+            if let Some((days, spent)) = row.days.as_mut().zip(month.services.get(&row.name)) {
+                *days = Days::new(spent);
+            }
+            let next = row.down.and_then(|_| starts.get(&ServiceName::parse(&row.name)));
+            if let Some(cell) = row.cells.iter_mut().find(|cell| Some(&cell.node) == next) {
+                (cell.kind, cell.button) = (CellKind::StartsHere, None);
+            }
         }
         self
     }
@@ -220,27 +258,40 @@ impl MatrixPanel {
 }
 
 /// Sorts the services under their problems, in the order of the cluster's health.
-fn groups(snapshot: &Snapshot, status: &ClusterStatus, around: &Around<'_>) -> Vec<Group> {
-    let problems = snapshot.health().problems;
+fn groups(health: &Health, status: &ClusterStatus, around: &Around<'_>) -> Vec<Group> {
+    let problems: Vec<&Problem> = health.leading().into_iter().chain(health.others()).collect();
     let mut group_of = BTreeMap::new();
     for (group, problem) in problems.iter().enumerate().rev() {
         group_of.extend(problem.services.iter().map(|service| (service, group)));
     }
-    let causes = problems.iter().map(|problem| Some(problem.summary.clone())).chain([None]);
+    let causes = problems.iter().map(|problem| Some(heading(problem))).chain([None]);
     let mut groups: Vec<Group> = causes.map(|cause| Group { cause, rows: Vec::new() }).collect();
     for (place, service) in status.services.iter().enumerate() {
         let group = group_of.get(&service.name).copied();
-        let mut row = row(place, service, status, around);
-        let classes = [
-            (group.is_some(), "problem"),
-            (service.state != ServiceState::Started, "stopped"),
-            (!service.running_on().is_empty(), "placed"),
-        ];
-        row.class = classes.iter().filter_map(|(is, class)| is.then_some(*class)).collect::<Vec<_>>().join(" ");
+        let row = row(place, service, group.map(|group| problems[group]), status, around);
         groups[group.unwrap_or(problems.len())].rows.push(row);
     }
     groups.retain(|group| !group.rows.is_empty());
     groups
+}
+
+fn heading(problem: &Problem) -> Text {
+    match (problem.kind, problem.nodes.first()) {
+        (ProblemKind::NodeFailed, Some(node)) => sentence!("Waiting for {node} to be fenced", node).into(),
+        (ProblemKind::NoQuorum, _) => sentence!("Waiting for quorum").into(),
+        _ => problem.summary.clone(),
+    }
+}
+
+/// Since when a service is down, unless a working node is starting or stopping it. The age is that of its problem, so
+/// that the page has one clock.
+fn down_since(service: &ServiceStatus, problem: &Problem, status: &ClusterStatus) -> Option<Age> {
+    let stops = matches!(problem.kind, ProblemKind::NodeFailed | ProblemKind::NoQuorum | ProblemKind::ServiceDown);
+    let is_idle = match &service.owner {
+        Some(owner) => status.node(owner).is_none_or(|node| !node.online),
+        None => service.state != ServiceState::Failed && !service.copies,
+    };
+    problem.since.filter(|_| stops && is_idle && problem.severity == Severity::Error).map(Age::since)
 }
 
 impl Row {
@@ -270,17 +321,23 @@ fn bare_columns(snapshot: &Snapshot) -> Vec<Column> {
 }
 
 fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
-    let silent = snapshot.nodes.get(&node.name).and_then(|seen| seen.silent_since);
-    let silent = silent.map(|since| Text::from(sentence!("ricci not responding since {time}", time = time(since))));
-    let note = Text::clauses(Some(fencing_note(node)).filter(|note| !note.is_empty()).into_iter().chain(silent));
+    let (seen, is_member) = (snapshot.nodes.get(&node.name), node.member == Membership::Member);
+    let live = snapshot.live();
+    // The headline has the details and the times.
+    let note = match seen.and_then(|seen| seen.silent_since) {
+        _ if live.is_none() => Text::default(),
+        _ if node.fencing.is_some() => "May still be running".into(),
+        Some(_) if is_member => "ricci is not responding".into(),
+        _ if is_member => fencing_note(node),
+        _ => Text::default(),
+    };
     let is_here = |service: &&ServiceStatus| service.running_on().contains(&&node.name);
-    let services = snapshot.live().map(|status| status.services.iter().filter(is_here).count());
     Column {
         name: node.name.clone(),
         badge: node_badge(Some(node), snapshot),
         note,
-        services,
-        meters: Meters::of(snapshot.nodes.get(&node.name)),
+        services: live.filter(|_| is_member).map(|status| status.services.iter().filter(is_here).count()),
+        meters: Meters::of(seen).filter(|_| is_member),
     }
 }
 
@@ -303,7 +360,13 @@ impl Around<'_> {
     }
 }
 
-fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &Around<'_>) -> Row {
+fn row(
+    place: usize,
+    service: &ServiceStatus,
+    problem: Option<&Problem>,
+    status: &ClusterStatus,
+    around: &Around<'_>,
+) -> Row {
     let live = around.live;
     let state = badge::of_service(service);
     let runs = !service.running_on().is_empty();
@@ -315,21 +378,30 @@ fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &A
     if service.partial {
         flags.push("partial");
     }
-    let mut resources = Vec::new();
-    if let Some(own) = around.conf.and_then(|conf| conf.service(&service.name)) {
-        flatten(&own.tree, &mut resources);
-    }
+    let own = around.conf.and_then(|conf| conf.service(&service.name));
+    let down = problem.and_then(|problem| down_since(service, problem, status));
+    let cells: Vec<Cell> = around.columns.iter().map(|node| cell(service, down, node, around, &offers)).collect();
+    let is_in_cell = cells.iter().any(|cell| matches!(cell.kind, CellKind::Here(_) | CellKind::Down(_)));
+    let classes = [
+        (problem.is_some(), "problem"),
+        (service.state != ServiceState::Started || down.is_some(), "stopped"),
+        (is_in_cell, "placed"),
+    ];
     Row {
         path: format!("{}/services/{}", around.root, part(service.name.as_str())),
-        kind: main_kind(&resources),
-        address: address(&resources),
-        class: String::new(),
+        kind: own.map(service_type).unwrap_or_default(),
+        address: own.and_then(address).unwrap_or_default().to_owned(),
+        class: classes.iter().filter_map(|(is, class)| is.then_some(*class)).collect::<Vec<_>>().join(" "),
         csrf: Arc::clone(&around.csrf),
         operator: around.may_operate(service),
         place,
         name: service.name.to_string(),
         bare: service.name.bare().to_owned(),
-        state: if live { state } else { badge::UNKNOWN },
+        state: match down {
+            _ if !live => badge::UNKNOWN,
+            Some(_) => Badge { kind: Kind::Bad, ..state },
+            None => state,
+        },
         was: (!live).then_some(state.word),
         owner: owner_text(service),
         flags,
@@ -337,37 +409,43 @@ fn row(place: usize, service: &ServiceStatus, status: &ClusterStatus, around: &A
         request: service.request.as_ref().map(|request| {
             sentence!("{verb} requested by {origin}", verb = request.command.verb(), origin = request.origin).into()
         }),
-        failure: service
-            .failure
-            .as_ref()
-            .map(|failure| sentence!("{failure} on {node}", failure = failure.sentence(), node = failure.node).into()),
-        cells: around.columns.iter().map(|node| cell(service, node, around, &offers)).collect(),
+        down,
+        is_explained: problem.is_some(),
+        days: (live && is_in_cell && service.request.is_none()).then(Days::default),
+        cells,
         cost: None,
         runs,
         offers,
     }
 }
 
-fn flatten<'a>(tree: &'a [Resource], all: &mut Vec<&'a Resource>) {
-    for resource in tree {
-        all.push(resource);
-        flatten(&resource.children, all);
-    }
-}
-
-/// The last resource that is neither an address nor storage says what the service does.
-fn main_kind(resources: &[&Resource]) -> String {
-    let is_base = |kind: &str| ["ip", "fs", "lvm", "netfs", "clusterfs", "nfsclient"].contains(&kind);
-    resources.iter().rfind(|resource| !is_base(&resource.kind)).map(|one| one.kind.clone()).unwrap_or_default()
-}
-
 /// The first address, without its prefix length.
-fn address(resources: &[&Resource]) -> String {
-    let mut addresses = resources.iter().filter(|one| one.kind == "ip").filter_map(|ip| ip.attributes.get("address"));
-    addresses.next().and_then(|address| address.split('/').next()).unwrap_or_default().to_owned()
+fn address(service: &Service) -> Option<&str> {
+    let ip = flatten(&service.tree).into_iter().find(|resource| resource.kind == "ip")?;
+    ip.attributes.get("address")?.split('/').next()
 }
 
-fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers: &Offers) -> Cell {
+/// The state of a service on its owner. A running owner of copies with roles is their primary.
+fn owner_badge(service: &ServiceStatus, conf: Option<&Conf>) -> Badge {
+    let badge = badge::of_service(service);
+    let promotes = || conf.and_then(|conf| conf.service(&service.name)).is_some_and(Service::promotes);
+    let is_primary = service.database.as_ref().map_or_else(promotes, |database| database.primary == service.owner);
+    if badge.kind == Kind::Ok && is_primary { Badge { word: "primary", ..badge } } else { badge }
+}
+
+/// The role of a node's copy of the database.
+fn replica(service: &ServiceStatus, node: &NodeStatus) -> Option<CellKind> {
+    let copy = service.database.as_ref()?.copies.iter().find(|copy| copy.node == node.name)?;
+    Some(match copy.role {
+        _ if node.fencing.is_some() => CellKind::Word("unknown"),
+        CopyRole::Offline => CellKind::Word("offline"),
+        CopyRole::Streaming => CellKind::Replica("Standby · in sync"),
+        CopyRole::CatchingUp => CellKind::Replica("Standby · catching up"),
+        role => CellKind::Replica(words::label(role)),
+    })
+}
+
+fn cell(service: &ServiceStatus, down: Option<Age>, node: &NodeStatus, around: &Around<'_>, offers: &Offers) -> Cell {
     let &Around { live, conf, .. } = around;
     let is_lost = live && node.fencing.is_some();
     let make = |kind, why: Text, button: Option<_>| Cell {
@@ -377,8 +455,12 @@ fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers:
         why,
         button: button.filter(|_| around.may_operate(service)),
     };
+    let was_here = service.owner.as_ref().or(service.last_owner.as_ref()) == Some(&node.name);
+    if let Some(age) = down.filter(|_| was_here && is_lost) {
+        return make(CellKind::Down(age), why(service), None);
+    }
     if service.owner.as_ref() == Some(&node.name) {
-        let badge = if live { badge::of_service(service) } else { badge::UNKNOWN };
+        let badge = if live { owner_badge(service, conf) } else { badge::UNKNOWN };
         return make(CellKind::Here(badge), why(service), None);
     }
     if !live {
@@ -403,14 +485,12 @@ fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers:
         return make(CellKind::Forbidden, text.into(), None);
     }
     if node.member != Membership::Member {
-        return make(
-            CellKind::Word(badge::node(node).word),
-            sentence!("{node} is not in the cluster", node = node.name).into(),
-            None,
-        );
+        let text = sentence!("{node} is not in the cluster", node = node.name);
+        return make(replica(service, node).unwrap_or(CellKind::Forbidden), text.into(), None);
     }
     if let Some(why) = around.occupancy.obstacle(&service.name, node, conf) {
-        return make(if node.standby { CellKind::Word("in standby") } else { CellKind::Allowed }, why, None);
+        let kind = if node.standby { CellKind::Word("in standby") } else { CellKind::Allowed };
+        return make(replica(service, node).filter(|_| !node.standby).unwrap_or(kind), why, None);
     }
     let button = match service.state {
         _ if service.copies => None,
@@ -422,14 +502,13 @@ fn cell(service: &ServiceStatus, node: &NodeStatus, around: &Around<'_>, offers:
         Some(priority) => sentence!("can run here; priority {priority} in {domain}", priority, domain),
         None => sentence!("can run here"),
     };
-    let was = service.owner.is_none() && service.last_owner.as_ref() == Some(&node.name);
     let is_ready = service.ready.iter().any(|other| other.node == node.name && other.state == ReadyState::Ready);
-    let kind = match (was, is_ready) {
+    let kind = match (was_here, is_ready) {
         (true, _) => CellKind::Word("last ran here"),
         (false, true) => CellKind::Word("ready"),
         (false, false) => CellKind::Allowed,
     };
-    make(kind, text.into(), button)
+    make(replica(service, node).unwrap_or(kind), text.into(), button)
 }
 
 /// The priority of the node in the service's failover domain, and the name of the domain.

@@ -2,6 +2,7 @@
 //! sent over the event stream. Views never access a node or the database.
 
 pub mod account;
+pub mod age;
 pub mod audit;
 pub mod availability;
 pub mod badge;
@@ -42,12 +43,14 @@ pub mod notifications;
 pub mod overview;
 pub mod placement;
 pub mod predictions;
+pub mod recovery_steps;
 pub mod requests;
 pub mod resources;
 pub mod risks;
 pub mod sbd;
 pub mod schema_form;
 pub mod search;
+pub mod service_type;
 pub mod services;
 pub mod sessions;
 pub mod settings;
@@ -57,7 +60,7 @@ pub mod storage;
 pub mod survival;
 pub mod tasks;
 pub mod thing_line;
-pub mod tile;
+pub mod tiles;
 pub mod trouble;
 pub mod usage;
 pub mod users;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
 
@@ -108,6 +109,12 @@ pub fn costs(events: &[Event]) -> BTreeMap<&str, Cost> {
         Some(Cost { stop_ms: took("service-stopping", &stopped), start_ms })
     };
     by_service(events).into_iter().filter_map(|(service, own)| Some((service, cost(&own)?))).collect()
+}
+
+/// The longest of the last starts of these services; `None` unless all were measured.
+pub fn slowest_start_ms<'a>(events: &[Event], services: impl IntoIterator<Item = &'a ServiceName>) -> Option<i64> {
+    let costs = costs(events);
+    services.into_iter().try_fold(0, |most: i64, name| Some(most.max(costs.get(name.as_str())?.start_ms)))
 }
 
 #[cfg(test)]

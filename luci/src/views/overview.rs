@@ -11,6 +11,7 @@ use super::head::HeadPanel;
 use super::incidents::IncidentsPanel;
 use super::matrix::MatrixPanel;
 use super::requests::RequestsPanel;
+use super::tiles::TilesPanel;
 use super::trouble::TroublePanel;
 use crate::language::filters;
 use crate::repo::versions::ConfEntry;
@@ -22,20 +23,14 @@ pub struct OverviewPage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub matrix: MatrixPanel,
-    /// Availability of the whole cluster in the last 30 days.
-    pub month: super::availability::Row,
-    pub survival: super::survival::SurvivalPanel,
+    pub tiles: TilesPanel,
     pub trouble: TroublePanel,
     pub incidents: IncidentsPanel,
     pub requests: RequestsPanel,
     pub events: EventsPanel,
-    /// Completed setup steps and their total number; `None` if setup is complete.
-    pub set_up: Option<(usize, usize)>,
     /// `None` unless another token timeout is advised.
     pub token_advice: Option<Detection>,
     pub last_change: Option<LastChange>,
-    /// Open tasks of this cluster.
-    pub tasks: Vec<super::tasks::TaskLine>,
 }
 
 /// A recent change of the configuration: the first suspect when something goes wrong.

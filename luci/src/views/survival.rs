@@ -1,18 +1,15 @@
-//! Weak points: their page, their line on the overview, and their part of a draft's review.
+//! Weak points: their page, and their part of a draft's review.
 
 use askama::Template;
-use shared::forecast::{Forecast, slowest};
+use shared::forecast::Forecast;
 use shared::sentence::Text;
 use shared::survival::{Fault, Survival, WeakPoint, Weakness};
 
+use super::Shell;
 use super::badge::{Badge, Kind};
-use super::drills::result_badge;
 use super::head::HeadPanel;
-use super::{Shell, time};
-use crate::app::memory::survival::Found;
 use crate::app::survival::WeakPointChanges;
 use crate::language::filters;
-use crate::repo::drills::DrillResult;
 use crate::url::part;
 
 /// A weak point names at most this many services.
@@ -60,10 +57,6 @@ impl WeakPointLine {
 pub struct Verdict {
     pub badge: Badge,
     pub headline: Text,
-    /// The remedy of the first weak point; empty without one.
-    pub remedy: Text,
-    /// For the nodes with services, the longest time after each kind of failure.
-    pub times: Vec<TimeLine>,
 }
 
 /// The time until recovery begins after one kind of failure.
@@ -90,36 +83,7 @@ impl Verdict {
             (None, 0) => Badge { kind: Kind::Off, word: "nothing to try" },
             (None, _) => Badge { kind: Kind::Ok, word: "protected" },
         };
-        let remedy = first.map(|point| point.remedy().into()).unwrap_or_default();
-        let times = slowest(&survival.forecasts).into_iter().map(TimeLine::new).collect();
-        Self { badge, headline: survival.headline().into(), remedy, times }
-    }
-
-    /// `None`: the answer has not arrived yet.
-    pub fn of_cached(found: Option<Found>) -> Self {
-        let without = |badge, headline| Self { badge, headline, remedy: Text::default(), times: Vec::new() };
-        match found {
-            Some(Ok(survival)) => Self::new(&survival),
-            Some(Err(why)) => without(super::badge::UNKNOWN, why),
-            None => without(Badge { kind: Kind::Busy, word: "in progress" }, "Searching for weak points…".into()),
-        }
-    }
-}
-
-/// The line on the overview; updated live.
-#[derive(Debug, Template)]
-#[template(path = "survival/panel.html")]
-pub struct SurvivalPanel {
-    pub root: String,
-    /// `None` while the cluster does not work, or has no services.
-    pub verdict: Option<Verdict>,
-    /// ID, time and result.
-    pub last_drill: Option<(String, String, Badge)>,
-}
-
-impl SurvivalPanel {
-    pub fn new(root: String, verdict: Option<Verdict>, last_drill: Option<(String, i64, DrillResult)>) -> Self {
-        Self { root, verdict, last_drill: last_drill.map(|(id, at, result)| (id, time(at), result_badge(result))) }
+        Self { badge, headline: survival.headline().into() }
     }
 }
 

@@ -3,16 +3,18 @@
 use askama::Template;
 use management::judgement::health::{self, Kind, Problem, Severity};
 use shared::ids::ServiceName;
+use shared::sentence;
 use shared::sentence::Text;
+use shared::status::{ClusterStatus, Membership};
 
+use super::age::Age;
+use super::head::told_work;
 use super::services::offers::Offers;
-use super::tile::Tile;
-use super::time;
+use super::tasks::TaskLine;
 use crate::app::Who;
-use crate::app::fence_tests::MethodStanding;
-use crate::clock;
 use crate::language::filters;
 use crate::remedies::destination;
+use crate::repo::tasks::{Task, TaskState};
 use crate::repo::users::Role;
 use crate::url::part;
 use crate::watcher::Snapshot;
@@ -25,7 +27,7 @@ pub struct Trouble {
     pub text: Text,
     /// The cause, what happens next and what to do, as far as they are known.
     pub detail: Text,
-    pub since: Option<String>,
+    pub age: Option<Age>,
     pub remedies: Vec<Remedy>,
 }
 
@@ -37,32 +39,40 @@ pub struct Remedy {
     pub form: Option<Vec<(&'static str, &'static str)>>,
 }
 
-/// The problems after the first, which is the headline.
+/// The problems and the open tasks that the headline does not tell of.
 #[derive(Debug, Template)]
 #[template(path = "overview/trouble.html")]
 pub struct TroublePanel {
     pub csrf: String,
     pub troubles: Vec<Trouble>,
-    /// How many fence methods are proven.
-    pub proofs: Tile,
+    /// The problems take one line: they are many, or only warnings beside an outage.
+    pub is_folded: bool,
+    pub tasks: Vec<TaskLine>,
 }
 
 impl TroublePanel {
-    pub fn new(cluster: &str, snapshot: &Snapshot, standings: &[MethodStanding], who: &Who) -> Self {
-        let problems = snapshot.health().problems.into_iter().skip(1);
-        let proven = standings.iter().filter(|one| one.standing.is_proven()).count();
+    /// `tasks`: the open ones of this cluster.
+    pub fn new(cluster: &str, snapshot: &Snapshot, tasks: &[Task], who: &Who) -> Self {
+        let health = snapshot.health();
+        let troubles: Vec<Trouble> =
+            health.others().map(|problem| Trouble::new(cluster, problem.clone(), snapshot, who)).collect();
+        let is_outage = health.severity() == Some(Severity::Error);
+        let only_warnings = troubles.first().is_some_and(|first| first.problem.severity == Severity::Warning);
+        let told = told_work(&health).map(|work| &work.task);
+        let is_shown = |task: &&Task| Some(&task.id) != told && (!is_outage || task.state == TaskState::Running);
         Self {
             csrf: who.csrf().to_owned(),
-            troubles: problems.map(|problem| Trouble::new(cluster, problem, snapshot, who)).collect(),
-            proofs: Tile {
-                id: "tile-fencing",
-                href: format!("/clusters/{}/fence-devices", part(cluster)),
-                caption: "Fencing",
-                value: shared::sentence!("{proven} of {all} proven", proven, all = standings.len()).into(),
-                note: shared::sentence!("Tested with a reboot").into(),
-            },
+            is_folded: troubles.len() > 2 || (is_outage && only_warnings),
+            troubles,
+            tasks: tasks.iter().filter(is_shown).map(|task| TaskLine::new(task, Some(cluster))).collect(),
         }
     }
+}
+
+/// Whether a node may be rebooted for a test of its fencing.
+pub(super) fn can_test_fencing(snapshot: &Snapshot) -> bool {
+    let is_complete = |all: &ClusterStatus| all.nodes.iter().all(|node| node.member == Membership::Member);
+    snapshot.records.work.is_none() && snapshot.live().is_some_and(is_complete)
 }
 
 impl Trouble {
@@ -82,6 +92,7 @@ impl Trouble {
             let is_possible = match remedy {
                 health::Remedy::Disable { service } => offers(service)?.disable.is_none(),
                 health::Remedy::Start { service } => offers(service)?.start.is_none(),
+                health::Remedy::TestFencing { .. } => can_test_fencing(snapshot),
                 _ => true,
             };
             let to = destination(cluster, remedy);
@@ -89,7 +100,7 @@ impl Trouble {
             let is_allowed = to.role.map_or_else(manages, |role| who.may(role));
             // Its effect is shown first.
             let label = match remedy {
-                health::Remedy::Disable { service } => shared::sentence!("Disable {name}…", name = service.bare()),
+                health::Remedy::Disable { service } => sentence!("Disable {name}…", name = service.bare()),
                 _ => remedy.label(),
             };
             (is_possible && is_allowed).then(|| Remedy { label: label.into(), to: to.path, form: to.form })
@@ -97,21 +108,24 @@ impl Trouble {
         let mut remedies: Vec<Remedy> = problem.remedies.iter().filter_map(button).collect();
         if problem.kind.can_be_accepted() && who.may(Role::Administrator) {
             let to = format!("/clusters/{}/risks?key={}", part(cluster), part(&problem.key));
-            remedies.push(Remedy { label: shared::sentence!("Accept risk…").into(), to, form: None });
+            remedies.push(Remedy { label: sentence!("Accept risk…").into(), to, form: None });
         }
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == Kind::NodeFailed);
         let advice = about_fencing.cloned().map(super::nodes::beside_button).or_else(|| problem.advice.clone());
-        let details = [&problem.cause, &problem.next, &advice].into_iter().flatten().cloned();
+        let details = [problem.plain_cause(), problem.next.as_ref(), advice.as_ref()].into_iter().flatten().cloned();
         Self {
             class: if problem.severity == Severity::Error { "bad" } else { "warn" },
             text: problem.summary.clone(),
-            detail: details
-                .reduce(|first, then| shared::sentence!("{first} · {then}", first, then).into())
-                .unwrap_or_default(),
-            since: problem.since.map(|since| time(clock::ms(since))),
+            detail: details.reduce(followed_by).unwrap_or_default(),
+            age: problem.since.map(Age::since),
             remedies,
             problem,
         }
     }
+}
+
+/// A cause can be a clause without a full stop.
+fn followed_by(first: Text, rest: Text) -> Text {
+    if first.ends_with('.') { sentence!("{first} {rest}", first, rest).into() } else { Text::sentences([first, rest]) }
 }

@@ -136,6 +136,7 @@ impl Follower {
                 None => break,
             }
         }
+        silent.sort();
         match fallback {
             Some(opened) => Ok(opened),
             None if silent.is_empty() && not_running > 0 => Err(Link::NotRunning { since: now }),

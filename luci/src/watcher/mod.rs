@@ -83,6 +83,15 @@ impl NodeSeen {
 impl Snapshot {
     /// The problems of the cluster.
     pub fn health(&self) -> Health {
+        let health = self.health_without_work();
+        match &self.records.work {
+            Some(work) => health.during(work),
+            None => health,
+        }
+    }
+
+    /// The problems as a task must see them: its own work excuses none.
+    pub fn health_without_work(&self) -> Health {
         let observation = match (&self.link, self.status.as_deref()) {
             (Link::Live { .. }, Some(status)) => Observation::Live(status),
             (Link::Live { .. }, None) => Observation::Unknown {
@@ -94,12 +103,19 @@ impl Snapshot {
                 Observation::Unknown { since: clock::time(*since), why: why.clone().into() }
             }
         };
-        let paired = self.nodes.iter().filter(|(_, seen)| seen.paired);
+        let paired = self.nodes.iter().filter(|(node, seen)| seen.paired && !self.is_outdated(node, seen));
         let riccis = paired.map(|(node, seen)| {
             let why = || seen.silent_why.clone().unwrap_or_default().into();
             Ricci { node, failure: seen.silent_since.map(|since| (clock::time(since), why())) }
         });
         health(&observation, &riccis.collect::<Vec<_>>(), &self.records, clock::time(clock::now_ms()))
+    }
+
+    /// Whether the last answer of a node's ricci is from before the node was fenced.
+    fn is_outdated(&self, name: &NodeName, seen: &NodeSeen) -> bool {
+        let node = self.live().and_then(|status| status.node(name)).filter(|node| !node.online);
+        let fenced = node.and_then(|node| node.last_fenced.as_ref());
+        fenced.is_some_and(|fenced| seen.report_at < Some(clock::ms(fenced.at)))
     }
 
     /// The configuration version on a node. Members of earlier releases keep reporting the version with which a node

@@ -765,8 +765,7 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
     let page = browser.wait_for("/clusters/alpha", "being fenced").await;
     let text = page.text();
     assert!(text.contains("Needs attention") && text.contains("Check the fence device and its login"), "{text}");
-    assert!(text.contains("waiting: node3 must be fenced first"), "{text}");
-    assert!(text.contains("fencing attempt 3: waiting, method power"), "{text}");
+    assert!(text.contains("Waiting for node3 to be fenced") && text.contains("Fencing failed 2 times"), "{text}");
     let text = browser.get("/clusters/alpha/nodes/node3").await.text();
     assert!(text.contains("bmc3 (fence_ipmilan): exit 1, 2100 ms. Unable to connect/login"), "{text}");
     let page = browser.get("/clusters").await;
@@ -775,7 +774,7 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
         let fencing = world.fencing.get_mut("node3").expect("node3 is being fenced");
         (fencing.attempt, fencing.step, fencing.method, fencing.last) = (0, FencingStep::NoMethod, None, None);
     });
-    let text = browser.wait_for("/clusters/alpha", ": no fence method").await.text();
+    let text = browser.wait_for("/clusters/alpha/nodes", ": no fence method").await.text();
     assert!(text.contains("fencing: no fence method") && !text.contains("attempt 0"), "{text}");
     // Manual confirmation requires typing the name.
     let acknowledge = "/clusters/alpha/nodes/node3/acknowledge-fence";

@@ -53,6 +53,7 @@ async fn nodes_take_turns_and_a_restart_of_luci_repeats_nothing() {
     let task = start(&mut browser, &["node1", "node2", "node3"], &["update", "reboot"]).await;
     until(&fake, |world| world.boots.contains_key("node1")).await;
     assert!(browser.get(FORM).await.body.contains("maintenance-open"));
+    browser.wait_for("/clusters/alpha", "Maintenance: node1 is rebooting (1 of 3)").await;
     let luci = luci.restart().await;
     fake.change(|world| world.hold = None);
     luci.browser_with(&browser).wait_for(&task, "task-done").await;

@@ -105,7 +105,7 @@ async fn overview_does_not_wait_for_weak_points_and_queries_only_after_a_change(
     assert!(!browser.wait_for(OVERVIEW, "Searching for weak points").await.body.contains(FINE));
     fake.change(|world| world.hold = None);
     let page = browser.wait_for(OVERVIEW, "If node1 fails, web stays down").await.text();
-    assert!(page.contains("Add a node to failover domain east"), "{page}");
+    assert!(page.contains("Services can stay down"), "{page}");
     assert!(browser.get("/clusters/alpha/survival").await.body.contains("/clusters/alpha/failover-domains/east"));
 }
 
@@ -165,7 +165,7 @@ async fn drill_continues_after_a_restart_of_luci_and_restores_the_placement() {
     let mut browser = luci.browser_with(&browser);
     let page = browser.wait_for(&report, "The cluster did what was predicted").await.text();
     assert_eq!(page.matches("moves to node2").count(), 2, "{page}");
-    assert!(page.contains("node1 was fenced after"), "{page}");
+    assert!(page.contains("node1 was fenced after") && page.contains("; the estimate was 0.2 s."), "{page}");
     assert_eq!((requests(&fake), owner(&fake).as_str()), (vec!["fence", "relocate"], "node1"));
     assert!(browser.get(OVERVIEW).await.body.contains(&report));
 }

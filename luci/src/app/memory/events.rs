@@ -1,8 +1,9 @@
-//! The latest events and incidents.
+//! The latest events, incidents and availability.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
+use crate::availability::Month;
 use crate::ids::ClusterId;
 use crate::incidents::Incident;
 use crate::repo::events::Event;
@@ -17,6 +18,8 @@ pub(in crate::app) struct Recent {
     pub(in crate::app) events: tokio::sync::Mutex<(i64, Arc<Vec<Event>>)>,
     /// `None` after a change.
     pub(in crate::app) incidents: tokio::sync::Mutex<Option<Vec<Incident>>>,
+    /// `None` after a change.
+    pub(in crate::app) month: tokio::sync::Mutex<Option<Arc<Month>>>,
 }
 
 impl RecentEvents {

@@ -1,30 +1,40 @@
-//! The weak points that each cluster has reported last.
+//! The predictions that each cluster has made last: its weak points, and where services start after a pending fencing.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence::Text;
 use shared::survival::Survival;
 use tokio::time::Instant;
 
 use crate::ids::ClusterId;
 
-/// The weak points for single failures, or why they are unknown.
-pub type Found = Result<Arc<Survival>, Text>;
+/// An answer, or why it is unknown.
+pub type Found<T = Survival> = Result<Arc<T>, Text>;
 
-/// The last answer for each cluster.
-#[derive(Debug, Default)]
-pub(crate) struct SurvivalCache(Mutex<HashMap<ClusterId, Entry>>);
+/// The node on which each waiting service will start.
+pub type Starts = BTreeMap<ServiceName, NodeName>;
 
 #[derive(Debug, Default)]
-pub(in crate::app) struct Entry {
+pub(crate) struct SurvivalCache {
+    pub(in crate::app) weak_points: Arc<Answers<Survival>>,
+    pub(in crate::app) starts: Arc<Answers<Starts>>,
+}
+
+/// The last answer to one question for each cluster.
+#[derive(Debug, Default)]
+pub(in crate::app) struct Answers<T>(Mutex<HashMap<ClusterId, Entry<T>>>);
+
+#[derive(Debug, Default)]
+pub(in crate::app) struct Entry<T> {
     /// The `fingerprint` at the time of the query, the time of the answer, and the answer.
-    pub(in crate::app) answer: Option<(u64, Instant, Found)>,
+    pub(in crate::app) answer: Option<(u64, Instant, Found<T>)>,
     pub(in crate::app) is_asking: bool,
 }
 
-impl SurvivalCache {
-    pub(in crate::app) fn lock(&self) -> MutexGuard<'_, HashMap<ClusterId, Entry>> {
+impl<T> Answers<T> {
+    pub(in crate::app) fn lock(&self) -> MutexGuard<'_, HashMap<ClusterId, Entry<T>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

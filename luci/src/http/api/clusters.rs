@@ -29,7 +29,7 @@ use crate::repo::clusters::Cluster;
 use crate::repo::events::{self, EventFilter};
 use crate::repo::users::Role;
 use crate::views::event_filter::Choice;
-use crate::views::head::health_badge;
+use crate::views::head::verdict;
 use crate::watcher::Link;
 
 /// Maximum number of requests and events in a response.
@@ -133,7 +133,7 @@ fn body(app: &App, who: &Who, cluster: &Cluster, whole: bool) -> ClusterBody {
             Link::Lost { .. } => "unknown",
         },
         status_at: snapshot.status_at,
-        verdict: health_badge(&health).word,
+        verdict: verdict(&health).word,
         sentence: health.headline.to_string(),
         problems: health.problems,
         accepted_problems: health.accepted,

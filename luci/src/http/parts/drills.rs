@@ -6,6 +6,9 @@ use crate::repo::clusters::Cluster;
 use crate::repo::users::Role;
 use crate::views::drills::DrillPanel;
 
+/// Number of incidents that are searched for that of the drill.
+const INCIDENTS: i64 = 400;
+
 pub(in crate::http) async fn drill_panel(
     app: &App,
     who: &Who,
@@ -14,5 +17,6 @@ pub(in crate::http) async fn drill_panel(
 ) -> Result<DrillPanel, AppError> {
     let drill = app.drill(cluster, id).await?;
     let csrf = who.may(Role::Administrator).then(|| who.csrf());
-    Ok(DrillPanel::new(at(cluster, ""), &drill, &app.repo.steps(id).await?, csrf))
+    let incidents = app.incidents_since(cluster, drill.at, INCIDENTS).await?;
+    Ok(DrillPanel::new(at(cluster, ""), &drill, &app.repo.steps(id).await?, csrf).with_incident(&drill, &incidents))
 }

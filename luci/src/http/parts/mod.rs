@@ -18,7 +18,6 @@ pub(super) mod requests;
 pub(super) mod resources;
 pub(super) mod services;
 pub(super) mod storage;
-pub(super) mod survival;
 pub(super) mod tasks;
 pub(super) mod templates;
 pub(super) mod users;

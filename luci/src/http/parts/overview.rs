@@ -1,11 +1,15 @@
 //! The panels of the overview.
 
 use crate::app::{App, AppError, Who};
+use crate::http::pages::at;
 use crate::repo::clusters::Cluster;
 use crate::repo::events::EventFilter;
 use crate::views::events::EventsPanel;
+use crate::views::head::HeadPanel;
 use crate::views::incidents::IncidentsPanel;
+use crate::views::matrix::History;
 use crate::views::requests::RequestsPanel;
+use crate::views::tiles::{Sources, Tiles, TilesPanel, has_forecast};
 use crate::views::trouble::TroublePanel;
 use crate::watcher::Snapshot;
 
@@ -35,8 +39,54 @@ pub(in crate::http) async fn trouble_panel(
     cluster: &Cluster,
     snapshot: &Snapshot,
 ) -> Result<TroublePanel, AppError> {
-    let standings = app.method_standings(cluster, None).await?;
-    Ok(TroublePanel::new(&cluster.name, snapshot, &standings, who))
+    let mut tasks = app.repo.open_tasks().await?;
+    tasks.retain(|task| task.cluster_id == Some(cluster.id));
+    Ok(TroublePanel::new(&cluster.name, snapshot, &tasks, who))
+}
+
+/// Never waits for a node.
+pub(in crate::http) async fn history(app: &App, cluster: &Cluster, snapshot: &Snapshot) -> Result<History, AppError> {
+    let starts = snapshot.live().map(|status| app.cached_starts(cluster, status)).unwrap_or_default();
+    Ok(History { events: app.latest_events(cluster).await?, month: app.month(cluster).await?, starts })
+}
+
+/// The headline with the steps of a recovery.
+pub(in crate::http) async fn head_panel(
+    app: &App,
+    who: &Who,
+    cluster: &Cluster,
+    snapshot: &Snapshot,
+) -> Result<HeadPanel, AppError> {
+    let head = HeadPanel::new(&cluster.name, snapshot, who);
+    if head.first.is_none() {
+        return Ok(head);
+    }
+    let History { events, starts, .. } = history(app, cluster, snapshot).await?;
+    Ok(head.with_steps(snapshot, &events, &starts))
+}
+
+/// Never waits for a node.
+pub(in crate::http) async fn tiles_panel(
+    app: &App,
+    who: &Who,
+    cluster: &Cluster,
+    snapshot: &Snapshot,
+) -> Result<TilesPanel, AppError> {
+    let root = at(cluster, "");
+    if !TilesPanel::are_shown(snapshot) {
+        return Ok(TilesPanel { root, tiles: None });
+    }
+    let (conf, month) = (app.known_conf(cluster.id).await?, app.month(cluster).await?);
+    let (incidents, events) = (app.recent_incidents(cluster).await?, app.latest_events(cluster).await?);
+    let sources = Sources {
+        conf: conf.as_deref(),
+        month: &month,
+        survival: has_forecast(snapshot).and_then(|status| app.cached_survival(cluster, status)),
+        last_drill: app.repo.last_drill(cluster.id).await?,
+        incidents: &incidents,
+        events: &events,
+    };
+    Ok(TilesPanel { root, tiles: Some(Tiles::new(snapshot, sources, who)) })
 }
 
 pub(in crate::http) async fn incidents_panel(app: &App, cluster: &Cluster) -> Result<IncidentsPanel, AppError> {

@@ -115,7 +115,7 @@ impl Seen {
         // These hide other problems, which therefore cannot count as solved.
         let hides =
             |one: &Problem| matches!(one.kind, Kind::Unknown | Kind::Stopped | Kind::NoQuorum | Kind::NodeFailed);
-        let is_obscured = problems.iter().any(hides);
+        let is_obscured = snapshot.records.work.is_some() || problems.iter().any(hides);
         problems.retain(|problem| is_reported(problem.kind) && problem.advice.is_some());
         let since = problems.iter().map(|one| (one.key.clone(), self.since.get(&one.key).copied().unwrap_or(now)));
         self.since = since.collect();

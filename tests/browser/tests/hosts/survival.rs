@@ -42,7 +42,7 @@ fn with_second_methods(conf: &str) -> String {
 
 async fn remove_weak_points(stage: &Stage) -> Result<()> {
     let window = &stage.browser;
-    window.wait_text("If node1 fails, web stays down (and 1 more)").await?;
+    window.wait_text("If node1 fails, web stays down").await?;
     window.pictures("weak-point-overview").await?;
     window.go("[data-test=open-survival]").await?;
     window.wait_text("If the plug of node1 is pulled").await?;
@@ -102,6 +102,7 @@ async fn drill(stage: &Stage, kind: &str, name: &str, effect: &str) -> Result<()
     window.wait_within(ended, FAILOVER + Duration::from_secs(60)).await?;
     window.pictures(&format!("drill-{kind}-report")).await?;
     let row = window.read("[data-test=drilled-web]").await?;
+    window.wait("[data-test=drill-incident]").await?;
     ensure!(window.read("[data-test=drill-result]").await?.contains("did what was predicted"), "{row}");
     ensure!(row.matches(effect).count() == 2 && row.contains("no answer for"), "{row}");
     client.wait_page(SystemTime::now(), FAILOVER, |page| page == "node1")?;

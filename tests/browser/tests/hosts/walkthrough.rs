@@ -166,7 +166,7 @@ async fn an_address_and_apache_are_one_service(stage: &Stage) -> Result<()> {
     picture(stage, "8-running").await?;
     // "Enter the virtual address in Firefox": each node's page shows its name.
     stage.poll_service()?.wait_page(std::time::UNIX_EPOCH, SOON, |page| page == "node1")?;
-    window.go("[data-test=matrix] [data-test=why] a").await?;
+    window.go("[data-test=matrix] [data-test=cell-node1] a").await?;
     window.wait("[data-test=why-service]").await?;
     picture(stage, "9-why").await
 }

@@ -1,0 +1,109 @@
+//! What a running maintenance, fencing test or drill does at the moment, for the health of its cluster.
+
+use management::judgement::health::{Work, WorkKind};
+use procedures::{Plan, drill, fence_test, maintenance};
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::task_inputs::outline;
+use super::tasks::is_in_line;
+use super::{App, AppError};
+use crate::clock;
+use crate::repo::clusters::Cluster;
+use crate::repo::drills::DrillTarget;
+use crate::repo::nodes::Node;
+use crate::repo::tasks::{Step, StepState, Task, TaskKind};
+
+impl App {
+    /// `None` unless a task has taken a node or a service away, or is about to. Claims allow only one such task.
+    pub(super) async fn work(&self, cluster: &Cluster, nodes: &[Node]) -> Result<Option<Work>, AppError> {
+        for task in self.repo.running_tasks().await? {
+            let disturbs = matches!(task.kind, TaskKind::Maintenance | TaskKind::ProveFencing | TaskKind::Drill);
+            if disturbs
+                && task.cluster_id == Some(cluster.id)
+                && let Some(work) = of_task(&task, &self.repo.steps(&task.id).await?, nodes)
+            {
+                return Ok(Some(work));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<Work> {
+    let step = steps.iter().find(|step| step.state != StepState::Done).filter(|_| !is_in_line(task, steps))?;
+    let since = step.started_at.or_else(|| steps.iter().filter_map(|step| step.ended_at).max()).unwrap_or(task.at);
+    let work = |kind, activity: Text, next: Text, node: Option<&NodeName>| Work {
+        task: task.id.clone(),
+        kind,
+        activity,
+        next,
+        since: clock::time(since),
+        node: node.cloned(),
+        service: None,
+    };
+    match outline(task)? {
+        Plan::Maintenance(_) => {
+            let node = &nodes.iter().find(|node| node.id == step.node)?.name;
+            let (activity, next) = of_maintenance(step, steps, node)?;
+            Some(work(WorkKind::Maintenance, activity, next, Some(node)))
+        }
+        Plan::FenceTest(test) => {
+            let next = sentence!("luci moves the services back when {node} has rejoined.", node = test.node);
+            Some(work(WorkKind::FenceTest, of_fence_test(step, &test.node)?, next.into(), Some(&test.node)))
+        }
+        Plan::Drill(drill) => {
+            let target = &drill.accepted.target;
+            let next = sentence!("luci measures the recovery, then restores the placement.");
+            let work = work(WorkKind::Drill, of_drill(step, target.name())?, next.into(), None);
+            Some(match target {
+                DrillTarget::Node(node) => Work { node: Some(node.clone()), ..work },
+                DrillTarget::Service(service) => Work { service: Some(service.clone()), ..work },
+            })
+        }
+        _ => None,
+    }
+}
+
+/// The activity, and what follows.
+fn of_maintenance(step: &Step, steps: &[Step], node: &NodeName) -> Option<(Text, Text)> {
+    use maintenance::Step::{EndStandby, Healthy, Reboot, Standby, Update};
+    let activity = match maintenance::Step::try_from(step.step.clone()).ok()? {
+        Standby => sentence!("moving the services off {node}", node),
+        Update => sentence!("{node} is updating its packages", node),
+        Reboot => sentence!("{node} is rebooting", node),
+        Healthy => sentence!("{node} is rejoining", node),
+        EndStandby => sentence!("{node} is returning to service", node),
+    };
+    let turns: Vec<&[Step]> = steps.chunk_by(|one, next| one.node == next.node).collect();
+    let done = turns.iter().position(|turn| turn[0].node == step.node)?;
+    let took_ms = |turn: &&[Step]| Some(turn.last()?.ended_at? - turn.first()?.started_at?);
+    let next = match turns[..done].last().and_then(took_ms) {
+        Some(ms) => sentence!("luci continues by itself. The previous node took {time}.", time = clock::duration(ms)),
+        None => sentence!("luci continues by itself."),
+    };
+    let activity = sentence!("{activity} ({turn} of {turns})", activity, turn = done + 1, turns = turns.len());
+    Some((activity.into(), next.into()))
+}
+
+/// `None` while only the devices are queried.
+fn of_fence_test(step: &Step, node: &NodeName) -> Option<Text> {
+    use fence_test::Step::{Check, ComeBack, Drain, PowerCycle};
+    match fence_test::Step::try_from(step.step.clone()).ok()? {
+        Check => None,
+        Drain => Some(sentence!("moving the services off {node}", node).into()),
+        PowerCycle => Some(sentence!("{node} is being fenced", node).into()),
+        ComeBack => Some(sentence!("{node} is rebooting", node).into()),
+    }
+}
+
+fn of_drill(step: &Step, name: &str) -> Option<Text> {
+    use drill::Step::{AwaitNode, Cause, Observe, Restore};
+    let activity = match drill::Step::try_from(step.step.clone()).ok()? {
+        Cause | Observe => sentence!("measuring the recovery from a failure of {name}", name),
+        AwaitNode => sentence!("{node} is rebooting", node = name),
+        Restore => sentence!("moving the services back"),
+    };
+    Some(activity.into())
+}
