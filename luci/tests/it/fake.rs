@@ -153,6 +153,15 @@ pub struct Hold {
 /// A validation request: node, agent, parameters.
 pub type Judged = (String, String, Vec<(String, String)>);
 
+/// Changes every status before a node reports it.
+pub struct StatusEdit(pub Box<dyn Fn(&mut ClusterStatus) + Send>);
+
+impl std::fmt::Debug for StatusEdit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("StatusEdit")
+    }
+}
+
 /// The state that all nodes share.
 #[derive(Debug, Default)]
 pub struct World {
@@ -208,6 +217,10 @@ pub struct World {
     pub reads_port: bool,
     /// By node.
     pub leases: BTreeMap<String, Leases>,
+    /// Details of the status that the fake does not simulate.
+    pub edits: Vec<StatusEdit>,
+    /// Weak points that the fake does not find.
+    pub weak_points: Vec<WeakPoint>,
 }
 
 /// The shared state and the nodes' servers.
@@ -314,7 +327,9 @@ impl Fake {
     /// The cluster status as a node reports it.
     pub fn status(&self, local: &str) -> ClusterStatus {
         let world = self.world.lock().expect("lock");
-        world.status(local)
+        let mut status = world.status(local);
+        world.edits.iter().for_each(|edit| edit.0(&mut status));
+        status
     }
 }
 
@@ -579,6 +594,16 @@ impl World {
             }
             Assumption::Request { command: Command::Standby { node } | Command::Fence { node } } => {
                 return self.predict(&Assumption::NodeLost { node: node.clone() }, status);
+            }
+            Assumption::Request { command: Command::AcknowledgeFence { node } } => {
+                let waiting = status.services.iter().filter(|service| service.state == ServiceState::Recoverable);
+                let members = status.nodes.iter().filter(|other| other.online).cycle();
+                changes.extend(waiting.zip(members).map(|(service, to)| PredictedChange {
+                    service: service.name.clone(),
+                    from: (service.state, None),
+                    to: (ServiceState::Started, Some(to.name.clone())),
+                    reason: Reason::OwnerFenced { node: node.clone() },
+                }));
             }
             Assumption::Request { command } => {
                 if let Some(service) = command.service().filter(|name| status.service(name).is_none()) {
@@ -1442,7 +1467,8 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
         let points: Vec<WeakPoint> = points.collect();
         found.forecasts.extend(shared::forecast::NodeFailure::ALL.into_iter().filter_map(|failure| {
             let conf = conf.as_ref()?;
-            let given = shared::forecast::Circumstances { remaining: 2, delay_ms: 0, watchdog_wait_ms: None };
+            let watchdog_wait_ms = node.watchdog.as_ref().map(|watchdog| watchdog.wait_ms);
+            let given = shared::forecast::Circumstances { remaining: 2, delay_ms: 0, watchdog_wait_ms };
             Some(shared::forecast::Forecast {
                 node: node.name.clone(),
                 failure,
@@ -1453,6 +1479,7 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
         found.survived.extend(points.is_empty().then_some(failure));
         found.weak_points.extend(points);
     }
+    found.weak_points.extend(world.weak_points.clone());
     Json(found).into_response()
 }
 

@@ -109,6 +109,20 @@ async fn visible(window: &Window, css: &str, height: u32) -> u64 {
     window.ask(&format!("[...document.querySelectorAll('{css}')].filter({within}).length")).await.as_u64().expect(css)
 }
 
+/// The transcripts of `situations` have the words that the wide window shows, and no others.
+async fn assert_transcript_is_faithful(window: &Window, html: &str) {
+    let script = "[...document.querySelectorAll('#panel-head, #panel-trouble, #panel-tiles, #panel-matrix')]
+        .flatMap((panel) => [...panel.querySelectorAll('*')])
+        .filter((e) => e.checkVisibility({ opacityProperty: true, visibilityProperty: true }) && e.offsetWidth > 1)
+        .filter((e) => !e.closest('.meters'))
+        .flatMap((e) => [...e.childNodes].filter((node) => node.nodeType === 3).map((node) => node.data)).join(' ')";
+    let words = |text: &str| -> std::collections::BTreeSet<String> {
+        text.split(|one: char| !one.is_alphabetic()).filter(|word| word.len() > 3).map(str::to_owned).collect()
+    };
+    let read = crate::first_screen::FirstScreen::new(html, luci::language::Language::English, 0).transcript();
+    assert_eq!(words(window.ask(script).await.as_str().expect("text")), words(&read));
+}
+
 async fn press(window: &Window, keys: &str) {
     window.driver.action_chain().send_keys(keys).perform().await.expect("keys");
 }
@@ -133,21 +147,30 @@ async fn thirty_services_fit_a_screen_and_their_outage_fits_a_phone() {
     assert_complete(&window, "overview-healthy").await;
 
     lose(&stage.fake, "node3");
-    let page = stage.browser.wait_for(HERE, "10 services are down").await;
+    let page = stage.browser.wait_for(HERE, "Starts here").await;
     assert_eq!(page.body.matches("data-test=\"cause\"").count(), 1, "{}", page.text());
     assert!(page.body.find("row-service:web030") < page.body.find("row-service:web001"), "problems come first");
     window.driver.refresh().await.expect("the page loads");
     assert_complete(&window, "overview-outage").await;
+    assert_transcript_is_faithful(&window, &stage.browser.get(HERE).await.body).await;
     window.look(Look { width: 390, dark: false }).await;
     let said = window.ask("document.querySelector('#panel-head').innerText").await.to_string();
-    assert!(said.contains("10 services are down") && said.contains("Unable to connect/login"), "{said}");
+    assert!(said.contains("10 services are down") && said.contains("apc at 10.1.0.1 does not answer"), "{said}");
+    assert!(
+        visible(&window, "tr.problem[id] [data-since]", 844).await >= 3,
+        "the services, and how long they are down"
+    );
     assert_eq!(visible(&window, "#panel-head [data-test=remedy]", 844).await, 2);
     assert_eq!(visible(&window, "[data-test=recovery-steps] li", 844).await, 3);
     let seconds = "Number(document.querySelector('[data-test=countdown] strong').textContent)";
     let first = window.ask(seconds).await.as_u64().expect("seconds");
     assert!((400..=600).contains(&first), "{first}");
+    let ages = "[...new Set([...document.querySelectorAll('[data-since] strong')].map((age) => age.textContent))]";
+    let age = window.ask(ages).await;
     let later = format!("new Promise((done) => setTimeout(() => done({seconds}), 2200))");
     assert!(window.ask(&later).await.as_u64().is_some_and(|later| later < first), "it counts down");
+    let aged = window.ask(ages).await;
+    assert!(aged != age && aged[1].is_null(), "one clock counts up: {age}, then {aged}");
     window.ask("document.getElementById('show-problems').click()").await;
     assert_eq!(visible(&window, ROWS, 9000).await, 10);
     window.driver.quit().await.expect("the window closes");
@@ -174,7 +197,6 @@ async fn sixteen_nodes_and_500_services_stay_usable() {
     assert_eq!(page.body.matches("<tr id=\"row-").count(), 500);
     assert!(page.body.contains("data-test=\"node-node16\"") && !page.body.contains("data-test=\"cell-"));
     assert!(page.body.len() < 1_300_000, "{} bytes", page.body.len());
-    // The forecast makes its tile taller.
     stage.browser.wait_for(HERE, "data-test=\"recovery-times\"").await;
     let window = open(&stage, 1440).await;
     window.picture(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/large.png"))).await;

@@ -9,6 +9,7 @@ use axum::http::{StatusCode, header};
 use axum::middleware::map_response;
 use axum::response::{IntoResponse, Response};
 use luci::app::App;
+use luci::ids::ClusterId;
 use luci::repo::clusters::ClusterState;
 use luci::repo::nodes::NewNode;
 use luci::tls::{self, Purpose};
@@ -52,11 +53,23 @@ fn conf() -> String {
 
 /// Starts the fake nodes with the services of the demo, and adds their cluster `simulated` to luci.
 pub(crate) async fn add_cluster(app: &App, state_dir: &Path) -> anyhow::Result<()> {
+    let cluster = add_fake_cluster(app, state_dir, &Fake::new(), "simulated", &conf()).await?;
+    Ok(app.watchers.start(cluster).await?)
+}
+
+/// Starts three paired nodes with this configuration, proven fencing and running services. luci does not watch their
+/// cluster yet.
+pub(crate) async fn add_fake_cluster(
+    app: &App,
+    state_dir: &Path,
+    fake: &Fake,
+    name: &str,
+    text: &str,
+) -> anyhow::Result<ClusterId> {
     let luci = tls::fingerprint(&tls::load_or_make(state_dir, "client", "localhost", Purpose::Client)?.certificate);
-    let (fake, text) = (Fake::new(), conf());
-    let loaded = load(&text);
+    let loaded = load(text);
     anyhow::ensure!(!loaded.has_errors(), "{:?}", loaded.findings);
-    let cluster = app.repo.add_cluster("simulated", ClusterState::Managed).await?.expect("a new cluster");
+    let cluster = app.repo.add_cluster(name, ClusterState::Managed).await?.expect("a new cluster");
     for name in NODES {
         let node = fake.node(name).await;
         let new = NewNode { name: name.into(), host: node.address.ip().to_string(), port: node.address.port() };
@@ -67,7 +80,7 @@ pub(crate) async fn add_cluster(app: &App, state_dir: &Path) -> anyhow::Result<(
     fake.change(|world| {
         for node in world.nodes.values_mut() {
             node.pinned.insert(luci.clone());
-            (node.conf, node.key) = (Some(text.clone()), Some("a2V5".into()));
+            (node.conf, node.key) = (Some(text.to_owned()), Some("a2V5".into()));
             (node.running, node.enabled, node.allows_updates) = (true, true, true);
             node.secrets = Some(Default::default());
         }
@@ -82,7 +95,7 @@ pub(crate) async fn add_cluster(app: &App, state_dir: &Path) -> anyhow::Result<(
             world.services.insert(service.name.to_string(), running);
         }
     });
-    Ok(app.watchers.start(cluster).await?)
+    Ok(cluster)
 }
 
 /// luci's router, with the notice on every page.

@@ -203,6 +203,12 @@ impl Browser {
         self.send(request.body(Body::empty()).expect("request")).await
     }
 
+    /// Like `get`, for a browser that prefers this language.
+    pub(crate) async fn get_in(&mut self, path: &str, language: luci::language::Language) -> Answer {
+        let request = self.request("GET", path).header(header::ACCEPT_LANGUAGE, language.tag());
+        self.send(request.body(Body::empty()).expect("request")).await
+    }
+
     /// Whether the browser is logged out.
     pub(crate) fn is_stranger(&self) -> bool {
         !self.cookies.contains_key(http::SESSION_COOKIE)
