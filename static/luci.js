@@ -15,6 +15,17 @@
     if (copied) button.textContent = button.dataset.copied;
   });
 
+  // Pages show local times, so a time that is entered without a zone is local, too.
+  for (const part of document.querySelectorAll("[data-zoned]")) {
+    const field = document.getElementById(part.dataset.zoned);
+    field.form.addEventListener("submit", () => {
+      const [, day, clock] = /^\s*(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)\s*$/.exec(field.value) ?? [];
+      const east = -new Date(`${day}T${clock}`).getTimezoneOffset();
+      if (!day || Number.isNaN(east)) return;
+      field.value = `${day} ${clock}${east < 0 ? "-" : "+"}${new Date(Math.abs(east) * 60000).toISOString().slice(11, 16)}`;
+    });
+  }
+
   // The / key opens the search, unless a field has the focus.
   document.addEventListener("keydown", (event) => {
     const field = document.getElementById("find");

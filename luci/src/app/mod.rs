@@ -12,6 +12,7 @@ pub mod client_checks;
 pub mod clusters;
 pub mod conf;
 mod conf_cache;
+mod database_backups;
 pub mod databases;
 mod destroy;
 pub mod detach;

@@ -123,11 +123,16 @@ impl App {
 
     /// A form that is sent twice must not reboot a node twice.
     pub(super) async fn refuse_duplicate(&self, cluster: &Cluster, plan: &Plan) -> Result<(), AppError> {
+        let is_same = |other: &Plan| match (plan, other) {
+            // Each restore has a number of its own.
+            (Plan::Restore(new), Plan::Restore(other)) => new.service == other.service && new.is_test == other.is_test,
+            _ => plan == other,
+        };
         let is_duplicate = |task: &Task| {
             task.kind == plan.kind()
                 && (matches!(task.kind, TaskKind::Maintenance | TaskKind::Drill)
                     || task.state == TaskState::Running
-                        && matches!(input(task), Ok(Input::Procedure { plan: other }) if other == *plan))
+                        && matches!(input(task), Ok(Input::Procedure { plan: other }) if is_same(&other)))
         };
         if self.repo.open_tasks().await?.iter().any(|task| task.cluster_id == Some(cluster.id) && is_duplicate(task)) {
             return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));

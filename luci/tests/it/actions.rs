@@ -1265,6 +1265,12 @@ const ELSEWHERE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/rebuild-copy",
     "/clusters/{cluster}/services/{service}/discard-data",
     "/clusters/{cluster}/services/{service}/accept-loss",
+    // `database_backups`.
+    "/clusters/{cluster}/services/{service}/backups",
+    "/clusters/{cluster}/services/{service}/turn-off-backups",
+    "/clusters/{cluster}/services/{service}/back-up",
+    "/clusters/{cluster}/services/{service}/restore",
+    "/clusters/{cluster}/services/{service}/test-restore",
     // `witness` here, and `quorum_device` on hosts.
     "/clusters/{cluster}/witness",
     "/clusters/{cluster}/witness/remove",

@@ -7,12 +7,16 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use management::setup::databases::backups::{Catalog, RepositoryFacts, Work, WorkKind, WorkState};
 use management::setup::databases::{Contents, CopyFacts, Installed};
 use management::wire::api::StepDone;
 use management::wire::api::path;
 use shared::conf::model::{Conf, Service};
-use shared::ids::NodeName;
-use shared::status::{CopyFigures, CopyRole, CopyStatus, DatabaseStatus, Protection};
+use shared::ids::{NodeName, Time};
+use shared::status::{
+    BackupStatus, CopyFigures, CopyRole, CopyStatus, DatabaseStatus, Protection, RestorablePeriod, RestoreTest,
+    StoredBackup,
+};
 
 use super::{Server, World, no_path};
 
@@ -23,10 +27,74 @@ pub struct Databases {
     pub status: Option<fn(&mut DatabaseStatus)>,
     /// The nodes that have set their data aside.
     pub set_aside: Vec<String>,
+    pub backups: Backups,
+}
+
+/// One repository for all databases. It can restore everything since March 2024.
+#[derive(Debug, Default)]
+pub struct Backups {
+    pub has_other_archiver: bool,
+    pub work: Vec<WorkKind>,
+    last: Option<StoredBackup>,
+    tests: BTreeMap<String, RestoreTest>,
+}
+
+impl Backups {
+    fn periods(&self) -> Vec<RestorablePeriod> {
+        self.last.iter().map(|last| RestorablePeriod { from: Time(1_709_251_200_000), until: last.finished }).collect()
+    }
+
+    fn status(&self) -> BackupStatus {
+        let checked = self.last.as_ref().map(|last| last.finished);
+        let next = checked.map(|at| at.plus_ms(86_400_000));
+        BackupStatus { checked, next, periods: self.periods(), last: self.last.clone(), ..BackupStatus::default() }
+    }
+}
+
+fn now() -> Time {
+    Time(luci::clock::now_ms().unsigned_abs())
+}
+
+async fn inspect_repository(State(server): State<Server>) -> Json<RepositoryFacts> {
+    let world = server.fake.world.lock().expect("lock");
+    let backups = &world.databases.backups;
+    let (system, version) = ("7".to_owned(), "15".to_owned());
+    let (stored, periods) = (backups.last.iter().cloned().collect(), backups.periods());
+    let catalog = Catalog { system: system.clone(), version: version.clone(), backups: stored, periods };
+    Json(RepositoryFacts {
+        program: Some("2.45".into()),
+        catalog: backups.work.contains(&WorkKind::Prepare).then_some(catalog),
+        system: Some(system),
+        version,
+        directory: "/var/lib/postgresql/15/main".into(),
+        free_bytes: 90 << 30,
+        has_other_archiver: backups.has_other_archiver,
+        now: now(),
+        ..RepositoryFacts::default()
+    })
+}
+
+async fn work(State(server): State<Server>, Json(Work { kind, .. }): Json<Work>) -> Json<WorkState> {
+    let at = now();
+    server.fake.change(|world| {
+        let backups = &mut world.databases.backups;
+        backups.work.push(kind);
+        if kind == WorkKind::BackUp {
+            backups.last = Some(StoredBackup { started: at, finished: at, size_bytes: 40 << 20, ..Default::default() });
+        } else if matches!(kind, WorkKind::Test { .. }) {
+            let test = RestoreTest { at, duration_ms: 4200, last_commit: Some(at), failure: None };
+            backups.tests.insert(server.name.clone(), test);
+        }
+    });
+    Json(WorkState::Done { text: Default::default(), at })
 }
 
 pub(super) fn routes() -> Router<Server> {
-    Router::new().route(path::COPY_INSPECTION, post(inspect)).route(path::COPY_SET_ASIDE, post(set_aside))
+    Router::new()
+        .route(path::COPY_INSPECTION, post(inspect))
+        .route(path::COPY_SET_ASIDE, post(set_aside))
+        .route(path::BACKUP_INSPECTION, post(inspect_repository))
+        .route(path::BACKUP_WORK, post(work))
 }
 
 async fn inspect(State(server): State<Server>) -> Response {
@@ -74,7 +142,16 @@ pub(super) fn status(world: &World, conf: Option<&Conf>, service: &Service) -> O
             can_take_over: follows,
             lag_bytes: follows.then_some(0),
             lag_us: follows.then_some(400),
-            figures: CopyFigures { size_bytes: Some(40 << 20), restart: database.restart(), ..CopyFigures::default() },
+            figures: CopyFigures {
+                size_bytes: Some(40 << 20),
+                restart: database.restart(),
+                backup: database
+                    .backup()
+                    .filter(|_| role == CopyRole::Primary)
+                    .map(|_| Box::new(world.databases.backups.status())),
+                restore_test: world.databases.backups.tests.get(node.as_str()).cloned().map(Box::new),
+                ..CopyFigures::default()
+            },
             ..CopyStatus::default()
         }
     };

@@ -12,6 +12,7 @@ mod checks;
 mod client_checks;
 mod commands;
 mod console;
+mod database_backups;
 mod databases;
 mod demo;
 mod detection;

@@ -80,6 +80,11 @@ const NO_PAGE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/rebuild-copy",
     "/clusters/{cluster}/services/{service}/discard-data",
     "/clusters/{cluster}/services/{service}/accept-loss",
+    // `database_backups` opens these.
+    "/clusters/{cluster}/services/{service}/backups",
+    "/clusters/{cluster}/services/{service}/turn-off-backups",
+    "/clusters/{cluster}/services/{service}/restore",
+    "/clusters/{cluster}/services/{service}/test-restore",
     "/clusters/{cluster}/events/file",
     "/clusters/{cluster}/availability/file",
 ];

@@ -15,11 +15,11 @@ use crate::stage::{Stage, stage};
 use crate::support::Answer;
 
 const FORM: &str = "/clusters/alpha/add-database";
-const DB: &str = "/clusters/alpha/services/service%3Adb";
+pub(crate) const DB: &str = "/clusters/alpha/services/service%3Adb";
 const ENTRIES: [(&str, &str); 5] =
     [("type", "postgresql"), ("a-name", "db"), ("a-address", " 10.0.0.83/24 "), ("node", "node1"), ("node", "node2")];
 
-async fn cluster() -> Stage {
+pub(crate) async fn cluster() -> Stage {
     let (fake, names) = (Fake::new(), ["node1", "node2", "node3"]);
     fake.change(|world| {
         for name in names {

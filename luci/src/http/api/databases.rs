@@ -73,7 +73,7 @@ struct DatabaseTask {
 }
 
 /// Why a review did not lead to a change: its errors, or else what must be accepted.
-fn refusal(review: &Review) -> AppError {
+pub(super) fn refusal(review: &Review) -> AppError {
     let field = if review.has_errors() { "nodes" } else { "accept" };
     let findings =
         review.findings.iter().map(|finding| Text::sentences([finding.text.clone(), finding.remedy.clone()]));
@@ -193,9 +193,9 @@ async fn restart(State(app): State<App>, who: Who, cluster: Cluster, Path((_, se
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct DatabaseRemoval {
+pub(super) struct DatabaseRemoval {
     /// The version that the change is based on.
-    base: u64,
+    pub(super) base: u64,
 }
 
 async fn remove(

@@ -9,6 +9,7 @@ mod bodies;
 mod checks;
 mod client_checks;
 mod clusters;
+mod database_backups;
 mod databases;
 mod detection;
 mod diagnosis;
@@ -81,6 +82,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(storage::routes());
     routes.extend(templates::routes());
     routes.extend(databases::routes());
+    routes.extend(database_backups::routes());
     routes.extend(tasks::routes());
     routes.extend(notifications::routes());
     routes

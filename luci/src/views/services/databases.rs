@@ -10,6 +10,7 @@ use shared::sentence;
 use shared::sentence::Text;
 use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
 
+use super::backups::BackupsCard;
 use super::connect::ConnectCard;
 use crate::app::Who;
 use crate::app::databases::digest;
@@ -57,6 +58,7 @@ pub struct CopiesCard {
     /// Some server runs a program that has been replaced.
     pub is_outdated: bool,
     pub connect: Option<ConnectCard>,
+    pub backups: Option<BackupsCard>,
     /// The nodes without a copy.
     pub free: Vec<NodeName>,
     /// Path of the service's page.
@@ -139,6 +141,8 @@ impl CopiesCard {
             can_accept_loss: database.can_accept_loss,
             is_outdated: database.copies.iter().any(|copy| copy.figures.replaced_program.is_some()),
             connect: conf.and_then(|conf| ConnectCard::new(conf, name)),
+            backups: conf
+                .and_then(|conf| BackupsCard::new(&path, conf.service(name)?.database.as_deref()?, database, who)),
             free: nodes.filter(|node| database.copies.iter().all(|copy| copy.node != *node)).collect(),
             path: path.clone(),
             administrator,
@@ -158,6 +162,8 @@ pub struct ReviewPart {
     pub other_data: String,
     pub replace: String,
     pub digest: String,
+    /// Shown if there are no findings.
+    pub all_clear: &'static str,
 }
 
 impl ReviewPart {
@@ -173,11 +179,12 @@ impl ReviewPart {
             other_data: review.other_data.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", "),
             replace: replace.to_owned(),
             digest: digest(review),
+            all_clear: "Every node can hold a copy.",
         }
     }
 }
 
-fn field(name: &str, label: &str, (help, example): (&'static str, &'static str), value: String) -> Field {
+pub(super) fn field(name: &str, label: &str, (help, example): (&'static str, &'static str), value: String) -> Field {
     let (name, label) = (name.to_owned(), label.to_owned());
     Field { name, label, hides_name: true, help: help.into(), placeholder: example.into(), value, ..Field::default() }
 }

@@ -1,5 +1,6 @@
 //! Service groups: the list, and a single service with its state, its resource tree and its forms.
 
+pub mod backups;
 pub mod client_checks;
 pub mod connect;
 pub mod databases;

@@ -1,0 +1,257 @@
+//! The forms for the backups of a PostgreSQL database: set them up, turn them off, make one, restore, and test that.
+
+use axum::extract::{Path, State};
+use axum::http::Uri;
+use axum::response::{IntoResponse, Redirect};
+use management::formats::commands;
+use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, RestoreReview, words};
+use shared::conf::database::Database;
+use shared::conf::model::Service;
+use shared::ids::ServiceName;
+use shared::sentence;
+use shared::sentence::Text;
+
+use crate::app::databases::{digest, model};
+use crate::app::{App, AppError, Who};
+use crate::http::auth::{Route, Rule, get, post};
+use crate::http::conf::{WorkingConf, changed, frame, known};
+use crate::http::error::PageError;
+use crate::http::forms::Fields;
+use crate::http::pages::{Page, form_errors, form_shell, render, render_refused, snapshot};
+use crate::http::parts::services::service_address;
+use crate::http::resources::form::at_fields;
+use crate::http::session::Posted;
+use crate::repo::clusters::Cluster;
+use crate::repo::users::Role;
+use crate::views::confirm::ConfirmPage;
+use crate::views::form_errors::FormErrors;
+use crate::views::services::backups::{BackupsPage, RepositoryFields, RestorePage, restore_fields, schedule_fields};
+use crate::views::services::databases::ReviewPart;
+
+type Named = Path<(String, String)>;
+
+pub(in crate::http) fn routes() -> Vec<Route> {
+    const ADMIN: Rule = Rule::Cluster(Role::Administrator);
+    vec![
+        get("/clusters/{cluster}/services/{service}/backups", ADMIN, settings_form),
+        post("/clusters/{cluster}/services/{service}/backups", ADMIN, save_settings),
+        get("/clusters/{cluster}/services/{service}/turn-off-backups", ADMIN, remove_form),
+        post("/clusters/{cluster}/services/{service}/turn-off-backups", ADMIN, remove),
+        post("/clusters/{cluster}/services/{service}/back-up", Rule::Cluster(Role::Operator), back_up),
+        get("/clusters/{cluster}/services/{service}/restore", ADMIN, restore_form),
+        post("/clusters/{cluster}/services/{service}/restore", ADMIN, restore),
+        get("/clusters/{cluster}/services/{service}/test-restore", ADMIN, restore_form),
+        post("/clusters/{cluster}/services/{service}/test-restore", ADMIN, restore),
+    ]
+}
+
+fn find<'a>(known: &'a WorkingConf, name: &ServiceName) -> Result<(&'a Service, &'a Database), AppError> {
+    backups::find(&known.conf, name).map_err(|_| AppError::NoSuch { what: "service", name: name.bare().to_owned() })
+}
+
+fn to_task(task: &str) -> axum::response::Response {
+    Redirect::to(&format!("/tasks/{task}")).into_response()
+}
+
+fn entries(fields: &Fields) -> BackupEntries {
+    let text = |name: &str| fields.text(&format!("a-{name}")).to_owned();
+    BackupEntries {
+        repository: text("repository"),
+        schedule: text("schedule"),
+        keep: text("keep"),
+        endpoint: text("endpoint"),
+        region: text("region"),
+        key_id: text("key_id"),
+        secret: text("secret"),
+        ca_file: text("ca_file"),
+        replace_archive_command: fields.checked("replace_archive_command"),
+    }
+}
+
+/// The form still shows the login of the present bucket when a folder or a host is entered.
+fn without_present_login(mut entries: BackupEntries, database: &Database) -> BackupEntries {
+    let present = BackupEntries::of(database);
+    for (entered, known) in [
+        (&mut entries.endpoint, present.endpoint),
+        (&mut entries.region, present.region),
+        (&mut entries.key_id, present.key_id),
+        (&mut entries.ca_file, present.ca_file),
+    ] {
+        if *entered == known {
+            entered.clear();
+        }
+    }
+    entries
+}
+
+async fn settings_page(
+    app: &App,
+    who: Who,
+    known: &WorkingConf,
+    name: &ServiceName,
+    sent: Option<&BackupEntries>,
+) -> Result<BackupsPage, PageError> {
+    let (_, database) = find(known, name)?;
+    let present = BackupEntries::of(database);
+    let (shell, head) = frame(app, who, &known.cluster, "services").await?;
+    Ok(BackupsPage {
+        shell,
+        head,
+        service: name.bare().to_owned(),
+        root: service_address(&known.cluster, name.as_str()),
+        is_set_up: database.backup().is_some(),
+        repository: RepositoryFields::new(sent.unwrap_or(&present), &present),
+        schedule: schedule_fields(sent.unwrap_or(&present), &present),
+        review: None,
+        errors: FormErrors::default(),
+    })
+}
+
+async fn settings_form(State(app): State<App>, who: Who, known: WorkingConf, Path((_, service)): Named) -> Page {
+    render(&settings_page(&app, who, &known, &ServiceName::parse(&service), None).await?)
+}
+
+async fn save_settings(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Named,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let (name, known, sent) = (ServiceName::parse(&service), known(&app, &who, &cluster.name).await?, entries(&fields));
+    let changed = without_present_login(sent.clone(), find(&known, &name)?.1);
+    let (review, errors) = match Box::pin(app.set_backups(&who, &cluster, &name, &changed)).await {
+        Ok((_, Some(task))) => return Ok(to_task(&task)),
+        Ok((review, None)) => (Some(ReviewPart::new(&review, "")), FormErrors::default()),
+        Err(error) => (None, at_fields(form_errors(error)?)),
+    };
+    let mut page = settings_page(&app, who, &known, &name, Some(&sent)).await?;
+    page.repository.offer_replacement(review.as_ref());
+    render_refused(&BackupsPage { review, errors, ..page })
+}
+
+async fn remove_form(State(app): State<App>, who: Who, known: WorkingConf, Path((_, service)): Named) -> Page {
+    let name = ServiceName::parse(&service);
+    backups::removal(&known.document, &known.conf, &name).map_err(|invalid| AppError::Conflict(invalid.text.into()))?;
+    let back = service_address(&known.cluster, name.as_str());
+    let heading = Text::from(sentence!("Turn off the backups of {name}", name = name.bare()));
+    render(&ConfirmPage {
+        shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
+        button: heading.clone(),
+        heading,
+        paragraphs: vec!["Later commits cannot be restored. The repository keeps the backups that it has.".into()],
+        action: format!("{back}/turn-off-backups"),
+        danger: true,
+        type_name: None,
+        base: Some(known.base()),
+        commands: vec![commands::line(["ccs", "--rmbackup", name.bare()])],
+        hidden: Vec::new(),
+        back,
+        error: None,
+    })
+}
+
+async fn remove(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Named,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let name = ServiceName::parse(&service);
+    let message = sentence!("backups of {name} turned off", name = name.bare());
+    let done = app.change_conf(&who, &cluster, fields.base()?, &message, |current| {
+        Ok(backups::removal(&current.loaded.document, model(current)?, &name)?)
+    });
+    let done = done.await?;
+    changed(&app, &who, &service_address(&cluster, name.as_str()), &message, &done).await
+}
+
+async fn back_up(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service)): Named,
+    Posted { who, .. }: Posted,
+) -> Page {
+    Ok(to_task(&app.back_up_now(&who, &cluster, &ServiceName::parse(&service)).await?))
+}
+
+/// The routes differ in their last part.
+fn is_test(uri: &Uri) -> bool {
+    uri.path().ends_with("/test-restore")
+}
+
+async fn restore_page(
+    app: &App,
+    who: Who,
+    known: &WorkingConf,
+    (name, is_test): (&ServiceName, bool),
+    entries: &RestoreEntries,
+) -> Result<RestorePage, PageError> {
+    let (service, database) = find(known, name)?;
+    let snapshot = snapshot(app, &known.cluster);
+    let status = snapshot.live().and_then(|status| status.service(name)?.database.as_deref()?.backup());
+    let periods = status.filter(|it| it.checked.is_some()).map(|status| words::periods(&status.periods));
+    let (shell, head) = frame(app, who, &known.cluster, "services").await?;
+    Ok(RestorePage {
+        shell,
+        head,
+        service: name.bare().to_owned(),
+        root: service_address(&known.cluster, name.as_str()),
+        is_test,
+        periods,
+        fields: restore_fields(entries, known.conf.copy_nodes(service), is_test),
+        is_set_up: database.backup().is_some(),
+        repository: RepositoryFields::new(&entries.backup, &BackupEntries::of(database)),
+        review: None,
+        errors: FormErrors::default(),
+    })
+}
+
+async fn restore_form(
+    State(app): State<App>,
+    who: Who,
+    known: WorkingConf,
+    uri: Uri,
+    Path((_, service)): Named,
+) -> Page {
+    let asked = (&ServiceName::parse(&service), is_test(&uri));
+    render(&restore_page(&app, who, &known, asked, &RestoreEntries::default()).await?)
+}
+
+/// A test starts at once. A restore starts when its review was shown, is still the same, and the name is typed.
+async fn restore(
+    State(app): State<App>,
+    cluster: Cluster,
+    uri: Uri,
+    Path((_, service)): Named,
+    Posted { who, fields }: Posted,
+) -> Page {
+    let (name, is_test, backup) = (ServiceName::parse(&service), is_test(&uri), entries(&fields));
+    let mut entries = RestoreEntries { time: fields.text("a-time").into(), node: fields.text("a-node").into(), backup };
+    let (mut errors, mut shown) = (FormErrors::default(), None);
+    match app.review_restore(&cluster, &name, &entries, is_test).await {
+        Ok((RestoreReview { review, periods, .. }, plan)) => {
+            let is_accepted = fields.text("accept") == digest(&review);
+            let wrong_name = fields.name_error(name.bare()).filter(|_| is_accepted);
+            // An age would name a later time with every click.
+            if let Some(target_us) = plan.as_ref().and_then(|plan| plan.target_us) {
+                entries.time = words::exact_time(target_us);
+            }
+            if let Some(plan) = plan.filter(|_| is_test || (is_accepted && wrong_name.is_none())) {
+                return Ok(to_task(&Box::pin(app.start_restore(&who, &cluster, (&review, plan), &entries)).await?));
+            }
+            errors.0.extend(wrong_name.map(|text| ("type-name".to_owned(), text)));
+            let part =
+                ReviewPart { all_clear: "The repository has a backup for this time.", ..ReviewPart::new(&review, "") };
+            shown = Some((part, Some(words::periods(&periods)).filter(|_| !periods.is_empty())));
+        }
+        Err(error) => errors = at_fields(form_errors(error)?),
+    }
+    let known = known(&app, &who, &cluster.name).await?;
+    let mut page = restore_page(&app, who, &known, (&name, is_test), &entries).await?;
+    if let Some((review, periods)) = shown {
+        (page.review, page.periods) = (Some(review), periods);
+    }
+    page.repository.offer_replacement(page.review.as_ref());
+    page.errors = errors;
+    if page.is_ready() && !page.errors.any() { render(&page) } else { render_refused(&page) }
+}
