@@ -43,15 +43,17 @@ fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<Work> {
         node: node.cloned(),
         service: None,
     };
+    let node_of_step = || nodes.iter().find(|node| node.id == step.node).map(|node| &node.name);
     match outline(task)? {
         Plan::Maintenance(_) => {
-            let node = &nodes.iter().find(|node| node.id == step.node)?.name;
+            let node = node_of_step()?;
             let (activity, next) = of_maintenance(step, steps, node)?;
             Some(work(WorkKind::Maintenance, activity, next, Some(node)))
         }
-        Plan::FenceTest(test) => {
-            let next = sentence!("luci moves the services back when {node} has rejoined.", node = test.node);
-            Some(work(WorkKind::FenceTest, of_fence_test(step, &test.node)?, next.into(), Some(&test.node)))
+        Plan::FenceTest(_) => {
+            let node = node_of_step()?;
+            let next = sentence!("luci moves the services back when {node} has rejoined.", node);
+            Some(work(WorkKind::FenceTest, of_fence_test(step, node)?, next.into(), Some(node)))
         }
         Plan::Drill(drill) => {
             let target = &drill.accepted.target;
@@ -89,11 +91,11 @@ fn of_maintenance(step: &Step, steps: &[Step], node: &NodeName) -> Option<(Text,
 
 /// `None` while only the devices are queried.
 fn of_fence_test(step: &Step, node: &NodeName) -> Option<Text> {
-    use fence_test::Step::{Check, ComeBack, Drain, PowerCycle};
+    use fence_test::Step::{Check, ComeBack, Drain, PowerCycle, Watchdog};
     match fence_test::Step::try_from(step.step.clone()).ok()? {
         Check => None,
         Drain => Some(sentence!("moving the services off {node}", node).into()),
-        PowerCycle => Some(sentence!("{node} is being fenced", node).into()),
+        PowerCycle | Watchdog => Some(sentence!("{node} is being fenced", node).into()),
         ComeBack => Some(sentence!("{node} is rebooting", node).into()),
     }
 }

@@ -598,7 +598,12 @@ async fn service_fails_during_a_maintenance() {
 #[tokio::test]
 async fn fencing_test_reboots_a_node() {
     let situation = Situation::new(Fencing::Boards, SERVICES).await;
-    let plan = fence_test::FenceTest { node: "node3".into(), testers: vec!["node1".into()], power: true };
+    let plan = fence_test::FenceTest {
+        nodes: vec!["node3".into()],
+        testers: vec!["node1".into()],
+        power: true,
+        watchdogs: Vec::new(),
+    };
     let steps = [("node1", "fence-test"), ("node3", "drain"), ("node3", "power-cycle"), ("node3", "come-back")];
     situation.task(TaskKind::ProveFencing, plan.into(), &steps, 3).await;
     situation.lacks("node3", "node1");
