@@ -17,6 +17,7 @@ mod fence_node;
 mod fence_tool;
 mod file_system_check;
 mod load_balancer;
+mod needrestart;
 mod pages;
 mod shells;
 mod shown_commands;
