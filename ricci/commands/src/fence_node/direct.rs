@@ -15,6 +15,7 @@ use crate::clock;
 use crate::conf_file::default_path;
 use crate::members::{self, Members};
 use node::secrets::Secrets;
+use node::silent_devices::{self, SilentDevice};
 use rgmanager::fence::{FenceAction, FenceAgents, succeeded};
 use rgmanager::files::Paths;
 
@@ -28,6 +29,7 @@ pub(crate) fn run_here(job: &Job, node: &Node) -> Result<Vec<FenceAttempt>, Stri
     let mut attempts = runtime.block_on(run_agents(job, node, &agents.with_addresses(Paths::default().corosync_dir())));
     if job.operation == FenceOperation::Status {
         attempts.iter_mut().for_each(|attempt| contradict(node, attempt));
+        attempts.iter().filter(|attempt| attempt.succeeded).for_each(|attempt| report_repair(node, attempt));
     }
     Ok(attempts)
 }
@@ -51,6 +53,18 @@ fn contradict(node: &Node, attempt: &mut FenceAttempt) {
         _ => return,
     };
     (run.code, run.output, attempt.succeeded) = (Some(1), why, false);
+}
+
+/// If the last query of rgmanager has failed, makes it query the devices again.
+fn report_repair(node: &Node, attempt: &FenceAttempt) {
+    let Some(method) = node.methods.iter().find(|method| method.name == attempt.method) else { return };
+    let silent = SilentDevice { node: node.name.clone(), device: method.device_list() };
+    let Some(device) = method.devices.first().filter(|_| silent_devices::read(&socket_path()).contains(&silent)) else {
+        return;
+    };
+    let ask = Ask::VerifyOff { agent: device.agent.clone(), arguments: device.query_arguments() };
+    // Otherwise its next regular query finds the repair.
+    let _ = Client::connect(&socket_path(), super::QUICK).and_then(|mut it| it.ask(&ask, VERIFY_LIMIT));
 }
 
 /// Runs the job and returns one result per method. Empty if cluster.conf defines no method.

@@ -171,7 +171,7 @@ impl Driver {
         }
     }
 
-    /// Another program has got "off" from a device.
+    /// Another program has got "off" from a device, or an answer from one that was silent.
     pub(super) fn verify_off(
         &mut self,
         agent: &str,

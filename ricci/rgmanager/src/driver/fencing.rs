@@ -16,7 +16,6 @@ use super::{Beside, Driver};
 use crate::fence::{self, FenceAction, FenceAgents};
 use crate::fence_attempt::{Attempt, Outcome};
 use crate::fence_note::Note;
-use crate::hurry::Power;
 use crate::power_on;
 use crate::presence::Ring;
 use crate::warm_up::{self, Silence, WarmUp};
@@ -184,10 +183,6 @@ impl Driver {
                     let _ = done.send(Beside::Found(finding)).await;
                 }
                 match step {
-                    Step::Agents(FenceAction::Status) if succeeded => {
-                        let _ =
-                            done.send(Beside::Power { node: victim, method: method.clone(), power: Power::On }).await;
-                    }
                     Step::Fence(attempt) if succeeded => fenced = Some((attempt, outcome)),
                     Step::Fence(attempt) => devices.extend(attempt.switch_on(&outcome).await),
                     _ => {}

@@ -39,7 +39,8 @@ pub(crate) fn shows(cluster: &Cluster, host: usize, line: &str, text: &str) {
 /// Waits until `clustat --diagnose` names this cause first.
 pub(crate) fn cause(cluster: &Cluster, host: usize, code: &str) -> Value {
     output(cluster, host, ("clustat --diagnose -o json", code), |said| {
-        Some(serde_json::from_str::<Value>(said).ok()?["causes"][0].take()).filter(|cause| cause["code"] == code)
+        Some(serde_json::from_str::<Value>(said).ok()?.pointer_mut("/causes/0")?.take())
+            .filter(|cause| cause["code"] == code)
     })
 }
 

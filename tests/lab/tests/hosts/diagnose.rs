@@ -53,7 +53,7 @@ impl Day {
         let found = wait_for(&format!("node{host} to name {code}"), SOON, || {
             let done = self.cluster.lab.sh(Place::Host(host), "clustat --diagnose web -o json").ok()?;
             last = format!("{}{}", done.stdout, done.stderr);
-            let cause = serde_json::from_str::<Value>(&done.stdout).ok()?["causes"][0].take();
+            let cause = serde_json::from_str::<Value>(&done.stdout).ok()?.pointer_mut("/causes/0")?.take();
             (cause["code"] == code && !done.ok()).then_some(cause)
         });
         found.unwrap_or_else(|error| panic!("{error}: {last}\n{}", self.cluster.log(2)))

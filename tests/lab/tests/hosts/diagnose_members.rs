@@ -26,6 +26,7 @@ const REMOVE_FENCE_AGENTS: &str = "set -e; mkdir -p /srv/repo /srv/tree/DEBIAN; 
     dpkg -s fence-agents | grep -E '^(Package|Version|Architecture|Maintainer|Description):' > tree/DEBIAN/control
     dpkg-deb -Znone -b tree repo/agents.deb
     { cat tree/DEBIAN/control; echo 'Filename: agents.deb'; stat -c 'Size: %s' repo/agents.deb; } > repo/Packages
+    echo \"SHA256: $(sha256sum < repo/agents.deb | cut -d' ' -f1)\" >> repo/Packages
     rm -f /etc/apt/sources.list.d/*; echo 'deb [trusted=yes] file:/srv/repo ./' > /etc/apt/sources.list
     apt-get update; dpkg -r --force-depends fence-agents";
 
