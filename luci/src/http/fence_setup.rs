@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
+use management::setup::fencing::{self, PowerDevice};
 use procedures::fence_test::Depth;
 use shared::agents::sbd;
-use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
+use shared::conf::edit::{Attributes, Edit};
 use shared::conf::model::{Conf, Node};
 use shared::conf::watchdog;
 use shared::sentence;
 
 use super::conf::{frame, known};
 use super::error::PageError;
-use super::fenced_nodes::{self, METHOD, has_no_device};
+use super::fenced_nodes::{self, has_no_device};
 use super::forms::Fields;
 use super::pages::{Page, at, render};
 use super::session::Posted;
@@ -113,11 +114,6 @@ fn check_addresses(fields: &Fields, conf: &Conf, wrong: &mut Vec<FieldError>) {
     }
 }
 
-fn method(name: &str, device: &str) -> MethodSpec {
-    let devices = vec![InstanceSpec { device: device.to_owned(), attributes: Attributes::new() }];
-    MethodSpec { name: name.to_owned(), devices }
-}
-
 /// A device for each node that has none, as its first method, and the watchdog as the last method of every node.
 fn edits(current: &Current, fields: &Fields) -> Result<Vec<Edit>, AppError> {
     let conf = current.loaded.conf.as_ref();
@@ -130,24 +126,13 @@ fn edits(current: &Current, fields: &Fields) -> Result<Vec<Edit>, AppError> {
     if !wrong.is_empty() {
         return Err(AppError::Invalid { fields: wrong });
     }
-    let (mut devices, mut methods) = (Vec::new(), Vec::new());
-    let adds_watchdog = fields.checked("watchdog") && is_watchdog_free(conf);
-    for node in conf.nodes.iter().filter(|node| adds_watchdog || has_no_device(node)) {
-        let mut own = MethodSpec::read(&current.loaded.document, &node.name).unwrap_or_default();
-        if has_no_device(node) {
-            let (name, mut attributes) = (format!("bmc-{}", node.name), login.clone());
-            attributes.insert("ip".into(), fields.text(&address_field(node)).into());
-            own.insert(0, method(METHOD, &name));
-            devices.push(Edit::AddFenceDevice { name, agent: agent.to_owned(), attributes });
-        }
-        own.extend(adds_watchdog.then(|| method(watchdog::NAME, watchdog::NAME)));
-        methods.push(Edit::SetFenceMethods { node: node.name.clone(), methods: own });
-    }
-    if adds_watchdog {
-        let (name, agent) = (watchdog::NAME.to_owned(), watchdog::AGENT.to_owned());
-        devices.push(Edit::AddFenceDevice { name, agent, attributes: Attributes::new() });
-    }
-    Ok([devices, methods].concat())
+    let board = |node: &Node| {
+        let mut attributes = login.clone();
+        attributes.insert("ip".into(), fields.text(&address_field(node)).into());
+        PowerDevice::board(&node.name, agent, attributes)
+    };
+    let watchdog = (fields.checked("watchdog") && is_watchdog_free(conf)).then(Attributes::new);
+    Ok(fencing::edits(&current.loaded.document, &Vec::from_iter(unfenced(conf).map(board)), watchdog.as_ref()))
 }
 
 pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {

@@ -1,5 +1,6 @@
 //! Selecting the nodes that a new fence device will fence, as part of the device form.
 
+use management::setup::fencing::METHOD;
 use procedures::fence_test::Depth;
 use shared::agents::metadata::AgentSchema;
 use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
@@ -16,9 +17,6 @@ use crate::app::conf::{Changed, Current};
 use crate::app::{App, AppError, Who};
 use crate::repo::clusters::Cluster;
 use crate::views::fence_devices::FencedNode;
-
-/// Name of the method added to each node.
-pub(super) const METHOD: &str = "power";
 
 /// The nodes without a fence method other than the watchdog. If there is only one, a new form preselects it.
 pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {

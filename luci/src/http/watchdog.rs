@@ -1,9 +1,10 @@
 //! The watchdog as a fence method: its page, and the form that gives it to all nodes.
 
 use axum::extract::State;
-use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
+use management::setup::fencing;
+use shared::conf::edit::Attributes;
 use shared::conf::model::{Conf, FenceDevice};
-use shared::conf::watchdog::{self, AGENT, DEVICE, NAME, SOFTDOG_IN_VM, TIMEOUT, TIMEOUT_S_MAX, TIMEOUT_S_MIN};
+use shared::conf::watchdog::{self, AGENT, DEVICE, SOFTDOG_IN_VM, TIMEOUT, TIMEOUT_S_MAX, TIMEOUT_S_MIN};
 use shared::sentence;
 
 use super::conf::known;
@@ -73,32 +74,12 @@ fn settings(fields: &Fields) -> Result<Attributes, AppError> {
     Ok(all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
-/// The device, and a last method for each node that has none with it.
-fn edits(current: &Current, attributes: Attributes) -> Result<Vec<Edit>, AppError> {
-    let conf = current.loaded.conf.as_ref();
-    let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
-    let name = device(conf).map_or(NAME, |device| device.name.as_str());
-    let mut edits = vec![if device(conf).is_some() {
-        let changes = attributes.into_iter().map(|(key, value)| (key, Some(value)));
-        Edit::SetFenceDevice { name: name.to_owned(), attributes: changes.collect() }
-    } else {
-        Edit::AddFenceDevice { name: name.to_owned(), agent: AGENT.to_owned(), attributes }
-    }];
-    for node in conf.nodes.iter().filter(|node| node.watchdog_method().is_none()) {
-        let mut methods = MethodSpec::read(&current.loaded.document, &node.name).unwrap_or_default();
-        let devices = vec![InstanceSpec { device: name.to_owned(), attributes: Attributes::new() }];
-        methods.push(MethodSpec { name: NAME.to_owned(), devices });
-        edits.push(Edit::SetFenceMethods { node: node.name.clone(), methods });
-    }
-    Ok(edits)
-}
-
 pub(super) async fn save(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {
     let result = async {
         let attributes = settings(&fields)?;
         let message = sentence!("watchdog set as a fence method of all nodes");
-        let done =
-            app.change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, attributes)).await?;
+        let edits = |current: &Current| Ok(fencing::edits(&current.loaded.document, &[], Some(&attributes)));
+        let done = app.change_conf(&who, &cluster, fields.base()?, &message, edits).await?;
         Ok(Next::version(at(&cluster, "/watchdog"), sentence!("Watchdog saved"), done))
     };
     let next = result.await;

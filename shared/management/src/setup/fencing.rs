@@ -50,7 +50,7 @@ pub fn methods(document: &Document) -> Vec<(NodeName, Vec<MethodSpec>)> {
 /// Adds the devices and, with its attributes, the watchdog. Can be repeated: what exists gets the given attributes and
 /// keeps its others.
 pub fn edits(document: &Document, devices: &[PowerDevice], watchdog: Option<&Attributes>) -> Vec<Edit> {
-    let mut edits: Vec<Edit> = devices.iter().map(|it| define(document, &it.name, &it.agent, &it.attributes)).collect();
+    let mut edits: Vec<Edit> = devices.iter().map(|device| define(document, device)).collect();
     let watchdog_name = watchdogs(document).into_iter().next().unwrap_or_else(|| watchdog::NAME.to_owned());
     if let Some(attributes) = watchdog {
         let (name, agent, attributes) = (watchdog_name.clone(), watchdog::AGENT.to_owned(), attributes.clone());
@@ -75,13 +75,18 @@ pub fn edits(document: &Document, devices: &[PowerDevice], watchdog: Option<&Att
     edits
 }
 
-fn define(document: &Document, name: &str, agent: &str, attributes: &Attributes) -> Edit {
+/// A device with this name that has another type, or fences other nodes, stays as it is: the edit then fails.
+fn define(document: &Document, device: &PowerDevice) -> Edit {
+    let PowerDevice { name, agent, attributes, nodes } = device.clone();
     let mut all = document.select("/cluster/fencedevices/fencedevice").into_iter();
-    let is_same = |id| document.attribute(id, "name") == Some(name) && document.attribute(id, "agent") == Some(agent);
-    if all.any(is_same) {
-        change(name.to_owned(), attributes.clone())
+    let has = |id, key, value: &str| document.attribute(id, key) == Some(value);
+    let mut methods = nodes.iter().filter_map(|(node, _)| MethodSpec::read(document, node)).flatten();
+    if all.any(|id| has(id, "name", &name) && has(id, "agent", &agent))
+        && methods.any(|method| method.devices.iter().any(|one| one.device == name))
+    {
+        change(name, attributes)
     } else {
-        Edit::AddFenceDevice { name: name.to_owned(), agent: agent.to_owned(), attributes: attributes.clone() }
+        Edit::AddFenceDevice { name, agent, attributes }
     }
 }
 
