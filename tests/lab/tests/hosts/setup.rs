@@ -21,7 +21,7 @@ fn setup_reviews_first_and_adds_only_what_is_missing() {
     let boards = format!("agent=fence_ipmilan ip={},{} cipher=3 username={BMC_USER}", bmc_address(1), bmc_address(2));
     let fenced = format!("{pair} {boards} password={BMC_PASSWORD}");
     setup(&format!("{pair} {boards} password=wrong"), 1, &["bmc-node1 of node1", "bmc-node2 of node2"]);
-    setup(&format!("{pair} watchdog=1"), 1, &["nothing was changed", "witness"]);
+    setup(&format!("{pair} watchdog=1"), 1, &["nothing was changed", "add witness=HOST"]);
     setup("prod nodes=node1,node1-r1", 1, &["node1 and node1-r1 are the same machine"]);
     setup(&format!("{fenced} --dry-run"), 0, &["- create the cluster prod", "- fence node2 with fence_ipmilan at"]);
     for host in [1, 2] {

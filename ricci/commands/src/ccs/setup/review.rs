@@ -6,7 +6,7 @@ use procedures::join::CreateCluster;
 use procedures::{Failure, check_edits};
 use shared::conf::edit::{Attributes, apply_all};
 use shared::conf::model::{Conf, Node};
-use shared::conf::{Document, Edit, declared, new_document};
+use shared::conf::{Document, Edit, Severity, declared, new_document, watchdog};
 use shared::ids::NodeName;
 
 use super::wanted::Wanted;
@@ -36,7 +36,7 @@ impl Review {
     pub(super) fn of(options: &Options, wanted: &Wanted) -> Result<Self, Fault> {
         // Names are checked before anything is sent to them.
         let empty = new_document(&wanted.name, &wanted.nodes)?.print();
-        check_edits(&empty, &[])?;
+        checked(&empty, &[])?;
         let mut found = connect(options, wanted)?;
         let stopped = found.iter().filter(|(_, report)| !report.rgmanager.running);
         let stopped = stopped.map(|(remote, _)| remote.host.as_str().into()).collect();
@@ -47,13 +47,19 @@ impl Review {
 
         let present = host_conf(&nodes.host)?.map(|conf| conf.text);
         let text = present.as_deref().unwrap_or(&empty);
-        let conf = check_edits(text, &[])?;
+        let conf = checked(text, &[])?;
         refuse(conflicts(wanted, &conf))?;
         let witness = new_witness(wanted, &conf)?;
         let witness_edit = witness.as_deref().and_then(|host| witness::edit(&conf, Some(host)));
         let document = Document::parse(text).0;
         let edits: Vec<Edit> = witness_edit.into_iter().chain(fencing_edits(wanted, &document)).collect();
-        let planned = check_edits(text, &edits)?;
+        let planned = checked(text, &edits)?;
+        for remote in remotes.iter().filter(|_| wanted.watchdog || !wanted.devices.is_empty()) {
+            // The ricci of earlier releases does not report its hardware.
+            if let Ok(hardware) = remote.call(calls::FENCE_HARDWARE, &()) {
+                refuse(wanted.misfits(&remote.host.as_str().into(), &hardware, watchdog::is_used(&conf)))?;
+            }
+        }
         if !wanted.devices.is_empty() {
             let creation = CreateCluster { nodes: wanted.nodes.clone() };
             let problems = block_on(async { Ok(creation.fencing_problems(&nodes, &planned).await) })?;
@@ -99,6 +105,18 @@ fn refuse(problems: Vec<String>) -> Result<(), Fault> {
         return Ok(());
     }
     Err(Failure::Refused(problems.into_iter().map(Into::into).collect()).into())
+}
+
+/// The errors name no line, because the user has written no file.
+fn checked(text: &str, edits: &[Edit]) -> procedures::Result<Conf> {
+    check_edits(text, edits).map_err(|failure| {
+        let Failure::Findings(findings) = failure else { return failure };
+        let errors = findings.iter().filter(|it| it.severity == Severity::Error).map(|it| match it.rule.as_str() {
+            "watchdog-two-quorums" => format!("{}; add witness=HOST or a third node", it.text),
+            _ => format!("{}; {}", it.text, it.hint),
+        });
+        Failure::Refused(errors.map(Into::into).collect())
+    })
 }
 
 /// Reports the problems of all nodes together.

@@ -1,6 +1,7 @@
 //! The words of `ccs --setup`. Pure: words in, the wanted cluster out.
 
 use management::setup::fencing::{METHOD, PowerDevice};
+use management::wire::api::FenceHardware;
 use shared::agents::fence_names::{is_known_argument, name_of_today};
 use shared::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
 use shared::conf::edit::Attributes;
@@ -53,6 +54,20 @@ impl Wanted {
             (None, None) => Vec::new(),
         };
         Ok(Self { name: name.clone(), nodes, devices, watchdog, witness, certificate })
+    }
+
+    /// Where the wanted fencing does not suit what a node has. `has_watchdogs`: cluster.conf has their settings already.
+    pub(super) fn misfits(&self, node: &NodeName, hardware: &FenceHardware, has_watchdogs: bool) -> Vec<String> {
+        let at_board = self.devices.iter().filter(|it| fence_target(&it.agent) == Some(FenceTarget::Board));
+        let at_board = at_board.filter(|it| it.attributes.get("ip") == hardware.board.as_ref());
+        let others = at_board.flat_map(|it| &it.nodes).filter(|(other, _)| other != node);
+        let swapped = others.map(|(other, _)| {
+            format!("the address for {other} is that of the board in {node}; ip= has the order of nodes=")
+        });
+        let lacking = (self.watchdog && !has_watchdogs && !hardware.has_watchdog).then(|| {
+            format!("{node} has no usable watchdog; add one, or leave watchdog= out and see --addwatchdog in ccs(8)")
+        });
+        swapped.chain(lacking).collect()
     }
 
     /// The user of the fence devices, if nothing proves that user yet.
@@ -173,6 +188,19 @@ mod tests {
             ["a power-a ip=x plug=a", "b power-b ip=y plug=b"]
         );
         assert_eq!(fencing("c nodes=a,b agent=fence_xvm plug=a,b"), ["a power plug=a", "b power plug=b"]);
+    }
+
+    #[test]
+    fn swapped_boards_and_a_missing_watchdog_are_found() {
+        let wanted = parse("c nodes=a,b agent=fence_ipmilan ip=x,y watchdog=1").unwrap();
+        let misfits = |board: Option<&str>, has_watchdog| {
+            wanted
+                .misfits(&"a".into(), &FenceHardware { board: board.map(str::to_owned), has_watchdog }, false)
+                .concat()
+        };
+        assert_eq!(misfits(Some("x"), true) + &misfits(None, true), "");
+        assert!(misfits(Some("y"), true).starts_with("the address for b is that of the board in a"));
+        assert!(misfits(None, false).starts_with("a has no usable watchdog"));
     }
 
     #[test]
