@@ -167,7 +167,7 @@ gzip -9n %{buildroot}%{_mandir}/man8/cluster-witness.8
 put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/cluster-witness.xml
 
 %files -f %{_topdir}/luci.files
-%license LICENSE
+%license LICENSE static/inter-licence.txt
 %doc CHANGELOG.md docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images packaging/monitoring
 /usr/lib/systemd/system/luci.service
 /usr/lib/firewalld/services/luci.xml

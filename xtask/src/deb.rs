@@ -90,6 +90,7 @@ pub(crate) const PACKAGES: [Package; 5] = [
             ("docs/walkthrough-storage.md", "usr/share/doc/luci"),
             ("docs/images", "usr/share/doc/luci/images"),
             ("packaging/monitoring", "usr/share/doc/luci/monitoring"),
+            ("static/inter-licence.txt", "usr/share/doc/luci"),
         ],
         links: &[],
     },

@@ -28,6 +28,9 @@ const SETTINGS: [&str; 9] = [
     "html_show_copyright=0",
 ];
 
+/// luci contains it, but cargo does not list it.
+const FONT: &str = "Inter (font): OFL-1.1\n";
+
 /// In the commands of the documents, this stands for the address of the release.
 const ADDRESS: &str = "$RELEASE_URL";
 
@@ -40,7 +43,7 @@ pub(super) fn write_notices(folder: &Path) -> Result<()> {
     let changes = fs::read_to_string("CHANGELOG.md")?;
     fs::write(folder.join("NOTES.txt"), notes(&changes).context("CHANGELOG.md has no section")?)?;
     let crates: Vec<String> = licences::list()?.iter().map(|(name, licence)| format!("{name}: {licence}\n")).collect();
-    Ok(fs::write(folder.join("DEPENDENCIES.txt"), crates.concat())?)
+    Ok(fs::write(folder.join("DEPENDENCIES.txt"), crates.concat() + FONT)?)
 }
 
 /// Returns the folder of the site.
@@ -60,8 +63,8 @@ pub(super) fn build(stage: &Path, url: &str, key: &Key) -> Result<PathBuf> {
                 pages.push((format!("docs/man/{name}"), format!("# {name}(8)\n\n```{{raw}} html\n{html}```\n")));
                 writeln!(manuals, "man/{name}")?;
             }
-            _ if file.starts_with("docs/") || file == "LICENSE" => put(&source.join(path), &fs::read(path)?)?,
-            _ => {}
+            // Only those that a document links to get into the site.
+            _ => put(&source.join(path), &fs::read(path)?)?,
         }
     }
     pages.push(("docs/man".to_owned(), manuals + "```\n"));
