@@ -30,7 +30,7 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
     ("journal", &[], &["tokio", "axum", "sqlx", "reqwest"]),
     ("release", &[], &[]),
     ("node", &["shared", "journal", "management", "pinning"], &["axum", "sqlx", "askama"]),
-    ("rgmanager", &["shared", "pinning", "engine", "node"], &["axum", "sqlx", "askama", "reqwest"]),
+    ("rgmanager", &["shared", "management", "pinning", "engine", "node"], &["axum", "sqlx", "askama", "reqwest"]),
     (
         "commands",
         &[

@@ -70,6 +70,7 @@ mod watchdog;
 mod withdrawal;
 
 pub use watchdog::has_watchdog;
+pub use databases::BackupWork;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.
 #[doc(hidden)]

@@ -52,6 +52,7 @@ pub(super) struct App {
     pub(super) log_readers: Semaphore,
     pub(super) meter: Meter,
     pub(super) claims: Claims,
+    pub(super) backups: rgmanager::BackupWork,
     /// Held while a step changes the storage of this node.
     pub(super) storage: Mutex<()>,
     /// Held while ldirectord checks real servers on request.
@@ -108,6 +109,7 @@ impl App {
             log_readers: Semaphore::new(LOG_READERS_MAX),
             meter: Meter::default(),
             claims: Claims::default(),
+            backups: rgmanager::BackupWork::default(),
             storage: Mutex::new(()),
             balancer_tests: Mutex::new(()),
             changing_files: Mutex::new(()),

@@ -158,6 +158,8 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::SERVER_STEP, "Prepare a server for the cluster.", servers::step),
         route(calls::INSPECT_COPY, "Whether this node can hold a copy of a database.", servers::inspect_copy),
         route(calls::SET_COPY_ASIDE, "Stop a database server and rename its data.", servers::set_copy_aside),
+        route(calls::INSPECT_REPOSITORY, "What a repository of backups can restore.", servers::inspect_repository),
+        route(calls::BACKUP_WORK, "Start or follow a step of a backup or a restore.", servers::follow_backup_work),
         route(calls::BALANCER, "Load balancers in the kernel of this node.", handlers::load_balancer),
         route(
             calls::TEST_BALANCER,

@@ -159,11 +159,10 @@ impl BackUp {
     /// Requests a backup from each primary, until one that began after the first request is complete.
     async fn back_up(&self, ctx: &Context<'_>) -> Result<Text> {
         let (cluster, mut shown) = (ctx.cluster, Text::default());
-        let work = Work {
-            repository: configured(cluster, &self.service).await?.query(None),
-            number: 0,
-            kind: WorkKind::BackUp,
-        };
+        // The primary begins the first backup by itself.
+        let number = if self.setup.is_some() && !ctx.step.has_begun { ctx.task.started().0 } else { u64::MAX };
+        let work =
+            Work { repository: configured(cluster, &self.service).await?.query(None), number, kind: WorkKind::BackUp };
         let (deadline, mut patience) = (cluster.deadline(WORK_WAIT), cluster.deadline(BEGIN_WAIT));
         let (mut asked, mut since) = (None, None);
         while !deadline.has_passed(cluster) && !patience.has_passed(cluster) {

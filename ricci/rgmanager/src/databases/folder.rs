@@ -4,6 +4,9 @@
 //! The mark in the folder names the database and its lineage. `FOLDER.unfinished` beside it exists during a rewind, and
 //! from the end of a copy until the server has started. A new copy grows in `FOLDER.new`.
 //!
+//! The mark also has the number of the last restore in the history of the data. Data with a lower number than that of
+//! cluster.conf is no copy. ricci prepares restored data in `FOLDER.restored`.
+//!
 //! `rgmanager.standby` is in the folder from the time it runs as a standby until the cluster promotes it. If the server
 //! accepts writes meanwhile, the file becomes `rgmanager.stray`; a rename also works on a full disk.
 
@@ -22,6 +25,10 @@ const STANDBY: &str = "rgmanager.standby";
 const STRAY: &str = "rgmanager.stray";
 /// In the name of a stray copy that is set aside.
 pub(super) const STRAY_SUFFIX: &str = "stray";
+pub(super) const RESTORED_SUFFIX: &str = "restored";
+/// In restored data that is ready for use: the number of the restore.
+pub(super) const RELEASED: &str = "rgmanager.released";
+const FORMER_SUFFIX: &str = "before-restore";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Holds {
@@ -30,6 +37,8 @@ pub(super) enum Holds {
     /// The distribution's empty server.
     Fresh,
     Unfinished,
+    /// A copy from before a restore.
+    Former,
     Foreign,
 }
 
@@ -47,7 +56,7 @@ impl Folder {
     pub(super) fn judge(path: &Path, contents: &Contents, job: &Job) -> Self {
         // A rename must move the data, not a link to it.
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let lineage = || std::fs::read_to_string(path.join(MARK)).ok()?.lines().nth(1)?.parse::<u64>().ok();
+        let lineage = || marked(&path, 1);
         let is_ours =
             |name: &String| *name == job.database.name && (job.lineage == 0 || lineage() == Some(job.lineage));
         let holds = match contents {
@@ -56,7 +65,9 @@ impl Folder {
             Contents::Managed { database } if is_ours(database) && beside(&path, "unfinished").exists() => {
                 Holds::Unfinished
             }
-            Contents::Managed { database } if is_ours(database) && !path.join(BACKUP_LABEL).exists() => Holds::Copy,
+            Contents::Managed { database } if is_ours(database) && !path.join(BACKUP_LABEL).exists() => {
+                if restored(&path) < job.database.restored() { Holds::Former } else { Holds::Copy }
+            }
             Contents::Managed { .. } | Contents::Data => Holds::Foreign,
         };
         Self { path, holds }
@@ -64,7 +75,7 @@ impl Folder {
 
     /// Makes the data a copy of the job's database.
     pub(super) async fn mark(&self, job: &Job) -> Outcome<()> {
-        write_mark(self.path.clone(), job).await?;
+        write_mark(self.path.clone(), job, job.database.restored()).await?;
         self.set_unfinished(false).await
     }
 
@@ -133,9 +144,11 @@ impl Folder {
     /// Puts a complete new copy in place. With `kept_as`, an earlier copy gets that suffix, and its path is returned.
     pub(super) async fn replace(&self, job: &Job, kept_as: Option<&str>) -> Outcome<Option<PathBuf>> {
         let new = beside(&self.path, "new");
-        write_mark(new.clone(), job).await?;
+        // The data tells which history it has, not the job. Only copies of PostgreSQL bring their mark along.
+        write_mark(new.clone(), job, restored(&new)).await?;
         let kept = match (self.holds, kept_as) {
             (Holds::Fresh, _) => Some(self.set_aside("distribution")?),
+            (Holds::Former, _) => Some(self.set_aside(FORMER_SUFFIX)?),
             (Holds::Copy, Some(suffix)) => Some(self.set_aside(suffix)?),
             (Holds::Copy, None) => rename(&self.path, &beside(&self.path, "replaced")).map(|()| None)?,
             // The rename below replaces only an empty folder.
@@ -145,6 +158,22 @@ impl Folder {
         rename(&new, &self.path)?;
         remove(beside(&self.path, "replaced")).await?;
         Ok(kept)
+    }
+
+    /// Whether the data of the restore that cluster.conf names waits beside this folder.
+    pub(super) fn has_restored_data(&self, job: &Job) -> bool {
+        let number = std::fs::read_to_string(beside(&self.path, RESTORED_SUFFIX).join(RELEASED));
+        self.holds != Holds::Copy && number.is_ok_and(|number| number.parse() == Ok(job.database.restored()))
+    }
+
+    /// Puts that data in place. Returns the new path of whatever the folder had.
+    pub(super) async fn take_restored_data(&self, job: &Job) -> Outcome<Option<PathBuf>> {
+        let restored = beside(&self.path, RESTORED_SUFFIX);
+        write_mark(restored.clone(), job, job.database.restored()).await?;
+        let kept = (self.holds != Holds::Nothing).then(|| self.set_aside(FORMER_SUFFIX)).transpose()?;
+        self.set_unfinished(false).await?;
+        rename(&restored, &self.path)?;
+        remove(self.path.join(RELEASED)).await.map(|()| kept)
     }
 
     pub(super) fn set_aside(&self, reason: &str) -> Outcome<PathBuf> {
@@ -165,8 +194,17 @@ impl Folder {
     }
 }
 
-async fn write_mark(folder: PathBuf, job: &Job) -> Outcome<()> {
-    write_owned(folder, MARK, format!("{}\n{}\n", job.database.name, job.lineage)).await
+/// The number in a line of the mark.
+fn marked(folder: &Path, line: usize) -> Option<u64> {
+    std::fs::read_to_string(folder.join(MARK)).ok()?.lines().nth(line)?.parse().ok()
+}
+
+fn restored(folder: &Path) -> u64 {
+    marked(folder, 2).unwrap_or(0)
+}
+
+async fn write_mark(folder: PathBuf, job: &Job, restored: u64) -> Outcome<()> {
+    write_owned(folder, MARK, format!("{}\n{}\n{restored}\n", job.database.name, job.lineage)).await
 }
 
 async fn write_owned(folder: PathBuf, name: &'static str, content: String) -> Outcome<()> {

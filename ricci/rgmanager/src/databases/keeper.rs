@@ -153,6 +153,10 @@ impl<S: Server> Keeper<S> {
             ctx.reporter.note(|figures| figures.obstacle = None);
         }
         match &ctx.job.role {
+            Role::Create | Role::Standby { .. } if folder.has_restored_data(&ctx.job) => self.restore(ctx).await,
+            Role::Create if folder.holds == Holds::Former => {
+                Err(format!("{} has data from before the restore; restore again", folder.path.display()))
+            }
             Role::Watch => self.watch(ctx, None).await,
             Role::Create if folder.holds == Holds::Copy => self.standby(ctx, &folder, None).await,
             Role::Create => self.create(ctx, &folder).await,
@@ -247,7 +251,7 @@ impl<S: Server> Keeper<S> {
                     standbys: self.lags.judge(Instant::now(), offset, &standbys),
                 },
                 (_, Holds::Foreign) => Condition::Foreign,
-                (_, Holds::Nothing | Holds::Fresh | Holds::Unfinished) => Condition::Empty,
+                (_, Holds::Nothing | Holds::Fresh | Holds::Unfinished | Holds::Former) => Condition::Empty,
                 (State::Down, Holds::Copy) => Condition::Stopped { position: stopped },
                 (State::Starting, Holds::Copy) => Condition::Starting,
                 (State::Standby { position, is_complete, .. }, Holds::Copy) => {
@@ -271,6 +275,17 @@ impl<S: Server> Keeper<S> {
         folder.allow_writes().await?;
         self.server.create(ctx).await?;
         folder.mark(&ctx.job).await
+    }
+
+    async fn restore(&mut self, ctx: &Context) -> Outcome<()> {
+        ctx.reporter.tell(Condition::Starting);
+        self.server.stop(ctx).await?;
+        self.server.claim(ctx).await?;
+        self.server.forget_data();
+        let folder = self.folder(&ctx.job)?;
+        let kept = folder.take_restored_data(&ctx.job).await?;
+        ctx.reporter.note(|figures| figures.set_aside = kept.map(|path| path.display().to_string()));
+        unit::relabel(&folder.path).await
     }
 
     async fn erase(&mut self, ctx: &Context, folder: &Folder, keeps_folder: bool) -> Outcome<()> {

@@ -26,6 +26,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use self::keeper::{Keeper, Order};
+pub use self::postgresql::BackupWork;
 use self::reporter::Reporter;
 use self::server::{Server, Surroundings};
 use self::store::{Known, Store};

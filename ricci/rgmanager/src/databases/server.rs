@@ -54,6 +54,9 @@ pub(super) trait Server: Send + 'static {
         false
     }
 
+    /// Other data has replaced that of the stopped server.
+    fn forget_data(&mut self) {}
+
     /// Returns after `limit`, or at once when the server ends.
     fn pause(&mut self, limit: Duration) -> impl Future<Output = ()> + Send;
 

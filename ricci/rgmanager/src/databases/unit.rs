@@ -210,21 +210,52 @@ impl Account {
         output(command.first().copied().unwrap_or_default(), run("setpriv", &arguments, stdin, wait).await?)
     }
 
-    /// Runs a long command. `each` gets every line of its standard error; it returns whether the line was routine, or
-    /// an error to end the command.
-    pub(super) async fn run_long(self, command: &[&str], mut each: impl FnMut(&str) -> Outcome<bool>) -> Outcome<()> {
-        let program = command.first().copied().unwrap_or_default();
-        let mut child = tokio::process::Command::new("setpriv")
-            .args(["--pdeathsig", "TERM", "sh", "-c", GUARD, "sh", "setpriv"])
+    /// Starts a command that ends with this daemon. `before` are words that run it, as root.
+    fn spawn(self, before: &[String], command: &[&str], stdout: Stdio) -> Outcome<(tokio::process::Child, Group)> {
+        let child = tokio::process::Command::new("setpriv")
+            .args(["--pdeathsig", "TERM", "sh", "-c", GUARD, "sh"])
+            .args(before)
+            .arg("setpriv")
             .args(self.wrap(command))
             .current_dir("/")
             .process_group(0)
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
+            .stdout(stdout)
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| format!("cannot run setpriv: {error}"))?;
-        let mut group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+        let group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+        Ok((child, group))
+    }
+
+    /// Like `run`, for an output of any length.
+    pub(super) async fn run_unabridged(self, command: &[&str], wait: Duration) -> Outcome<String> {
+        let (program, (child, mut group)) =
+            (command.first().copied().unwrap_or_default(), self.spawn(&[], command, Stdio::piped())?);
+        let slow = |_| format!("{program} did not finish within {} s", wait.as_secs());
+        let ended = tokio::time::timeout(wait, child.wait_with_output()).await.map_err(slow)?.map_err(text)?;
+        group.0 = None;
+        match ended.status.success() {
+            true => Ok(String::from_utf8_lossy(&ended.stdout).into_owned()),
+            false => Err(failure(program, String::from_utf8_lossy(&ended.stderr).lines())),
+        }
+    }
+
+    /// Runs a long command. `each` gets every line of its standard error; it returns whether the line was routine, or
+    /// an error to end the command.
+    pub(super) async fn run_long(self, command: &[&str], each: impl FnMut(&str) -> Outcome<bool>) -> Outcome<()> {
+        self.run_long_after(&[], command, each).await
+    }
+
+    /// Like `run_long`, with `before` as for `spawn`.
+    pub(super) async fn run_long_after(
+        self,
+        before: &[String],
+        command: &[&str],
+        mut each: impl FnMut(&str) -> Outcome<bool>,
+    ) -> Outcome<()> {
+        let program = command.first().copied().unwrap_or_default();
+        let (mut child, mut group) = self.spawn(before, command, Stdio::null())?;
         let mut lines = BufReader::new(child.stderr.take().ok_or("the command has no output")?).split(b'\n');
         let mut last = Vec::new();
         let silent = |_| format!("{program} made no progress for {} minutes", SILENCE_MAX.as_secs() / 60);

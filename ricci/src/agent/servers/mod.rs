@@ -2,6 +2,7 @@
 //! which node does what (`management::wire::servers`). Paths come from the packages and their configuration; a request names
 //! only a unit, a device and a mount point. Each step can be repeated.
 
+mod backups;
 mod config;
 mod copies;
 mod disk;
@@ -30,6 +31,7 @@ use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
 
+pub(super) use backups::{follow_backup_work, inspect_repository};
 pub use config::read_server_config;
 pub(super) use copies::{inspect_copy, set_copy_aside};
 

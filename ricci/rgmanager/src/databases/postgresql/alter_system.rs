@@ -4,6 +4,7 @@
 //! cluster.conf takes the setting over, so that an upgrade of this daemon changes no value.
 
 use node::databases::postgresql::{last_setting, setting};
+use shared::conf::backup::ARCHIVE_SETTINGS;
 use shared::conf::database::Database;
 use shared::status::LocalSetting;
 
@@ -13,7 +14,7 @@ use crate::databases::folder;
 use crate::databases::server::{Outcome, local_setting};
 use crate::databases::unit::COMMAND_WAIT;
 
-const AUTO_CONF: &str = "postgresql.auto.conf";
+pub(super) const AUTO_CONF: &str = "postgresql.auto.conf";
 /// In the data folder: the lines that the file had when the database was added.
 const EARLIER: &str = "rgmanager.auto.conf";
 
@@ -26,7 +27,7 @@ impl Files {
         self.read(AUTO_CONF).unwrap_or_default()
     }
 
-    async fn save(&self, name: &str, text: &str) -> Outcome<()> {
+    pub(super) async fn save(&self, name: &str, text: &str) -> Outcome<()> {
         let path = self.layout.data.join(name);
         self.account.write(&path, text)?;
         self.account.run(&["sync", &word(&path)], "", COMMAND_WAIT).await.map(drop)
@@ -34,8 +35,15 @@ impl Files {
 
     /// Removes what `ALTER SYSTEM` must not set. Returns whether there was something.
     pub(super) async fn clean_auto_conf(&self, database: &Database) -> Outcome<bool> {
-        let Some(cleaned) = settings::cleaned(&self.auto_conf(), database.mode) else { return Ok(false) };
-        tracing::warn!("database {}: undoing ALTER SYSTEM for settings that replication depends on", database.name);
+        let (present, has_backups) = (self.auto_conf(), database.backup().is_some());
+        let is_taken =
+            |line: &&str| has_backups && setting(line).is_some_and(|(name, _)| ARCHIVE_SETTINGS.contains(&&*name));
+        let rest: String = present.lines().filter(|line| !is_taken(line)).flat_map(|line| [line, "\n"]).collect();
+        let was_taken = present.lines().any(|line| is_taken(&line));
+        let Some(cleaned) = settings::cleaned(&rest, database.mode).or(was_taken.then_some(rest)) else {
+            return Ok(false);
+        };
+        tracing::warn!("database {}: undoing ALTER SYSTEM for settings that the cluster depends on", database.name);
         self.save(AUTO_CONF, &cleaned).await.map(|()| true)
     }
 

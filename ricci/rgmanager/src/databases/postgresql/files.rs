@@ -56,7 +56,7 @@ impl Postmaster {
 pub(super) struct Control(pub(super) String);
 
 impl Control {
-    fn value(&self, name: &str) -> &str {
+    pub(super) fn value(&self, name: &str) -> &str {
         self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default().trim()
     }
 
@@ -112,10 +112,10 @@ impl Files {
         self.account.read(&self.layout.data.join(name))
     }
 
-    /// `None`: its history file is missing.
+    /// `None`: its history file is missing, or a restore has begun it. The roster cannot know that one.
     pub(super) fn timeline(&self, number: u64) -> Option<Timeline> {
         let text = if number == 1 { String::new() } else { self.read(&history::file(number))? };
-        Some(history::timeline(number, &text))
+        (!history::has_just_departed(&text)).then(|| history::timeline(number, &text))
     }
 
     /// A generated file; empty if it is missing.
@@ -189,6 +189,7 @@ impl Files {
     /// Writes all files but role.conf and raised.conf. Returns whether the server must reload.
     pub(super) async fn configure(&self, ctx: &Context, kept_mb: u64) -> Outcome<bool> {
         self.write_password(ctx)?;
+        self.configure_backups(ctx)?;
         if !self.run.join("server.crt").exists() {
             // Standbys verify the server by the password, which is bound to this certificate.
             let (certificate, key) = unit::certificate("postgresql")?;

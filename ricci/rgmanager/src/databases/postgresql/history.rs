@@ -4,6 +4,7 @@
 //! The comparison therefore comes before the first connection.
 
 use engine::database::{Position, Timeline};
+use shared::ids::Time;
 
 use super::session::{Row, lsn};
 use crate::databases::server::Fit;
@@ -14,6 +15,9 @@ pub(super) const PROMOTIONS_KEPT: usize = 100;
 /// Begins a comment in a history file. A promotion copies the file of the previous timeline and adds its own line, so
 /// the last comment before that line identifies the promotion on every copy that gets the timeline.
 const MARK: &str = "# rgmanager promotion ";
+
+/// Begins a comment with the timeline that a restore or an accepted loss has given up, and the time of that.
+const DEPARTURE: &str = "# rgmanager left timeline ";
 
 /// The reason of a promotion that has replayed all of its log.
 const NO_TARGET: &str = "no recovery target specified";
@@ -82,6 +86,24 @@ pub(super) fn file(timeline: u64) -> String {
 /// The comment for the next promotion.
 pub(super) fn new_mark() -> String {
     format!("\n{MARK}{}\n", (uuid::Uuid::new_v4().as_u64_pair().0 >> 16).max(1))
+}
+
+/// The comment for a history that does not continue the newest timeline.
+pub(super) fn departure(left: u64, at: Time) -> String {
+    format!("\n{DEPARTURE}{left} at {}\n", at.0)
+}
+
+/// The values of these comments in a history file.
+pub(super) fn departures(text: &str) -> impl Iterator<Item = (u64, Time)> {
+    text.lines().filter_map(|line| {
+        let (left, at) = line.strip_prefix(DEPARTURE)?.split_once(" at ")?;
+        Some((left.parse().ok()?, Time(at.parse().ok()?)))
+    })
+}
+
+/// Whether no promotion has followed the last of them.
+pub(super) fn has_just_departed(text: &str) -> bool {
+    text.lines().rev().take_while(|line| forks(line).is_empty()).any(|line| line.starts_with(DEPARTURE))
 }
 
 /// The timeline and the start of a log file.

@@ -5,6 +5,7 @@
 
 mod access;
 mod alter_system;
+mod backups;
 mod closed;
 mod files;
 mod history;
@@ -28,6 +29,8 @@ use shared::ids::{NodeId, NodeName, Time};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use self::backups::Archivist;
+pub use self::backups::BackupWork;
 use self::files::{Control, Files, Postmaster, word};
 use self::history::{History, PROMOTIONS_KEPT, Source};
 use self::session::{Row, Session};
@@ -76,6 +79,7 @@ const REPLAY: &str = "select not pg_is_in_recovery() or current_setting('primary
 pub(super) fn read_output(text: &str) {
     drop((Source::read(text), Postmaster::read(text), Control(text.to_owned()).last_record()));
     drop((settings::cleaned(text, Default::default()), Part::read(text), files::first_complaint(text)));
+    backups::read_output(text);
     let _ = closed::record_end(text, 8192, 1 << 24);
     let _ = (text.lines().filter_map(source::progress).max(), text.lines().any(settings::trusts_the_network));
 }
@@ -101,6 +105,9 @@ pub(super) struct Postgresql {
     tended: Option<Instant>,
     /// It ends when the next one is due.
     survey: Option<JoinHandle<()>>,
+    archivist: Option<Archivist>,
+    /// The last term in which this copy was the primary or received from it.
+    known_term: Option<u64>,
     /// The last query got no answer in time.
     is_hung: bool,
     /// The final position of a frozen standby, and the end of its last complete record.
@@ -223,6 +230,7 @@ impl Postgresql {
             files.generate("raised.conf", &files.raised().await?)?;
         }
         files.account.write(&files.layout.data.join("standby.signal"), "")?;
+        files.unskip_timelines()?;
         // Only an argument overrides `ALTER SYSTEM`.
         let (raised, altered) = (files.generated("raised.conf"), files.auto_conf());
         let overridden = raised.lines().filter_map(setting).filter(|(name, _)| last_setting(&altered, name).is_some());
@@ -416,6 +424,9 @@ impl Postgresql {
                 State::Standby { position, is_complete: true, receives_from: own.number(2).and(source) }
             }
         };
+        if matches!(state, State::Primary { .. } | State::Standby { receives_from: Some(_), .. }) {
+            self.known_term = Some(ctx.job.term);
+        }
         let number = match &state {
             State::Standby { position, .. } => Some(position.timeline),
             _ => u64::from_str_radix(own.text(6), 16).ok(),
@@ -506,7 +517,12 @@ impl Server for Postgresql {
             }
             sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
         }
+        self.archivist = None;
         Ok(Seen::from(State::Down))
+    }
+
+    fn forget_data(&mut self) {
+        (self.has_own_limits, self.accounts, self.known_term) = (false, None, None);
     }
 
     fn has_left_standby(&self) -> bool {
@@ -604,6 +620,7 @@ impl Server for Postgresql {
         if let Err(why) = self.check_rules(ctx, &files).await {
             tracing::warn!("database {}: cannot check the access rules: {why}", ctx.job.database.name);
         }
+        self.tend_backups(ctx, &files);
         ctx.reporter.note(|figures| figures.local_settings = files.local_settings());
         if self.survey.as_ref().is_none_or(JoinHandle::is_finished) {
             self.survey = Some(tokio::spawn(needs::survey(files.clone(), ctx.job.database.port, ctx.reporter.clone())));
@@ -636,7 +653,7 @@ impl Server for Postgresql {
 
     async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> Outcome<()> {
         let files = self.files(&ctx.job.database).await?;
-        self.has_own_limits = false;
+        self.forget_data();
         files.write_password(ctx)?;
         let begun = Instant::now();
         let theirs = loop {
@@ -656,7 +673,9 @@ impl Server for Postgresql {
 
     async fn promote(&mut self, ctx: &Context) -> Outcome<()> {
         let files = self.files(&ctx.job.database).await?;
-        if let Some((position, _)) = self.frozen.take() {
+        if let Some((position, _)) = self.frozen {
+            self.avoid_archived_timelines(ctx, &files, position.timeline).await?;
+            self.frozen = None;
             files.account.append(&files.layout.data.join(history::file(position.timeline)), &history::new_mark())?;
         }
         if files.is_starting() {

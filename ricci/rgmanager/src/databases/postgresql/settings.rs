@@ -115,7 +115,12 @@ impl Sources<'_> {
             text += &line("ssl_cert_file", self.run.join("server.crt").display());
             text += &line("ssl_key_file", self.run.join("server.key").display());
         }
+        if self.job.database.backup().is_some() {
+            // If all copies are lost, so are the commits that are not archived.
+            text += "archive_timeout = 60s\n";
+        }
         text += configured;
+        text += &super::backups::archive_settings(&self.job.database, self.run);
         text += &line("data_directory", self.data.display());
         text += &line("hba_file", self.run.join("pg_hba.conf").display());
         text += &line("ident_file", self.run.join("pg_ident.conf").display());

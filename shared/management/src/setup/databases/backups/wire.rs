@@ -67,7 +67,7 @@ pub struct Work {
 pub enum WorkKind {
     /// On the primary: prepare the repository for this database.
     Prepare,
-    /// On the primary: have a backup made. The status shows its result.
+    /// On the primary: have a backup made, unless one has begun since the time `number`. The status shows its result.
     BackUp,
     /// On the primary: archive everything up to now.
     Flush,

@@ -1,0 +1,284 @@
+//! Runs beside the primary: fills holes in the archive, makes the backups that are due, and reports on both. It keeps
+//! no state of its own, so the next primary continues from what the repository has.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use node::files::off_loop;
+use shared::conf::backup::{PREFIX, Schedule};
+use shared::conf::database::Database;
+use shared::ids::Time;
+use shared::status::{BackupFailure, BackupStatus};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::catalog::Archive;
+use super::pgbackrest::Pgbackrest;
+use super::{CONFIG, REQUEST, now};
+use crate::databases::postgresql::files::Files;
+use crate::databases::postgresql::session::{Row, Session};
+use crate::databases::postgresql::{ANSWER_WAIT, open};
+use crate::databases::reporter::Reporter;
+use crate::databases::server::{Context, Outcome};
+use crate::databases::unit;
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Between two readings of the whole repository, and the same while something is wrong with it.
+const SURVEY_EVERY: [Duration; 2] = [Duration::from_secs(900), Duration::from_secs(15)];
+/// The pause after a failed backup doubles from the first to the second.
+const RETRY: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(3600)];
+/// A backup that leaves the next one due, as with a wrong clock, must not cause an endless series.
+const PAUSE_MS: u64 = 600_000;
+/// The archive is stuck if a file waits this long after a failure, or without one.
+const STUCK_MS: [u64; 2] = [10_000, 300_000];
+const HOUR_MS: u64 = 3_600_000;
+/// A backup is overdue this long after its time: if it has not begun, and if it is still running.
+const OVERDUE_MS: [u64; 2] = [HOUR_MS, 24 * HOUR_MS];
+/// A little less than a week, so that a daily schedule has its full backup on the same weekday.
+const FULL_EVERY_MS: u64 = (7 * 24 - 1) * HOUR_MS;
+const PERIODS_MAX: usize = 8;
+
+/// Whether the server archives, whether its last attempt has failed, the last write to the last archived file, and the
+/// timeline.
+const ARCHIVER: &str = "select current_setting('archive_mode') <> 'off', \
+        last_failed_time > coalesce(last_archived_time, 'epoch'), \
+        case when length(last_archived_wal) = 24 then \
+            (extract(epoch from (pg_stat_file('pg_wal/' || last_archived_wal, true)).modification) * 1000)::bigint end, \
+        ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::bigint, \
+        (select system_identifier from pg_control_system()) \
+    from pg_stat_archiver";
+
+/// Ends its work when it is dropped.
+pub(in crate::databases::postgresql) struct Archivist {
+    attributes: BTreeMap<String, String>,
+    reporter: Reporter,
+    task: JoinHandle<()>,
+}
+
+fn attributes(database: &Database) -> BTreeMap<String, String> {
+    database.attributes.clone().into_iter().filter(|(name, _)| name.starts_with(PREFIX)).collect()
+}
+
+impl Archivist {
+    pub(super) fn start(ctx: &Context, files: &Files) -> Self {
+        let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
+        let (files, reporter) = (files.clone(), ctx.reporter.clone());
+        reporter.note(|figures| figures.backup = Some(Box::default()));
+        let task = tokio::spawn(async move {
+            let begun = now();
+            loop {
+                match Pgbackrest::new(&files, &database, &secrets, CONFIG) {
+                    Ok(program) => return Duty::new(program, &database, reporter).run().await,
+                    Err(why) => {
+                        let status = BackupStatus {
+                            archive_failure: Some(BackupFailure { at: begun, why }),
+                            ..BackupStatus::default()
+                        };
+                        reporter.note(|figures| figures.backup = Some(Box::new(status)));
+                    }
+                }
+                sleep(SURVEY_EVERY[1]).await;
+            }
+        });
+        Self { attributes: attributes(&ctx.job.database), reporter: ctx.reporter.clone(), task }
+    }
+
+    pub(super) fn is_for(&self, database: &Database) -> bool {
+        self.attributes == attributes(database) && !self.task.is_finished()
+    }
+}
+
+impl Drop for Archivist {
+    fn drop(&mut self) {
+        self.task.abort();
+        self.reporter
+            .note(|figures| figures.backup.iter_mut().for_each(|it| (it.running_since, it.percent) = (None, None)));
+    }
+}
+
+/// What the primary reports about its archiver.
+pub(super) async fn ask_archiver(session: &mut Option<Session>, files: &Files) -> Outcome<Row> {
+    let kept = session.take();
+    let asked = async {
+        let mut session = match kept {
+            Some(session) => session,
+            None => open(files, false).await?,
+        };
+        let row = session.query(ARCHIVER).await?.pop().unwrap_or_default();
+        Ok::<_, String>((session, row))
+    };
+    let (kept, row) = timeout(ANSWER_WAIT, asked).await.map_err(|_| "PostgreSQL does not respond")??;
+    *session = Some(kept);
+    Ok(row)
+}
+
+/// Reads the repository of a primary, and fills its holes. `archiver` is the result of `ask_archiver`.
+pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
+    let (repository, timeline) = (&program.backup.repository, archiver.number(3).unwrap_or(1));
+    let missing = || format!("{repository} has nothing of this database; is it mounted, and was it set up?");
+    let mut archive = program.archive().await?.ok_or_else(missing)?;
+    if archiver.text(4).parse().map(|system: i64| system.cast_unsigned().to_string()).as_ref() != Ok(&archive.system) {
+        return Err(format!("{repository} has the backups of other data"));
+    }
+    if archive.newest() > timeline {
+        return Err(format!("another server has archived the later timeline {} in {repository}", archive.newest()));
+    }
+    program.fill(&mut archive, timeline).await?;
+    Ok(archive)
+}
+
+fn next_time(schedule: Schedule, after: Time) -> Time {
+    let offset_s = |unix_s| {
+        let offset = time::OffsetDateTime::from_unix_timestamp(unix_s).ok().map(time::UtcOffset::local_offset_at);
+        offset.and_then(Result::ok).map_or(0, |offset| i64::from(offset.whole_seconds()))
+    };
+    let after_s = (after.0 / 1000).cast_signed();
+    let local_s = schedule.next_after(after_s + offset_s(after_s));
+    // The clocks may change in between, but the result must be later.
+    let next_s = Some(local_s - offset_s(local_s - offset_s(after_s))).filter(|next_s| *next_s > after_s);
+    Time(next_s.unwrap_or(local_s - offset_s(after_s)).cast_unsigned().saturating_mul(1000))
+}
+
+#[derive(Clone)]
+struct Duty {
+    program: Pgbackrest,
+    name: String,
+    reporter: Reporter,
+    begun: Time,
+}
+
+impl Duty {
+    fn new(program: Pgbackrest, database: &Database, reporter: Reporter) -> Self {
+        Self { program, name: database.name.clone(), reporter, begun: now() }
+    }
+
+    fn note(&self, change: impl FnOnce(&mut BackupStatus)) {
+        self.reporter.note(|figures| figures.backup.as_deref_mut().map(change).unwrap_or_default());
+    }
+
+    /// The log is watched during a backup, too.
+    async fn run(self) {
+        let (faults, fault) = tokio::sync::watch::channel(None);
+        tokio::join!(self.watch_archiver(fault), self.keep_schedule(faults));
+    }
+
+    /// `fault`: why the repository cannot be used.
+    async fn watch_archiver(&self, fault: tokio::sync::watch::Receiver<Option<String>>) {
+        let (files, mut session, mut archived, mut complaint) = (&self.program.files, None, None, None);
+        loop {
+            if let Ok(row) = ask_archiver(&mut session, files).await {
+                let (waiting, now) = (files.unarchived(), now());
+                let status = files.layout.data.join("pg_wal/archive_status");
+                let age = waiting.first().and_then(|name| status.join(format!("{name}.ready")).metadata().ok());
+                let age = age.and_then(|about| about.modified().ok()?.elapsed().ok()).unwrap_or_default();
+                if !row.is_true(0) || age < Duration::from_millis(STUCK_MS[usize::from(!row.is_true(1))]) {
+                    complaint = None;
+                } else if complaint.is_none() && row.is_true(1) {
+                    complaint = Some(unit::last_words(&files.unit, &["ERROR: [", "LOG:  archive command"]).await);
+                } else if complaint.is_none() {
+                    complaint = Some(format!("a file has been waiting for {} minutes", STUCK_MS[1] / 60_000));
+                }
+                archived = archived.max(row.number(2).map(Time));
+                let why = fault.borrow().clone().or_else(|| complaint.clone());
+                self.note(|status| {
+                    let at = status.archive_failure.as_ref().map_or(now, |failure| failure.at);
+                    status.archive_failure = why.map(|why| BackupFailure { at, why });
+                    status.waiting_files = waiting.len() as u64;
+                    let is_open = !status.has_hole && status.last.is_some() && status.archive_failure.is_none();
+                    if let Some((period, archived)) = status.periods.last_mut().zip(archived).filter(|_| is_open) {
+                        period.until = archived.max(period.from);
+                    }
+                    let grace = OVERDUE_MS[usize::from(status.running_since.is_some())];
+                    status.is_overdue = status.next.is_some_and(|next| now > next.plus_ms(grace));
+                });
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Updates the status from the repository.
+    async fn survey(&self, archiver: &Row) -> Outcome<Due> {
+        self.program.configure()?;
+        let mut coming = self.program.files.unarchived();
+        let archive = survey(&self.program, archiver).await?;
+        coming.extend(self.program.files.unarchived());
+        let duty = self.clone();
+        Ok(off_loop(move || duty.judge(&archive, &coming)).await)
+    }
+
+    fn judge(&self, archive: &Archive, coming: &[String]) -> Due {
+        let (head, mut periods) = (archive.head(), archive.periods());
+        periods.drain(..periods.len().saturating_sub(PERIODS_MAX));
+        let (last, has_hole) = (head.backups().last().map(|placed| placed.backup.clone()), head.has_hole(coming));
+        // After a restore, the backups of the history before it expire in time.
+        let is_current = |started: &Time| archive.last_departure().is_none_or(|left| started.0 / 1000 >= left.0 / 1000);
+        let started = last.as_ref().map(|backup| backup.started).filter(|started| is_current(started) && !has_hole);
+        let full = archive.backups.iter().rfind(|placed| placed.backup.is_full).map(|placed| placed.backup.started);
+        let next = started.map_or(self.begun, |started| next_time(self.program.backup.schedule, started));
+        self.note(|status| {
+            (status.checked, status.next, status.has_hole) = (Some(now()), Some(next), has_hole);
+            (status.periods, status.last) = (periods, last);
+        });
+        Due { next, started, full: full.filter(is_current), has_hole }
+    }
+
+    async fn keep_schedule(&self, faults: tokio::sync::watch::Sender<Option<String>>) {
+        let (mut session, mut due, mut surveyed) = (None, None::<Due>, None::<Instant>);
+        let (mut attempted, mut retry) = (Time(0), None::<(Instant, Duration)>);
+        loop {
+            let Ok(archiver) = ask_archiver(&mut session, &self.program.files).await else {
+                sleep(LOOK_EVERY).await;
+                continue;
+            };
+            let pause = SURVEY_EVERY[usize::from(due.is_none_or(|due| due.has_hole))];
+            let requested = Time(self.program.files.generated(REQUEST).parse().unwrap_or_default());
+            if surveyed.is_none_or(|at| at.elapsed() >= pause) || (due.is_none() && requested > attempted) {
+                let result = self.survey(&archiver).await;
+                (due, surveyed) = (result.clone().ok(), Some(Instant::now()));
+                faults.send_replace(result.err());
+            }
+            let is_met = due.and_then(|due| due.started).is_some_and(|started| started.0 / 1000 >= requested.0 / 1000);
+            let is_requested = requested > attempted && requested <= now() && !is_met;
+            let is_scheduled = due.is_some_and(|due| due.next <= now()) && now().since_ms(attempted) >= PAUSE_MS;
+            let is_due = retry.map_or(is_scheduled, |(at, pause)| at.elapsed() >= pause);
+            if archiver.is_true(0) && (is_requested || is_due) {
+                attempted = now();
+                let full = due.and_then(|due| due.full).filter(|full| attempted.since_ms(*full) < FULL_EVERY_MS);
+                let fault = faults.borrow().clone();
+                let has_failed = self.back_up(is_requested || full.is_none(), fault).await.is_err();
+                let pause = retry.map_or(RETRY[0], |(_, pause)| (pause * 2).min(RETRY[1]));
+                (retry, surveyed) = (has_failed.then(|| (Instant::now(), pause)), None);
+                self.note(|status| (status.running_since, status.percent) = (None, None));
+            } else {
+                sleep(LOOK_EVERY).await;
+            }
+        }
+    }
+
+    /// With a `fault`, a backup could go into a repository that belongs to another history.
+    async fn back_up(&self, is_full: bool, fault: Option<String>) -> Outcome<()> {
+        self.note(|status| status.running_since = Some(now()));
+        let progress = |percent| self.note(|status| status.percent = Some(percent));
+        let result = match fault {
+            Some(why) => Err(why),
+            None => self.program.back_up(is_full, progress).await,
+        };
+        match &result {
+            Ok(()) => tracing::info!("database {}: backup complete", self.name),
+            Err(why) => tracing::error!("database {}: the backup failed: {why}", self.name),
+        }
+        self.note(|status| status.failure = result.clone().err().map(|why| BackupFailure { at: now(), why }));
+        result
+    }
+}
+
+/// What the repository means for the next backup.
+#[derive(Debug, Clone, Copy)]
+struct Due {
+    next: Time,
+    /// The start of the last backup from which the present can be restored.
+    started: Option<Time>,
+    /// The start of the full backup on which the next one can build.
+    full: Option<Time>,
+    has_hole: bool,
+}

@@ -1,0 +1,413 @@
+//! What a repository can restore, from the lists that pgBackRest prints. Pure.
+//!
+//! pgBackRest knows only the first and the last file of its archive. This follows the timelines file by file. After a
+//! restore, the archive has several histories; each time belongs to the one that the database had at that time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+use shared::ids::Time;
+use shared::status::{RestorablePeriod, StoredBackup};
+
+use crate::databases::postgresql::history;
+use crate::databases::postgresql::session::lsn;
+use crate::databases::server::Outcome;
+
+/// The default first.
+const SEGMENT_MB: [u64; 11] = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024];
+
+/// An element of `pgbackrest info --output=json`.
+#[derive(Deserialize)]
+struct Stanza {
+    db: Vec<System>,
+    backup: Vec<Set>,
+    repo: Vec<Repo>,
+}
+
+#[derive(Deserialize)]
+struct System {
+    id: u64,
+    #[serde(rename = "system-id")]
+    identifier: u64,
+    version: String,
+}
+
+#[derive(Deserialize)]
+struct Repo {
+    status: Status,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    code: u32,
+    message: String,
+}
+
+#[derive(Deserialize)]
+struct Set {
+    label: String,
+    #[serde(rename = "type")]
+    kind: String,
+    database: Owner,
+    archive: Span<String>,
+    /// Missing in backups of versions before 2.38.
+    lsn: Option<Span<String>>,
+    timestamp: Span<u64>,
+    info: Size,
+}
+
+#[derive(Deserialize)]
+struct Span<T> {
+    start: T,
+    stop: T,
+}
+
+#[derive(Deserialize)]
+struct Owner {
+    id: u64,
+}
+
+#[derive(Deserialize)]
+struct Size {
+    size: u64,
+}
+
+/// A value of `pgbackrest repo-ls --output=json`.
+#[derive(Deserialize)]
+struct Listed {
+    time: Option<u64>,
+}
+
+/// A backup and its place in the log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Placed {
+    pub(super) backup: StoredBackup,
+    timeline: u64,
+    start: u64,
+    stop: u64,
+}
+
+/// What a repository has of one database.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Archive {
+    pub(super) system: String,
+    pub(super) version: String,
+    /// The folder of its log.
+    pub(super) id: String,
+    /// Oldest first.
+    pub(super) backups: Vec<Placed>,
+    pub(super) segment_bytes: u64,
+    /// When each file of the log was archived, by its timeline and start.
+    segments: BTreeMap<(u64, u64), Time>,
+    /// Those with a history file.
+    timelines: BTreeSet<u64>,
+    /// The history files that were read.
+    pub(super) histories: BTreeMap<u64, String>,
+}
+
+/// A timeline with those that lead to it.
+#[derive(Debug, Clone)]
+pub(super) struct Line<'a> {
+    archive: &'a Archive,
+    pub(super) timeline: u64,
+    forks: Vec<(u64, u64)>,
+}
+
+/// Only for tests with damaged text.
+pub(super) fn read_output(text: &str) {
+    let mut archive =
+        Archive::read(text).ok().flatten().unwrap_or_else(|| Archive { segment_bytes: 1 << 24, ..Archive::default() });
+    drop(archive.read_files(text));
+    archive.histories.insert(archive.newest(), text.to_owned());
+    drop((archive.periods(), archive.head().has_hole(&[]), archive.choose(Some(Time(1)))));
+}
+
+fn history_number(name: &str) -> Option<u64> {
+    u32::from_str_radix(name.strip_suffix(".history")?, 16).ok().map(u64::from)
+}
+
+fn seconds(seconds: u64) -> Time {
+    Time(seconds.saturating_mul(1000))
+}
+
+impl Set {
+    /// With the size of a file of the log.
+    fn placed(self) -> Option<(Placed, u64)> {
+        let (start, stop) = self.lsn.and_then(|span| lsn(&span.start).zip(lsn(&span.stop)))?;
+        let (timeline, bytes) = SEGMENT_MB.into_iter().map(|mb| mb << 20).find_map(|bytes| {
+            let (timeline, at) = history::segment(&self.archive.start, bytes)?;
+            (at == start - start % bytes).then_some((timeline, bytes))
+        })?;
+        let backup = StoredBackup {
+            label: self.label,
+            is_full: self.kind == "full",
+            started: seconds(self.timestamp.start),
+            // The fraction of the second is unknown.
+            finished: seconds(self.timestamp.stop).plus_ms(1000),
+            size_bytes: self.info.size,
+        };
+        Some((Placed { backup, timeline, start, stop }, bytes))
+    }
+}
+
+impl Archive {
+    /// Reads the output of `info`, which succeeds even if the repository cannot be read.
+    pub(super) fn read(info: &str) -> Outcome<Option<Self>> {
+        let stanzas: Vec<Stanza> =
+            serde_json::from_str(info).map_err(|error| format!("unexpected output of pgbackrest info: {error}"))?;
+        let Some(stanza) = stanzas.into_iter().next() else { return Ok(None) };
+        // 1 to 3: no stanza, no backup, no files of the stanza.
+        if let Some(repo) = stanza.repo.iter().find(|repo| repo.status.code > 3) {
+            return Err(repo.status.message.split_whitespace().take(60).collect::<Vec<_>>().join(" "));
+        }
+        let Some(system) = stanza.db.into_iter().max_by_key(|system| system.id) else { return Ok(None) };
+        let own = stanza.backup.into_iter().filter(|set| set.database.id == system.id);
+        let (backups, sizes): (Vec<Placed>, Vec<u64>) = own.filter_map(Set::placed).unzip();
+        Ok(Some(Self {
+            system: system.identifier.to_string(),
+            id: format!("{}-{}", system.version, system.id),
+            version: system.version,
+            backups,
+            segment_bytes: sizes.into_iter().find(|bytes| *bytes != SEGMENT_MB[0] << 20).unwrap_or(SEGMENT_MB[0] << 20),
+            ..Self::default()
+        }))
+    }
+
+    /// Reads the output of `repo-ls` for the folder `id`.
+    pub(super) fn read_files(&mut self, list: &str) -> Outcome<()> {
+        let files: BTreeMap<String, Listed> =
+            serde_json::from_str(list).map_err(|error| format!("unexpected output of pgbackrest repo-ls: {error}"))?;
+        for (path, listed) in files.iter().filter(|(path, _)| !path.contains(".pgbackrest.tmp")) {
+            let name = path.rsplit('/').next().and_then(|name| name.split('-').next()).unwrap_or_default();
+            self.add(name, seconds(listed.time.unwrap_or_default()));
+        }
+        Ok(())
+    }
+
+    /// Notes a file of pg_wal as archived.
+    pub(super) fn add(&mut self, name: &str, at: Time) {
+        self.timelines.extend(history_number(name));
+        self.segments.extend(history::segment(name, self.segment_bytes).map(|segment| (segment, at)));
+    }
+
+    /// The highest timeline that the repository knows. The cluster never continues a lower one.
+    pub(super) fn newest(&self) -> u64 {
+        let known = self.timelines.iter().chain(self.histories.keys()).copied();
+        known.chain(self.backups.iter().map(|backup| backup.timeline)).max().unwrap_or(1)
+    }
+
+    fn departures(&self) -> impl Iterator<Item = (u64, Time)> {
+        self.histories.values().flat_map(|text| history::departures(text))
+    }
+
+    /// When the database last left a history.
+    pub(super) fn last_departure(&self) -> Option<Time> {
+        self.departures().map(|(_, at)| at).max()
+    }
+
+    /// A history file that `periods` needs.
+    pub(super) fn unread_history(&self) -> Option<u64> {
+        let mut needed = self.departures().map(|(timeline, _)| timeline).chain([self.newest()]);
+        needed.find(|timeline| self.timelines.contains(timeline) && !self.histories.contains_key(timeline))
+    }
+
+    fn history(&self, timeline: u64) -> &str {
+        self.histories.get(&timeline).map_or("", String::as_str)
+    }
+
+    fn line(&self, timeline: u64) -> Line<'_> {
+        Line { archive: self, timeline, forks: history::forks(self.history(timeline)) }
+    }
+
+    /// The present history.
+    pub(super) fn head(&self) -> Line<'_> {
+        self.line(self.newest())
+    }
+
+    fn line_at(&self, time: Time) -> Line<'_> {
+        let mut timeline = self.newest();
+        loop {
+            let later = history::departures(self.history(timeline)).filter(|(left, at)| *at > time && *left < timeline);
+            match later.min_by_key(|(_, at)| *at) {
+                Some((left, _)) => timeline = left,
+                None => return self.line(timeline),
+            }
+        }
+    }
+
+    /// Whether a file in pg_wal of the primary on this timeline is from an earlier one, and is needed but missing.
+    pub(super) fn lacks(&self, timeline: u64, name: &str) -> bool {
+        let line = self.line(timeline);
+        let Some(first) = line.backups().next() else { return false };
+        if let Some(number) = history_number(name) {
+            let is_own = number == timeline || line.forks.iter().any(|(earlier, _)| *earlier == number);
+            return is_own && number > first.timeline && !self.timelines.contains(&number);
+        }
+        history::segment(name, self.segment_bytes).is_some_and(|(number, at)| {
+            let is_needed = number == line.timeline_of(at) && at.saturating_add(self.segment_bytes) > first.start;
+            is_needed && number < timeline && !self.segments.contains_key(&(number, at))
+        })
+    }
+
+    /// The history and the backup from which a time is restored; `None` stands for the end of the archive.
+    pub(super) fn choose(&self, target: Option<Time>) -> Option<(Line<'_>, Placed)> {
+        let line = target.map_or_else(|| self.head(), |time| self.line_at(time));
+        let backup = line.backups().filter(|it| target.is_none_or(|time| it.backup.finished <= time)).last()?.clone();
+        Some((line, backup))
+    }
+
+    /// A period ends when its last file was archived, which is a little after its last commit.
+    pub(super) fn periods(&self) -> Vec<RestorablePeriod> {
+        let turns: BTreeSet<Time> = self.departures().map(|(_, at)| at).chain([Time(0), Time(u64::MAX)]).collect();
+        let mut periods: Vec<RestorablePeriod> = Vec::new();
+        for (&begin, &end) in turns.iter().zip(turns.iter().skip(1)) {
+            let (line, mut reached) = (self.line_at(begin), 0);
+            for placed in line.backups().filter(|placed| placed.backup.finished < end) {
+                if placed.start >= reached {
+                    reached = line.first_missing(placed.start, &[]);
+                }
+                let last = reached.saturating_sub(self.segment_bytes);
+                let archived = self.segments.get(&(line.timeline_of(last), last));
+                let Some(&archived) = archived.filter(|at| reached >= placed.stop && **at >= begin) else { continue };
+                let from = placed.backup.finished.max(begin);
+                let until = archived.min(end).max(from);
+                match periods.last_mut().filter(|period| from <= period.until) {
+                    Some(period) => period.until = period.until.max(until),
+                    None => periods.push(RestorablePeriod { from, until }),
+                }
+            }
+        }
+        periods
+    }
+}
+
+impl Line<'_> {
+    /// The timeline of the file that begins at this offset. A file in which a timeline begins belongs to that one.
+    fn timeline_of(&self, offset: u64) -> u64 {
+        let end = offset.saturating_add(self.archive.segment_bytes);
+        self.forks.iter().find(|(_, fork)| *fork >= end).map_or(self.timeline, |(timeline, _)| *timeline)
+    }
+
+    /// Those that are a part of this history, oldest first.
+    pub(super) fn backups(&self) -> impl Iterator<Item = &Placed> {
+        self.archive.backups.iter().filter(|placed| {
+            let is_before = |(timeline, fork): &(u64, u64)| *timeline == placed.timeline && placed.stop <= *fork;
+            placed.timeline == self.timeline || self.forks.iter().any(is_before)
+        })
+    }
+
+    /// The start of the first file from this offset on that is neither archived nor `coming`.
+    fn first_missing(&self, offset: u64, coming: &[String]) -> u64 {
+        let Archive { segments, segment_bytes, .. } = self.archive;
+        let coming: BTreeSet<_> = coming.iter().filter_map(|name| history::segment(name, *segment_bytes)).collect();
+        let is_there = |at: u64| {
+            segments.contains_key(&(self.timeline_of(at), at)) || coming.contains(&(self.timeline_of(at), at))
+        };
+        let mut at = offset - offset % segment_bytes;
+        while let Some(next) = at.checked_add(*segment_bytes).filter(|_| is_there(at)) {
+            at = next;
+        }
+        at
+    }
+
+    /// The end of the log that can be replayed on this backup.
+    pub(super) fn end_after(&self, backup: &Placed) -> u64 {
+        self.first_missing(backup.start, &[])
+    }
+
+    /// Whether log is missing after the last backup, and is not among the files that are `coming`.
+    pub(super) fn has_hole(&self, coming: &[String]) -> bool {
+        let Some(last) = self.backups().last() else { return false };
+        let missing = self.first_missing(last.start, coming);
+        let is_later = |(timeline, at): &(u64, u64)| *at > missing && *timeline == self.timeline;
+        missing < last.stop || self.timeline_of(missing) != self.timeline || self.archive.segments.keys().any(is_later)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// As pgBackRest 2.45 prints it, with smaller times.
+    fn set(segment: &str, second: u64) -> String {
+        let number = segment[22..].trim_start_matches('0');
+        format!(
+            r#"{{"archive":{{"start":"{segment}","stop":"{segment}"}},"database":{{"id":1,"repo-key":1}},"error":false,
+            "info":{{"delta":9,"repository":{{"delta":2,"size":2}},"size":9}},"label":"{second}F",
+            "lsn":{{"start":"0/{number}000028","stop":"0/{number}000100"}},"prior":null,
+            "timestamp":{{"start":{},"stop":{}}},"type":"full"}}"#,
+            second - 5,
+            second - 1
+        )
+    }
+
+    fn name(timeline: u64, number: u64) -> String {
+        format!("{timeline:08X}{number:016X}")
+    }
+
+    /// Backups and files are a timeline, the number of a file, and a second.
+    fn archive(backups: &[(u64, u64, u64)], files: &[(u64, u64, u64)], histories: &[(u64, &str)]) -> Archive {
+        let sets: Vec<String> =
+            backups.iter().map(|&(timeline, number, at)| set(&name(timeline, number), at)).collect();
+        let info = format!(
+            r#"[{{"backup":[{}],"db":[{{"id":1,"repo-key":1,"system-id":7724622045903424537,"version":"15"}}],
+            "repo":[{{"key":1,"status":{{"code":0,"message":"ok"}}}}]}}]"#,
+            sets.join(",")
+        );
+        let mut archive = Archive::read(&info).unwrap().unwrap();
+        let file = |&(timeline, number, at): &(u64, u64, u64)| {
+            format!(r#""d/{}-e229.zst":{{"time":{at}}}"#, name(timeline, number))
+        };
+        let unfinished = format!(r#""d/{}-e229.zst.pgbackrest.tmp":{{"time":1}}"#, name(1, 4));
+        let listed = histories.iter().map(|(timeline, _)| format!(r#""{timeline:08X}.history":{{"time":1}}"#));
+        let all: Vec<String> = files.iter().map(file).chain(listed).chain([unfinished]).collect();
+        archive.read_files(&format!("{{{}}}", all.join(","))).unwrap();
+        while let Some(timeline) = archive.unread_history() {
+            archive.histories.insert(timeline, histories.iter().find(|it| it.0 == timeline).unwrap().1.to_owned());
+        }
+        archive
+    }
+
+    fn periods(archive: &Archive) -> Vec<(u64, u64)> {
+        archive.periods().iter().map(|period| (period.from.0 / 1000, period.until.0 / 1000)).collect()
+    }
+
+    #[test]
+    fn file_that_a_crashed_primary_did_not_archive_is_a_hole_until_it_is_filled_or_a_backup_follows() {
+        let (files, history) = ([(1, 2, 100), (1, 3, 200), (2, 5, 400), (2, 6, 500)], [(2, "1\t0/5000100\tx\n")]);
+        let mut holed = archive(&[(1, 2, 100)], &files, &history);
+        assert_eq!((periods(&holed), holed.head().has_hole(&[])), (vec![(100, 200)], true));
+        assert!(!holed.head().has_hole(&[name(1, 4)]));
+        let lacking =
+            [(1, 1), (1, 3), (1, 4), (1, 5), (2, 4), (2, 7)].map(|(timeline, at)| holed.lacks(2, &name(timeline, at)));
+        assert_eq!(lacking, [false, false, true, false, false, false]);
+        let renewed = archive(&[(1, 2, 100), (2, 6, 450)], &files, &history);
+        assert_eq!((periods(&renewed), renewed.head().has_hole(&[])), (vec![(100, 200), (450, 500)], false));
+        holed.add(&name(1, 4), Time(410_000));
+        assert_eq!((periods(&holed), holed.head().has_hole(&[])), (vec![(100, 500)], false));
+        // The new primary has archived nothing yet.
+        assert!(archive(&[(1, 2, 100)], &files[..2], &history).head().has_hole(&[]));
+    }
+
+    #[test]
+    fn time_before_a_restore_belongs_to_the_history_that_the_restore_has_left() {
+        let history = format!("1\t0/3000100\tbefore 1970\n{}", history::departure(1, Time(450_000)));
+        let files = [(1, 2, 100), (1, 3, 200), (1, 4, 300), (1, 5, 400), (2, 3, 460), (2, 4, 500)];
+        let archive = archive(&[(1, 2, 100), (1, 4, 300)], &files, &[(2, &history)]);
+        assert_eq!(periods(&archive), [(100, 400), (450, 500)]);
+        let chosen = |second: Option<u64>| {
+            archive.choose(second.map(seconds)).map(|(line, placed)| (line.timeline, placed.backup.label))
+        };
+        let expected = [None, Some((1, "100F")), Some((1, "300F")), Some((2, "100F")), Some((2, "100F"))];
+        let expected = expected.map(|it| it.map(|(timeline, label)| (timeline, label.to_owned())));
+        assert_eq!([Some(99), Some(299), Some(350), Some(470), None].map(chosen), expected);
+    }
+
+    #[test]
+    fn unreadable_repository_is_not_taken_for_an_empty_one() {
+        let info =
+            |code: u32| format!(r#"[{{"backup":[],"db":[],"repo":[{{"status":{{"code":{code},"message":"why"}}}}]}}]"#);
+        assert!(Archive::read(&info(1)).unwrap().is_none());
+        assert_eq!(Archive::read(&info(99)).unwrap_err(), "why");
+    }
+}

@@ -1,0 +1,126 @@
+//! Backups and restores with pgBackRest (architecture.md#backups). rgmanager runs the `archivist` beside the primary;
+//! ricci does the `work` that procedures request. This file has what the driver does for them.
+
+mod archivist;
+mod catalog;
+mod pgbackrest;
+mod recovery;
+mod work;
+
+use std::path::Path;
+use std::time::Duration;
+
+use engine::database::Role;
+use node::databases::{beside, entries};
+use shared::conf::database::Database;
+use shared::ids::Time;
+
+pub(super) use self::archivist::Archivist;
+use self::pgbackrest::Pgbackrest;
+pub use self::work::BackupWork;
+use super::files::{Files, word};
+use super::{Postgresql, history, settings};
+use crate::databases::server::{Context, Outcome};
+
+/// In the folder of generated files: the configuration of pgBackRest, and the time of the last request for a backup.
+const CONFIG: &str = "pgbackrest.conf";
+const REQUEST: &str = "backup-request";
+/// Beside the data: the result of the last test restore.
+const TESTED: &str = "tested";
+/// The text of a history file that only keeps its number from being used.
+const TAKEN: &str = "# rgmanager: another history has this timeline\n";
+const TAKEN_MAX: u64 = 1000;
+/// A promotion does not wait longer for the repository.
+const TIMELINES_WAIT: Duration = Duration::from_secs(10);
+
+/// Only for tests with damaged text.
+pub(super) fn read_output(text: &str) {
+    catalog::read_output(text);
+    let _ = text.lines().filter_map(pgbackrest::percent).max();
+}
+
+fn now() -> Time {
+    Time(u64::try_from(time::OffsetDateTime::now_utc().unix_timestamp_nanos() / 1_000_000).unwrap_or_default())
+}
+
+/// The lines of settings.conf that must override all others. A copy that was promoted by hand archives nothing, because
+/// its timeline would take the number of the next real one.
+pub(super) fn archive_settings(database: &Database, run: &Path) -> String {
+    if database.backup().is_none() {
+        return String::new();
+    }
+    let (role, config) = (word(&run.join("role.conf")), word(&run.join(CONFIG)));
+    let push = format!("pgbackrest --config={config} --stanza={} archive-push %p", database.name);
+    let command = format!("grep -qE '^# (primary|promoting)' {role} && {push}");
+    format!("archive_mode = on\narchive_library = ''\n{}", settings::line("archive_command", command))
+}
+
+impl Files {
+    /// A missing secret must not keep the server from starting. The archivist reports it.
+    pub(super) fn configure_backups(&self, ctx: &Context) -> Outcome<()> {
+        match Pgbackrest::new(self, &ctx.job.database, &ctx.surroundings.secrets, CONFIG) {
+            Ok(program) => program.configure(),
+            Err(_) => node::files::remove(&self.run.join(CONFIG)).map(drop).map_err(crate::databases::folder::text),
+        }
+    }
+
+    /// The names of the files that the server has yet to archive, in order.
+    fn unarchived(&self) -> Vec<String> {
+        let notes = entries(&self.layout.data.join("pg_wal/archive_status"));
+        notes.iter().filter_map(|path| Some(path.file_name()?.to_str()?.strip_suffix(".ready")?.to_owned())).collect()
+    }
+
+    /// A promotion takes the first number after `own` that has no history file.
+    fn skip_timelines(&self, own: u64, newest: u64) -> Outcome<()> {
+        let paths = (own + 1..=newest.min(own + TAKEN_MAX)).map(|number| self.layout.data.join(history::file(number)));
+        paths.filter(|path| !path.exists()).try_for_each(|path| self.account.write(&path, TAKEN).map(drop))
+    }
+
+    /// After an interrupted promotion, a standby would try to follow the last skipped timeline, and fail to start.
+    pub(super) fn unskip_timelines(&self) -> Outcome<()> {
+        let all = entries(&self.layout.data.join("pg_wal"));
+        let histories = all.iter().rev().filter(|path| path.extension().is_some_and(|it| it == "history"));
+        let mut skipped =
+            histories.take_while(|path| self.account.read(path).is_some_and(|it| it == TAKEN || it.is_empty()));
+        skipped.try_for_each(|path| node::files::remove(path).map(drop).map_err(crate::databases::folder::text))
+    }
+}
+
+impl Postgresql {
+    /// Runs the archivist for as long as this is the primary of a database with backups.
+    pub(super) fn tend_backups(&mut self, ctx: &Context, files: &Files) {
+        let (database, has_backups) = (&ctx.job.database, ctx.job.database.backup().is_some());
+        let is_wanted = has_backups && matches!(ctx.job.role, Role::Primary { .. });
+        self.archivist.take_if(|archivist| !is_wanted || !archivist.is_for(database));
+        if is_wanted && self.archivist.is_none() {
+            self.archivist = Some(Archivist::start(ctx, files));
+        }
+        let tested = has_backups.then(|| files.account.read(&beside(&files.layout.data, TESTED))).flatten();
+        ctx.reporter.note(|figures| {
+            figures.backup.take_if(|_| !is_wanted);
+            figures.restore_test = tested.and_then(|text| serde_json::from_str(&text).ok());
+        });
+    }
+
+    /// A copy that has missed the last term may not know all timelines in the repository, as after an accepted loss. If
+    /// its promotion took one of their numbers, two histories would be mixed there.
+    pub(super) async fn avoid_archived_timelines(&self, ctx: &Context, files: &Files, own: u64) -> Outcome<()> {
+        let database = &ctx.job.database;
+        if database.backup().is_none() || self.known_term.is_some_and(|term| term + 1 >= ctx.job.term) {
+            return Ok(());
+        }
+        let newest =
+            async { Pgbackrest::new(files, database, &ctx.surroundings.secrets, CONFIG)?.newest_timeline().await };
+        match tokio::time::timeout(TIMELINES_WAIT, newest).await.unwrap_or_else(|_| Err("it does not respond".into())) {
+            Ok(newest) if newest > own => {
+                files.skip_timelines(own, newest)?;
+                files.account.append(&files.layout.data.join(history::file(own)), &history::departure(newest, now()))
+            }
+            Ok(_) => Ok(()),
+            Err(why) => {
+                tracing::warn!("database {}: cannot read the timelines in the repository: {why}", database.name);
+                Ok(())
+            }
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Runs pgBackRest for one database, with a generated configuration. /etc/pgbackrest.conf has no effect.
+
+use std::fmt::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use management::formats::commands;
+use node::secrets::Secrets;
+use shared::conf::backup::{Backup, Bucket, Storage};
+use shared::conf::database::Database;
+use shared::conf::sealed::referred;
+
+use super::catalog::Archive;
+use crate::databases::folder::text;
+use crate::databases::postgresql::files::{Files, word};
+use crate::databases::postgresql::history;
+use crate::databases::server::Outcome;
+use crate::databases::unit::COMMAND_WAIT;
+
+const PROGRAM: &str = "pgbackrest";
+/// For a list of the whole archive, or a file of the log.
+const REPOSITORY_WAIT: Duration = Duration::from_secs(600);
+/// Makes it write a line for each file.
+const VERBOSE: &str = "--log-level-stderr=detail";
+
+#[derive(Clone)]
+pub(super) struct Pgbackrest {
+    pub(super) files: Files,
+    /// With the value of its secret.
+    pub(super) backup: Backup,
+    stanza: String,
+    port: u16,
+    pub(super) config: PathBuf,
+}
+
+/// The progress in a line such as `DETAIL: backup file base/5/1259 (104KB, 12.34%) checksum 5c1…`.
+pub(super) fn percent(line: &str) -> Option<u8> {
+    let number = line.rsplit_once("%)")?.0.rsplit_once(", ")?.1;
+    number.split('.').next()?.parse().ok().filter(|percent| *percent <= 100)
+}
+
+fn hostname() -> String {
+    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+}
+
+fn bucket_options(bucket: &Bucket) -> Vec<(&'static str, String)> {
+    // Other servers rarely have a host name for each bucket.
+    let has_host = bucket.endpoint.ends_with(".amazonaws.com") && !bucket.name.contains('.');
+    let mut options = vec![
+        ("repo1-type", "s3".to_owned()),
+        ("repo1-s3-bucket", bucket.name.clone()),
+        ("repo1-s3-endpoint", bucket.endpoint.clone()),
+        ("repo1-s3-region", bucket.region.clone()),
+        ("repo1-s3-key", bucket.key_id.clone()),
+        ("repo1-s3-key-secret", bucket.secret.clone()),
+        ("repo1-s3-uri-style", if has_host { "host" } else { "path" }.to_owned()),
+    ];
+    options.extend(bucket.ca_file.clone().map(|file| ("repo1-storage-ca-file", file)));
+    options
+}
+
+impl Pgbackrest {
+    /// `config`: the name of a generated file. `configure` writes it.
+    pub(super) fn new(files: &Files, database: &Database, secrets: &Secrets, config: &str) -> Outcome<Self> {
+        let mut backup = database.backup().ok_or("the database has no valid repository")?;
+        if let Storage::S3(bucket) = &mut backup.repository.storage
+            && let Some(name) = referred(&bucket.secret)
+        {
+            bucket.secret = secrets.read(name).map_err(text)?;
+        }
+        let (stanza, config) = (database.name.clone(), files.run.join(config));
+        Ok(Self { files: files.clone(), backup, stanza, port: database.port, config })
+    }
+
+    /// What a repository host needs, too.
+    fn common_options(&self) -> Vec<(&'static str, String)> {
+        let fixed = [
+            ("repo1-retention-full-type", "time"),
+            ("repo1-bundle", "y"),
+            ("compress-type", "zst"),
+            ("start-fast", "y"),
+            ("archive-timeout", "300"),
+            ("log-level-file", "off"),
+            ("log-level-console", "off"),
+            ("log-timestamp", "n"),
+        ];
+        let mut options: Vec<_> = fixed.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
+        options.push(("repo1-path", self.backup.repository.path.clone()));
+        options.push(("repo1-retention-full", self.backup.keep_days.to_string()));
+        options
+    }
+
+    /// The socket is known only while the server runs.
+    fn server_options(&self) -> Vec<String> {
+        let socket = self.files.postmaster().and_then(|postmaster| postmaster.socket.parent().map(word));
+        let socket = socket.map(|folder| format!("--pg1-socket-path={folder}"));
+        socket.into_iter().chain([format!("--pg1-port={}", self.port)]).collect()
+    }
+
+    pub(super) fn configure(&self) -> Outcome<()> {
+        let mut options = self.common_options();
+        options.push(("log-level-stderr", "warn".to_owned()));
+        match &self.backup.repository.storage {
+            Storage::Folder => {}
+            Storage::Ssh { user, host, port } => options.extend([
+                ("repo1-host", host.clone()),
+                ("repo1-host-user", user.clone()),
+                ("repo1-host-port", port.to_string()),
+                ("repo1-host-config", "/dev/null".to_owned()),
+            ]),
+            Storage::S3(bucket) => options.extend(bucket_options(bucket)),
+        }
+        let mut content = "[global]\n".to_owned();
+        for (name, value) in options {
+            let _ = writeln!(content, "{name}={value}");
+        }
+        let _ = writeln!(content, "[{}]\npg1-path={}", self.stanza, self.files.data());
+        node::files::create_folder(&self.files.run, 0o755).map_err(text)?;
+        // The umask of ricci would lock out the account of the server.
+        let open = |folder| std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o755));
+        self.files.run.ancestors().take(2).try_for_each(open).map_err(text)?;
+        self.files.account.write(&self.config, &content).map(drop)
+    }
+
+    pub(super) fn command(&self, arguments: &[&str]) -> Vec<String> {
+        let own = [PROGRAM.to_owned(), format!("--config={}", word(&self.config)), format!("--stanza={}", self.stanza)];
+        own.into_iter().chain(arguments.iter().map(|argument| (*argument).to_owned())).collect()
+    }
+
+    async fn run(&self, command: &[String]) -> Outcome<String> {
+        let command: Vec<&str> = command.iter().map(String::as_str).collect();
+        self.files.account.run_unabridged(&command, REPOSITORY_WAIT).await
+    }
+
+    async fn run_long(&self, command: &[String], progress: impl Fn(u8)) -> Outcome<()> {
+        let each = |line: &str| {
+            percent(line).map(&progress);
+            Ok(["INFO: ", "DETAIL: ", "WARN: "].iter().any(|level| line.contains(level)) || line.trim().is_empty())
+        };
+        self.files.account.run_long(&command.iter().map(String::as_str).collect::<Vec<_>>(), each).await
+    }
+
+    /// `None`: it is not installed.
+    pub(super) async fn version(&self) -> Option<String> {
+        let printed = self.files.account.run(&[PROGRAM, "version"], "", COMMAND_WAIT).await.ok()?;
+        printed.split_whitespace().nth(1).map(str::to_owned)
+    }
+
+    /// The command that runs these words on the repository host, if there is one.
+    fn on_host(&self, words: &[String]) -> Option<Vec<String>> {
+        let Storage::Ssh { user, host, port } = &self.backup.repository.storage else { return None };
+        let options = ["ssh", "-oBatchMode=yes", "-oConnectTimeout=20", "-oServerAliveInterval=30", "-oLogLevel=error"];
+        let own = [format!("-p{port}"), format!("{user}@{host}"), commands::line(words)];
+        Some(options.into_iter().map(str::to_owned).chain(own).collect())
+    }
+
+    /// Tests what reading the repository does not: that a backup can be written.
+    pub(super) async fn check_access(&self) -> Outcome<()> {
+        let script =
+            "test -d \"$0\" && test -w \"$0\" || { echo \"$0 is no folder that $(id -un) can write to\" >&2; exit 1; }";
+        let folder = ["sh", "-c", script, &self.backup.repository.path].map(str::to_owned);
+        let back = ["ssh", "-oBatchMode=yes", "-oConnectTimeout=20", &format!("postgres@{}", hostname()), "true"];
+        match (self.on_host(&folder), self.on_host(&back.map(str::to_owned))) {
+            (Some(folder), Some(back)) => {
+                self.run(&folder).await?;
+                self.run(&back)
+                    .await
+                    .map_err(|why| format!("that host cannot log in as postgres@{}: {why}", hostname()))?
+            }
+            _ if self.backup.repository.storage == Storage::Folder => self.run(&folder).await?,
+            _ => String::new(),
+        };
+        Ok(())
+    }
+
+    /// The server must be the primary. Can be repeated.
+    pub(super) async fn create_stanza(&self) -> Outcome<()> {
+        self.run(&[self.command(&["stanza-create"]), self.server_options()].concat()).await.map(drop)
+    }
+
+    async fn list(&self, archive: &Archive, options: &[&str]) -> Outcome<String> {
+        let folder = format!("archive/{}/{}", self.stanza, archive.id);
+        self.run(&self.command(&[&["repo-ls", "--output=json", &folder], options].concat())).await
+    }
+
+    async fn info(&self) -> Outcome<Option<Archive>> {
+        Archive::read(&self.run(&self.command(&["info", "--output=json"])).await?)
+    }
+
+    pub(super) async fn newest_timeline(&self) -> Outcome<u64> {
+        let Some(mut archive) = self.info().await? else { return Ok(0) };
+        archive.read_files(&self.list(&archive, &[]).await?)?;
+        Ok(archive.newest())
+    }
+
+    /// `None`: the repository has nothing of this database.
+    pub(super) async fn archive(&self) -> Outcome<Option<Archive>> {
+        let Some(mut archive) = self.info().await? else { return Ok(None) };
+        let files = self.list(&archive, &["--recurse"]).await?;
+        let mut archive = node::files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
+        while let Some(timeline) = archive.unread_history() {
+            let path = format!("archive/{}/{}/{timeline:08X}.history", self.stanza, archive.id);
+            archive.histories.insert(timeline, self.run(&self.command(&["repo-get", &path])).await?);
+        }
+        Ok(Some(archive))
+    }
+
+    /// Archives what earlier primaries have not, as far as this one still has it. Adds its history and the files
+    /// to `archive`.
+    pub(super) async fn fill(&self, archive: &mut Archive, timeline: u64) -> Outcome<()> {
+        let (files, unarchived) = (&self.files, self.files.unarchived());
+        archive.histories.insert(timeline, files.read(&history::file(timeline)).unwrap_or_default());
+        for path in node::databases::entries(&files.layout.data.join("pg_wal")) {
+            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            if archive.lacks(timeline, &name) && !unarchived.contains(&name) {
+                tracing::info!("database {}: archiving {name}, which an earlier primary has written", self.stanza);
+                self.run(&self.command(&["archive-push", &word(&path)])).await?;
+                archive.add(&name, super::now());
+            }
+        }
+        Ok(())
+    }
+
+    /// Also deletes the backups that are no longer needed. pgBackRest makes a backup only where the repository is.
+    pub(super) async fn back_up(&self, is_full: bool, progress: impl Fn(u8)) -> Outcome<()> {
+        let own = ["backup", if is_full { "--type=full" } else { "--type=diff" }, VERBOSE];
+        let mut remote = [PROGRAM, "--no-config", "--pg1-host-config=/dev/null"].map(str::to_owned).to_vec();
+        remote.extend(self.common_options().into_iter().map(|(name, value)| match value.as_str() {
+            "y" => format!("--{name}"),
+            "n" => format!("--no-{name}"),
+            _ => format!("--{name}={value}"),
+        }));
+        let places = [("stanza", self.stanza.clone()), ("pg1-host", hostname()), ("pg1-path", self.files.data())];
+        remote.extend(places.iter().map(|(name, value)| format!("--{name}={value}")));
+        let remote = self.on_host(&[remote, own.map(str::to_owned).to_vec(), self.server_options()].concat());
+        self.run_long(&remote.unwrap_or_else(|| [self.command(&own), self.server_options()].concat()), progress).await
+    }
+
+    /// Never writes to the paths that the tablespaces had.
+    pub(super) async fn restore(&self, label: &str, into: (&Path, &Path), progress: impl Fn(u8)) -> Outcome<()> {
+        let (set, data) = (format!("--set={label}"), format!("--pg1-path={}", word(into.0)));
+        let tablespaces = format!("--tablespace-map-all={}", word(into.1));
+        self.run_long(&self.command(&["restore", &set, &data, &tablespaces, VERBOSE]), progress).await
+    }
+}

@@ -1,0 +1,289 @@
+//! What ricci does on this node for the procedures of backups and restores. Long work continues between the calls that
+//! follow it. A restart of ricci ends it, and the next call begins it again.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use management::setup::databases::backups::{Catalog, RepositoryFacts, WorkKind, WorkState, words};
+use management::setup::databases::words::bytes_text;
+use node::databases::beside;
+use node::databases::postgresql::Layout;
+use node::files::off_loop;
+use node::secrets::Secrets;
+use shared::conf::database::Database;
+use shared::conf::sealed::referred;
+use shared::ids::Time;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::status::RestoreTest;
+use tokio::sync::{Mutex, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::archivist::{ask_archiver, survey};
+use super::pgbackrest::Pgbackrest;
+use super::recovery::{Recovered, Recovery};
+use super::{CONFIG, REQUEST, TESTED, now};
+use crate::databases::folder::{self, text};
+use crate::databases::postgresql::files::{Files, word};
+use crate::databases::postgresql::session::Row;
+use crate::databases::postgresql::{ANSWER_WAIT, SLOW_POLL, open};
+use crate::databases::server::Outcome;
+
+/// How long a call waits for the end of its work.
+const CALL_WAIT: Duration = Duration::from_secs(3);
+/// Less than the time limit of the call.
+const INSPECTION_WAIT: Duration = Duration::from_secs(100);
+/// A result that nobody has fetched in this time may be out of date.
+const RESULT_KEPT_MS: u64 = 60_000;
+/// For each file of the log.
+const ARCHIVE_WAIT: Duration = Duration::from_secs(90);
+
+/// The work of all databases of this node.
+#[derive(Debug, Default)]
+pub struct BackupWork {
+    /// By the database and by what the work uses.
+    running: Mutex<BTreeMap<(String, &'static str), Running>>,
+}
+
+#[derive(Debug)]
+struct Running {
+    number: u64,
+    kind: WorkKind,
+    state: watch::Receiver<WorkState>,
+    task: JoinHandle<()>,
+}
+
+/// A database with the repository of a request. The configuration of pgBackRest lasts as long as this.
+struct Subject {
+    database: Database,
+    secrets: Secrets,
+    program: Pgbackrest,
+}
+
+impl Drop for Subject {
+    fn drop(&mut self) {
+        drop(std::fs::remove_file(&self.program.config));
+    }
+}
+
+impl Running {
+    /// Returns when its processes are killed.
+    async fn end(self) {
+        self.task.abort();
+        drop(self.task.await);
+    }
+}
+
+impl BackupWork {
+    /// What this node finds. `database` has the attributes of the repository.
+    pub async fn inspect(database: Database, secrets: Secrets) -> Result<RepositoryFacts, String> {
+        let subject = Subject::new(database, secrets).await?;
+        let (program, files) = (&subject.program, &subject.program.files);
+        let others = format!(
+            "select current_setting('archive_mode') <> 'off' and (current_setting('archive_library') <> '' \
+            or current_setting('archive_command') <> '' and strpos(current_setting('archive_command'), '{}') = 0)",
+            word(&files.run.join(CONFIG))
+        );
+        let mut facts = RepositoryFacts {
+            program: program.version().await,
+            version: files.layout.version.to_string(),
+            system: files.control().await.ok().map(|control| control.system().to_owned()),
+            directory: files.data(),
+            free_bytes: files.layout.data.ancestors().find_map(folder::room).map_or(0, |room| room.free),
+            has_other_archiver: subject.ask(&others).await.is_ok_and(|row| row.is_true(0)),
+            ..RepositoryFacts::default()
+        };
+        if facts.program.is_some() {
+            let slow = |_| Err(format!("no answer within {} s", INSPECTION_WAIT.as_secs()));
+            match timeout(INSPECTION_WAIT, subject.catalog()).await.unwrap_or_else(slow) {
+                Ok(catalog) => facts.catalog = catalog,
+                Err(why) => facts.failure = Some(why),
+            }
+        }
+        Ok(RepositoryFacts { now: now(), ..facts })
+    }
+
+    /// Starts the work unless it is running, and waits a moment for its end.
+    pub async fn follow(&self, database: Database, secrets: Secrets, number: u64, kind: WorkKind) -> WorkState {
+        let (name, mut all) = (database.name.clone(), self.running.lock().await);
+        let key = (name.clone(), place(kind));
+        if kind == WorkKind::Discard {
+            let test = (name, place(WorkKind::Test { target_us: None }));
+            if all.get(&test).is_some_and(|running| running.number == number) {
+                all.remove(&test).expect("it was just found").end().await;
+                return finished(async { Subject::new(database, secrets).await?.discard(number, true).await }.await);
+            }
+        }
+        let is_stale =
+            |state: &WorkState| matches!(state, WorkState::Done { at, .. } if now().since_ms(*at) > RESULT_KEPT_MS);
+        let mut state = match all.get(&key) {
+            Some(it) if (it.number, it.kind) == (number, kind) && !is_stale(&it.state.borrow()) => it.state.clone(),
+            Some(it) if it.number > number && !it.task.is_finished() => {
+                return WorkState::Failed { text: sentence!("a later task has taken over").into() };
+            }
+            _ => {
+                if let Some(earlier) = all.remove(&key) {
+                    earlier.end().await;
+                }
+                let (sender, state) = watch::channel(WorkState::Running { text: Text::default() });
+                let task = tokio::spawn(async move {
+                    let progress = |text: Sentence| drop(sender.send_replace(WorkState::Running { text: text.into() }));
+                    let work = async { Subject::new(database, secrets).await?.work(number, kind, &progress).await };
+                    sender.send_replace(finished(Box::pin(work).await));
+                });
+                all.insert(key.clone(), Running { number, kind, state: state.clone(), task });
+                state
+            }
+        };
+        drop(all);
+        let has_ended = |state: &WorkState| !matches!(state, WorkState::Running { .. });
+        let is_gone = timeout(CALL_WAIT, state.wait_for(has_ended)).await.is_ok();
+        let result = state.borrow().clone();
+        if is_gone {
+            self.running.lock().await.retain(|other, it| *other != key || !it.state.same_channel(&state));
+        }
+        result
+    }
+}
+
+/// Work with the same place cannot run at the same time.
+fn place(kind: WorkKind) -> &'static str {
+    match kind {
+        WorkKind::Prepare => "repository",
+        WorkKind::BackUp => "request",
+        WorkKind::Flush => "archiver",
+        WorkKind::Test { .. } => "test",
+        WorkKind::Restore { .. } | WorkKind::Release { .. } | WorkKind::Discard => "restore",
+    }
+}
+
+fn finished(result: Outcome<(Text, Time)>) -> WorkState {
+    match result {
+        Ok((text, at)) => WorkState::Done { text, at },
+        Err(why) => WorkState::Failed { text: why.into() },
+    }
+}
+
+fn summary(Recovered { label, size_bytes, last_commit, .. }: &Recovered) -> Text {
+    let size = bytes_text(*size_bytes);
+    match last_commit {
+        Some(at) => {
+            sentence!("{size} from the backup {label}; last commit: {time}", size, label, time = words::time(*at))
+        }
+        None => sentence!("{size} from the backup {label}; no commit followed it", size, label),
+    }
+    .into()
+}
+
+impl Subject {
+    async fn new(database: Database, secrets: Secrets) -> Outcome<Self> {
+        let layout = Layout::of(&database).ok_or("PostgreSQL is not installed on this node, or not in this version")?;
+        let config = format!("pgbackrest-{}.conf", uuid::Uuid::new_v4().simple());
+        let program = Pgbackrest::new(&Files::new(layout, &database).await?, &database, &secrets, &config)?;
+        program.configure()?;
+        Ok(Self { database, secrets, program })
+    }
+
+    async fn ask(&self, query: &str) -> Outcome<Row> {
+        let asked = async { open(&self.program.files, false).await?.query(query).await };
+        Ok(timeout(ANSWER_WAIT, asked).await.map_err(|_| "PostgreSQL does not respond")??.pop().unwrap_or_default())
+    }
+
+    async fn catalog(&self) -> Outcome<Option<Catalog>> {
+        self.program.check_access().await?;
+        let archive = self.program.archive().await?;
+        let catalog = |archive: super::catalog::Archive| Catalog {
+            periods: archive.periods(),
+            backups: archive.backups.into_iter().map(|placed| placed.backup).collect(),
+            system: archive.system,
+            version: archive.version,
+        };
+        Ok(off_loop(move || archive.map(catalog)).await)
+    }
+
+    fn recovery<'a>(&'a self, number: u64, is_test: bool, progress: &'a (dyn Fn(Sentence) + Sync)) -> Recovery<'a> {
+        let (program, database) = (&self.program, &self.database);
+        Recovery { program, database, number, target_us: None, is_test, password: None, progress }
+    }
+
+    /// The password that clients and client checks use now.
+    fn user_password(&self) -> Outcome<Option<String>> {
+        let read =
+            |value: &str| referred(value).map_or(Ok(value.to_owned()), |name| self.secrets.read(name).map_err(text));
+        self.database.attribute("user_password").map(read).transpose()
+    }
+
+    async fn work(&self, number: u64, kind: WorkKind, progress: &(dyn Fn(Sentence) + Sync)) -> Outcome<(Text, Time)> {
+        let restore = |target_us| {
+            self.user_password().map(|password| Recovery {
+                target_us,
+                password,
+                ..self.recovery(number, false, progress)
+            })
+        };
+        let text = match kind {
+            WorkKind::Prepare => self.program.create_stanza().await.map(|()| Text::default())?,
+            WorkKind::BackUp => {
+                let at = Time(number).min(now());
+                return self.program.files.generate(REQUEST, &at.0.to_string()).map(|_| (Text::default(), at));
+            }
+            WorkKind::Flush => self.flush(progress).await.map(|()| Text::default())?,
+            WorkKind::Test { target_us } => {
+                self.test(Recovery { target_us, ..self.recovery(number, true, progress) }).await?
+            }
+            // Its tablespaces are in use.
+            WorkKind::Restore { .. } | WorkKind::Release { .. } if self.database.restored() >= number => {
+                return Err("this restore or a later one has replaced the data already".into());
+            }
+            WorkKind::Restore { target_us } => summary(&restore(target_us)?.ensure().await?.0),
+            WorkKind::Release { target_us } => summary(&restore(target_us)?.release().await?),
+            WorkKind::Discard => return self.discard(number, false).await,
+        };
+        Ok((text, now()))
+    }
+
+    async fn discard(&self, number: u64, is_test: bool) -> Outcome<(Text, Time)> {
+        let recovery = self.recovery(number, is_test, &|_| ());
+        if is_test || (self.database.restored() < number && !recovery.has_other_result()) {
+            recovery.remove().await?;
+        }
+        Ok((Text::default(), now()))
+    }
+
+    async fn test(&self, recovery: Recovery<'_>) -> Outcome<Text> {
+        let (begun, files) = (Instant::now(), &self.program.files);
+        let result = recovery.ensure().await.map(|(recovered, _)| recovered);
+        let test = RestoreTest {
+            at: now(),
+            duration_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
+            last_commit: result.as_ref().ok().and_then(|recovered| recovered.last_commit),
+            failure: result.as_ref().err().cloned(),
+        };
+        let record = serde_json::to_vec(&test).map_err(text)?;
+        let path = beside(&files.layout.data, TESTED);
+        off_loop(move || node::files::write_atomic(&path, &record, 0o644)).await.map_err(text)?;
+        result.map(|recovered| summary(&recovered))
+    }
+
+    /// PostgreSQL stops a replay only at a commit after the target, so this makes one.
+    async fn flush(&self, progress: &(dyn Fn(Sentence) + Sync)) -> Outcome<()> {
+        let files = &self.program.files;
+        self.ask("select pg_current_xact_id()").await?;
+        let last = self.ask("select pg_walfile_name(pg_switch_wal())").await?;
+        let (mut waiting, mut changed) = (0, Instant::now());
+        loop {
+            let count = files.unarchived().iter().filter(|name| name.as_str() <= last.text(0)).count();
+            if count == 0 {
+                return survey(&self.program, &ask_archiver(&mut None, files).await?).await.map(drop);
+            }
+            if count != std::mem::replace(&mut waiting, count) {
+                changed = Instant::now();
+                progress(sentence!("files left to archive: {count}", count));
+            } else if changed.elapsed() > ARCHIVE_WAIT {
+                return Err(format!("the primary has archived nothing for {} s", ARCHIVE_WAIT.as_secs()));
+            }
+            sleep(SLOW_POLL).await;
+        }
+    }
+}

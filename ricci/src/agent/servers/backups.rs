@@ -1,0 +1,52 @@
+//! The calls for backups and restores of a replicated database. `rgmanager::BackupWork` does the work.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
+use rgmanager::BackupWork;
+use shared::conf::backup::{Backup, PREFIX};
+use shared::conf::database::{Database, DatabaseKind};
+use shared::sentence;
+
+use crate::agent::app::App;
+use crate::agent::metrics::conf_on_disk;
+use crate::agent::problem::ApiError;
+use crate::agent::request_body::JsonBody;
+
+/// The database of this node's cluster.conf, with the repository of the request. A request names no other path.
+async fn database(app: &App, query: RepositoryQuery) -> Result<Database, ApiError> {
+    let services = conf_on_disk(app).await.into_iter().flat_map(|conf| conf.services);
+    let mut databases =
+        services.filter_map(|service| service.database).filter(|it| it.kind == DatabaseKind::Postgresql);
+    let missing = || ApiError::refused(sentence!("there is no replicated database {name}", name = query.database));
+    let mut database = *databases.find(|database| database.name == query.database).ok_or_else(missing)?;
+    database.attributes.retain(|name, _| !name.starts_with(PREFIX));
+    database.attributes.extend(query.attributes.into_iter().filter(|(name, _)| name.starts_with(PREFIX)));
+    Backup::read(&database.attributes).map_err(|fault| ApiError::bad_request(fault.hint))?;
+    Ok(database)
+}
+
+pub(in crate::agent) async fn inspect_repository(
+    State(app): State<Arc<App>>,
+    JsonBody(query): JsonBody<RepositoryQuery>,
+) -> Result<Json<RepositoryFacts>, ApiError> {
+    let facts = Box::pin(BackupWork::inspect(database(&app, query).await?, app.secrets.clone())).await;
+    facts.map(Json).map_err(ApiError::refused)
+}
+
+pub(in crate::agent) async fn follow_backup_work(
+    State(app): State<Arc<App>>,
+    JsonBody(Work { repository, number, kind }): JsonBody<Work>,
+) -> Result<Json<WorkState>, ApiError> {
+    let database = database(&app, repository).await?;
+    let name = database.name.clone();
+    let state = Box::pin(app.backups.follow(database, app.secrets.clone(), number, kind)).await;
+    match &state {
+        WorkState::Running { .. } => {}
+        WorkState::Done { text, .. } => tracing::info!(database = name, ?kind, "backup work done: {text}"),
+        WorkState::Failed { text } => tracing::warn!(database = name, ?kind, "backup work failed: {text}"),
+    }
+    Ok(Json(state))
+}
