@@ -52,6 +52,12 @@ impl Zone {
     }
 }
 
+/// Seconds east of UTC at a Unix time.
+pub fn local_offset_s(unix_s: i64) -> i64 {
+    let offset = OffsetDateTime::from_unix_timestamp(unix_s).ok().and_then(|at| UtcOffset::local_offset_at(at).ok());
+    offset.map_or(0, |offset| offset.whole_seconds().into())
+}
+
 /// The current time.
 pub fn now() -> Time {
     let since_1970 = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();

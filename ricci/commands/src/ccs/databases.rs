@@ -1,8 +1,8 @@
 //! The commands of `ccs` that edit the configuration of a replicated database, with the edits of
 //! `management::setup::databases`.
 
-use management::setup::databases::Invalid;
 use management::setup::databases::edits::{self, Change};
+use management::setup::databases::{Invalid, backups};
 use shared::conf::edit::{Edit, apply, apply_all};
 use shared::conf::model::Conf;
 use shared::conf::{Document, load_view};
@@ -14,7 +14,8 @@ use super::remote::QUICK;
 use super::target::{Source, Target, Terms};
 use crate::rgmanager_status;
 
-pub(super) const EDITS: [&str; 6] = ["setdatabase", "setparameter", "lsaccess", "setaccess", "rmcopy", "rmdatabase"];
+pub(super) const EDITS: [&str; 7] =
+    ["rmbackup", "setdatabase", "setparameter", "lsaccess", "setaccess", "rmcopy", "rmdatabase"];
 
 impl From<Invalid> for Fault {
     fn from(Invalid { field, text }: Invalid) -> Self {
@@ -72,6 +73,7 @@ pub(super) fn edit(command: &str, options: &Options) -> Result<String, Fault> {
         ("rmcopy", [node]) => {
             edits::remove_copy(document, conf, (&name, node.as_str()), owner(&target, &name).as_ref())?
         }
+        ("rmbackup", []) => backups::removal(document, conf, &name)?,
         ("rmdatabase", []) => edits::remove(conf, &name)?,
         _ => return Err(Fault::usage(format!("invalid use of --{command}"))),
     };

@@ -143,6 +143,12 @@ Replicated databases (--adddatabase and --addcopy require -h):
   --lsaccess NAME  --setaccess NAME RULE... (lines of pg_hba.conf)
   --restartdatabase NAME (one copy after the other; requires -h)
   --addcopy NAME NODE [replace=NODE]  --rmcopy NAME NODE
+Backups of PostgreSQL (all but --rmbackup require -h):
+  --setbackup NAME repository=FOLDER|ssh://USER@HOST/FOLDER|s3://BUCKET/FOLDER
+              [schedule=\"daily 02:00\"] [keep=14d] [OPTIONS] [--dry-run]
+  --lsbackups NAME  --runbackup NAME  --rmbackup NAME
+  --restoredatabase NAME time=TIME|latest [node=NODE] [OPTIONS] [--dry-run]
+  --testrestore NAME [time=TIME] [node=NODE]
 Shared storage (requires -h):
   --lsstorage  --loginiscsi SERVER [TARGET [user=NAME]]
   --addvolume DISK group=NAME mountpoint=DIR service=SERVICE
@@ -288,6 +294,13 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("addcopy", "SERVICE", SERVICE, "give a node a copy of a database").then("NODE [OPTIONS]"),
     long_value("rmcopy", "SERVICE", SERVICE, "remove the copy of a database on a node").then("NODE"),
     long_value("rmdatabase", "SERVICE", SERVICE, "remove a database from the cluster; its data stays"),
+    long_value("setbackup", "SERVICE", SERVICE, "set up or change the backups of a database").then("OPTIONS"),
+    long_value("lsbackups", "SERVICE", SERVICE, "list the backups of a database, and what can be restored")
+        .then("[OPTIONS]"),
+    long_value("runbackup", "SERVICE", SERVICE, "make a full backup of a database now"),
+    long_value("rmbackup", "SERVICE", SERVICE, "end the backups of a database; the repository stays"),
+    long_value("restoredatabase", "SERVICE", SERVICE, "restore a database to a point in time").then("OPTIONS"),
+    long_value("testrestore", "SERVICE", SERVICE, "restore a database into a scratch folder").then("[OPTIONS]"),
     long("lsstorage", "list disks, volumes and iSCSI sessions of all nodes"),
     long_value("loginiscsi", "SERVER", NOTHING, "list iSCSI targets, or log in to one on all nodes")
         .then("[TARGET [user=NAME]]"),

@@ -20,7 +20,7 @@ use super::options::{Options, take};
 use super::remote::Remote;
 use super::run::{admit, block_on, retry, start};
 use super::target::host_conf;
-use super::{storage, take_over, witness, wording};
+use super::{backups, storage, take_over, witness, wording};
 use crate::console::{complain, print};
 
 /// Returns the last lines of the output.
@@ -33,15 +33,20 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("addfromtemplate", add_from_template, true),
     ("destroycluster", destroy, false),
     ("hand-back", take_over::hand_back, false),
+    ("lsbackups", backups::list, false),
     ("rehearse", rehearse, false),
     ("restartdatabase", restart_database, false),
+    ("restoredatabase", backups::restore, true),
     ("retry", continue_task, false),
     ("rmwitness", witness::remove, false),
     ("rollingmaintenance", maintain, false),
+    ("runbackup", backups::run, false),
     ("rundrill", run_drill, true),
     ("runfencetest", test_fencing, false),
+    ("setbackup", backups::set, true),
     ("setwitness", witness::set, false),
     ("take-over", take_over::take_over, true),
+    ("testrestore", backups::restore, true),
 ];
 
 pub(super) fn is_known(command: &str) -> bool {
@@ -82,7 +87,7 @@ fn destroy(options: &Options, host: Remote, words: &[String]) -> Result<String, 
 }
 
 /// Prints the warnings and the changes; fails with the errors.
-fn announce(review: &Review) -> Result<(), Fault> {
+pub(super) fn announce(review: &Review) -> Result<(), Fault> {
     let findings = review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy));
     wording::findings(findings).map_err(|fault| match review.other_data.as_slice() {
         [] => fault,

@@ -6,6 +6,7 @@ use imports::take_over::Row;
 use management::judgement::checks::Severity;
 use management::wire::servers::{Account, Server};
 use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillService};
+use procedures::restore;
 use procedures::{Failure, Plan, StepRecord, database, leave, template, witness};
 use shared::ids::NodeName;
 use shared::sentence;
@@ -67,6 +68,10 @@ pub(super) fn aftermath(plan: &Plan, step: &StepRecord) -> Option<&'static str> 
         Plan::Maintenance(_) => Some("A node may be in standby; to end that, run: clusvcadm --unstandby NODE"),
         Plan::Database(_) | Plan::Copy(_) if step.name == database::Step::Copy.name() => {
             Some("The cluster keeps trying. To see the state, run: clustat --problems")
+        }
+        Plan::Restore(_) if step.name == restore::Step::Restore.name() => Some("The database keeps its present data."),
+        Plan::Restore(_) if step.name == restore::Step::Replace.name() => {
+            Some("No data is deleted. To see whether the database runs, use clustat.")
         }
         _ => None,
     }

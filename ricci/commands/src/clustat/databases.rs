@@ -1,6 +1,6 @@
 //! The lines of `clustat` about replicated databases. They follow the columns that scripts parse.
 
-use management::setup::databases::words;
+use management::setup::databases::{backups, words};
 use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
 
 use super::page::Page;
@@ -17,6 +17,13 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
         line(out, &format!("Database {name} ({kind}): {}", protection(page, database)));
         for copy in &database.copies {
             line(out, &format!("  {:<12} : {}", copy.node.as_str(), state(page, database, copy)));
+        }
+        if let Some(backup) = database.backup().filter(|backup| backup.checked.is_some()) {
+            line(out, &format!("  Restorable   : {}", backups::words::periods(&backup.periods)));
+        }
+        if let Some((node, test)) = database.restore_test() {
+            let result = if test.failure.is_none() { "passed" } else { "failed" };
+            line(out, &format!("  Test restore : {result} on {node}, {}", backups::words::time(test.at)));
         }
         if database.can_accept_loss {
             let advice = "Bring the missing nodes back, or continue and possibly lose commits: clusvcadm --accept-loss";

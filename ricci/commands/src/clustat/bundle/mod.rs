@@ -10,7 +10,6 @@ use management::formats::period::{Clock, Period};
 use management::judgement::diagnosis::diagnose;
 use management::judgement::diagnosis::facts::ConfFile;
 use management::wire::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
-use time::{OffsetDateTime, UtcOffset};
 
 use super::diagnosis::peers::{addresses_of, read_key};
 use super::diagnosis::{Places, gather, within};
@@ -47,7 +46,7 @@ pub(super) fn save(order: &Order) -> u8 {
 
 fn write(order: &Order) -> Result<(PathBuf, Vec<String>), String> {
     // Must come before the first query: local time is unavailable once a thread runs.
-    let clock = Clock { now_us: clock::now().0.saturating_mul(1000), offset_s: local_offset_s };
+    let clock = Clock { now_us: clock::now().0.saturating_mul(1000), offset_s: clock::local_offset_s };
     let period = Period::parse(&order.since, &order.until, LENGTH_US, clock);
     let period = period.map_err(|error| format!("--{}: {}", error.field, error.text))?;
     let target = Path::new(order.target.as_deref().unwrap_or("."));
@@ -65,11 +64,6 @@ fn write(order: &Order) -> Result<(PathBuf, Vec<String>), String> {
     // A bare file name has no folder that could be synchronised.
     node::files::write_atomic(&Path::new(".").join(&path), &archive, 0o600).map_err(|error| shared::chain(&error))?;
     Ok((path, bundle.missing()))
-}
-
-fn local_offset_s(unix_s: i64) -> i64 {
-    let offset = OffsetDateTime::from_unix_timestamp(unix_s).ok().and_then(|at| UtcOffset::local_offset_at(at).ok());
-    offset.map_or(0, |offset| offset.whole_seconds().into())
 }
 
 async fn collect(places: &Places, period: Period, at_us: u64) -> Bundle {

@@ -1,0 +1,115 @@
+//! The commands of `ccs` for the backups of a database. All but the list run a procedure.
+
+use std::fmt::Write as _;
+
+use management::formats::period::Clock;
+use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, words};
+use management::setup::databases::words::bytes_text;
+use procedures::backup::{BackUp, inspect};
+use procedures::restore::Restore;
+use procedures::{Cluster as _, Failure};
+use shared::conf::load_view;
+use shared::ids::ServiceName;
+
+use super::cluster::Nodes;
+use super::fault::Fault;
+use super::options::{Options, take};
+use super::plans::announce;
+use super::remote::{Remote, ask_password};
+use super::run::{block_on, start};
+use crate::clock;
+use crate::console::print;
+
+const NAMES: [&str; 9] =
+    ["repository", "schedule", "keep", "endpoint", "region", "key_id", "secret", "ca_file", "replace_archive_command"];
+
+/// The secret key is read like a password unless it is an option, where other users of this machine could see it.
+fn entries(command: &str, words: &[String]) -> Result<BackupEntries, Fault> {
+    let [repository, schedule, keep, endpoint, region, key_id, mut secret, ca_file, replace] =
+        take(command, words, NAMES)?.map(Option::unwrap_or_default);
+    let replace_archive_command = match replace.to_ascii_lowercase().as_str() {
+        "yes" | "1" | "true" | "on" => true,
+        "" | "no" | "0" | "false" | "off" => false,
+        _ => return Err(Fault::usage("replace_archive_command= must be yes or no")),
+    };
+    if !key_id.is_empty() && secret.is_empty() {
+        let missing = |_| Fault::usage("the secret key is missing; type it, or pass it on the standard input");
+        secret = ask_password(&key_id).map_err(missing)?;
+    }
+    Ok(BackupEntries { repository, schedule, keep, endpoint, region, key_id, secret, ca_file, replace_archive_command })
+}
+
+pub(super) fn set(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let (entries, nodes) = (entries("setbackup", rest)?, Nodes::of_host(options, host)?.without_draft()?);
+    let (review, plan) = block_on(BackUp::plan(&nodes, &ServiceName::parse(name), &entries))?;
+    announce(&review)?;
+    match plan.filter(|_| !options.dry_run) {
+        Some(plan) => start(options, &nodes, plan, entries.secret_key().map(str::to_owned)),
+        None => Ok("Nothing was changed.\n".to_owned()),
+    }
+}
+
+pub(super) fn run(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let nodes = Nodes::of_host(options, host)?;
+    start(options, &nodes, block_on(BackUp::now(&nodes, &ServiceName::parse(name)))?, None)
+}
+
+pub(super) fn restore(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let (command, [name, rest @ ..]) = (options.command.unwrap_or_default(), words) else {
+        return Err(options.misused());
+    };
+    let is_own = |word: &String| ["time=", "node="].iter().any(|name| word.to_ascii_lowercase().starts_with(name));
+    let (own, rest): (Vec<String>, Vec<String>) = rest.iter().cloned().partition(is_own);
+    let [time, node] = take(command, &own, ["time", "node"])?.map(Option::unwrap_or_default);
+    let (entries, is_test) =
+        (RestoreEntries { time, node, backup: entries(command, &rest)? }, command == "testrestore");
+    let nodes = Nodes::of_host(options, host)?;
+    let nodes = if is_test { nodes } else { nodes.without_draft()? };
+    let clock = Clock { now_us: clock::now().0.saturating_mul(1000), offset_s: clock::local_offset_s };
+    let (review, plan) = block_on(Restore::plan(&nodes, &ServiceName::parse(name), &entries, clock, is_test))?;
+    if !review.periods.is_empty() {
+        print(&format!("Can be restored: {}\n", words::periods(&review.periods)));
+    }
+    announce(&review.review)?;
+    match plan.filter(|_| !options.dry_run) {
+        Some(plan) => start(options, &nodes, plan, entries.backup.secret_key().map(str::to_owned)),
+        None => Ok("Nothing was changed.\n".to_owned()),
+    }
+}
+
+/// Reads the repository itself, so it also works while the database is down.
+pub(super) fn list(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let (entries, nodes) = (entries("lsbackups", rest)?, Nodes::of_host(options, host)?);
+    let conf =
+        load_view(&block_on(nodes.conf())?).ok_or_else(|| Fault::new("correct the errors in cluster.conf first"))?;
+    let (service, database) = backups::find(&conf, &ServiceName::parse(name))?;
+    let setup = entries.parse(database, 0)?;
+    let (query, mut failure) = (setup.query(entries.secret_key()), String::new());
+    for node in conf.copy_nodes(service).map(|node| &node.name) {
+        let report = block_on(async { Ok::<_, Failure>(inspect(&nodes, std::slice::from_ref(node), &query).await) })?;
+        let facts = report.into_iter().next().map(|report| report.facts.map_err(|why| why.to_string()));
+        let catalog =
+            facts.unwrap_or_else(|| Err(String::new())).and_then(|facts| match (facts.program, facts.failure) {
+                (None, _) => Err("pgBackRest is not installed".to_owned()),
+                (_, Some(why)) => Err(why),
+                _ => Ok(facts.catalog.unwrap_or_default()),
+            });
+        match catalog {
+            Ok(catalog) => return Ok(listing(setup.repository(), &catalog)),
+            Err(why) => failure = format!("cannot read {} on {node}: {why}", setup.repository()),
+        }
+    }
+    Err(Fault::new(failure))
+}
+
+fn listing(repository: &str, catalog: &backups::Catalog) -> String {
+    let mut text = format!("Repository: {repository}\nCan be restored: {}\n", words::periods(&catalog.periods));
+    for backup in &catalog.backups {
+        let (kind, size) = (if backup.is_full { "full" } else { "differential" }, bytes_text(backup.size_bytes));
+        let _ = writeln!(text, "  {}  {kind:<12}  {size:>8}  {}", words::time(backup.finished), backup.label);
+    }
+    text
+}
