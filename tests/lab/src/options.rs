@@ -32,6 +32,9 @@ pub struct LabOptions {
     pub disks: Vec<DiskOptions>,
     /// Additional directories or files of the machine, mounted read-only on the hosts at the second path.
     pub binds: Vec<(PathBuf, PathBuf)>,
+    /// Folders of the machine that all hosts can write to, at the second path.
+    #[serde(default)]
+    pub shares: Vec<(PathBuf, PathBuf)>,
     /// Units that every host starts at boot, in addition to those that their packages enable.
     pub enabled: Vec<String>,
     /// Units that no host starts, even if their packages enable them.
@@ -64,6 +67,7 @@ impl LabOptions {
             kernel: None,
             disks: Vec::new(),
             binds: Vec::new(),
+            shares: Vec::new(),
             enabled: Vec::new(),
             masked: Vec::new(),
             files: Vec::new(),
@@ -134,6 +138,12 @@ impl LabOptions {
     /// Bind-mounts a directory or file of the machine on the hosts, read-only.
     pub fn bind(mut self, from: impl Into<PathBuf>, to: impl Into<PathBuf>) -> LabOptions {
         self.binds.push((from.into(), to.into()));
+        self
+    }
+
+    /// Gives all hosts the same writable folder, as a network file system would.
+    pub fn share(mut self, from: impl Into<PathBuf>, to: impl Into<PathBuf>) -> LabOptions {
+        self.shares.push((from.into(), to.into()));
         self
     }
 

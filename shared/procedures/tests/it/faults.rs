@@ -31,13 +31,13 @@ fn all(world: &World, test: impl Fn(&Node) -> bool) -> bool {
     world.nodes.values().all(test)
 }
 
-fn owner(world: &World, service: &str) -> String {
+pub(crate) fn owner(world: &World, service: &str) -> String {
     world.owners.get(&ServiceName::parse(service)).map(ToString::to_string).unwrap_or_default()
 }
 
 /// Runs the task as luci and an administrator would: again after a kill or an error of the store, and one retry.
 /// Returns whether it is done.
-fn carry_through(fake: &Fake, job: &Job<'_>) -> bool {
+pub(crate) fn carry_through(fake: &Fake, job: &Job<'_>) -> bool {
     let (fault, mut last) = (fake.script().fault.clone(), Vec::new());
     for _ in 0..2 {
         match fake.block_on(job.run()) {
@@ -55,7 +55,7 @@ fn carry_through(fake: &Fake, job: &Job<'_>) -> bool {
     panic!("a retry does not complete the task after {fault:?}: {last:?}");
 }
 
-fn withstands(world: fn() -> World, plan: fn(&Fake) -> Plan, is_right: fn(&World) -> bool) {
+pub(crate) fn withstands(world: fn() -> World, plan: fn(&Fake) -> Plan, is_right: fn(&World) -> bool) {
     let clean = Fake::new(world());
     let plan = plan(&clean);
     clean.script().operations.clear();
@@ -217,7 +217,7 @@ fn database_is_added() {
     withstands(three, |fake| new_database(fake).into(), is_right);
 }
 
-fn with_database() -> World {
+pub(crate) fn with_database() -> World {
     let fake = Fake::new(three());
     assert!(carry_through(&fake, &Job::new(&fake, "first", new_database(&fake))));
     std::mem::replace(&mut *fake.world(), three())

@@ -1,5 +1,6 @@
 //! Every procedure against a fake cluster with a virtual clock.
 
+mod backups;
 mod claims;
 mod fake;
 mod faults;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use calls::Exchange;
 use calls::claims::Leases;
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverStep};
+use management::setup::databases::backups::{Catalog, RepositoryFacts, Work, WorkKind, WorkState};
 use management::setup::databases::{Contents, CopyFacts, Installed};
 use management::setup::storage::{Disk, NodeStorage, Session};
 use management::wire::api::{CheckConf, FenceTest, ProblemCode, Secret, WatchdogTest};
@@ -18,8 +19,8 @@ use shared::conf::model::{Conf, Service};
 use shared::conf::{digest, load};
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{
-    ClusterStatus, Command, CopyRole, CopyStatus, DatabaseStatus, Fact, FactKind, FactSeverity, FenceOutcome,
-    FencedHow, Protection, Reason, Subject,
+    BackupStatus, ClusterStatus, Command, CopyRole, CopyStatus, DatabaseStatus, Fact, FactKind, FactSeverity,
+    FenceOutcome, FencedHow, Protection, Reason, RestorablePeriod, StoredBackup, Subject,
 };
 use shared::text::ServiceState;
 use shared::why::{Assumption, PredictedChange, Prediction};
@@ -63,8 +64,24 @@ pub(crate) struct Node {
     pub(crate) sessions: Vec<Session>,
 }
 
+/// The repository of the database, and what its restores have left on the nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Backups {
+    pub(crate) is_prepared: bool,
+    pub(crate) last: Option<StoredBackup>,
+    pub(crate) tests: usize,
+    /// The node and the number of restored data that is released.
+    pub(crate) released: Option<(NodeName, u64)>,
+    /// Work of this kind fails.
+    pub(crate) fails: Option<fn(WorkKind) -> bool>,
+    /// The restored database waits for its former primary.
+    awaits_loss: bool,
+}
+
 #[derive(Debug)]
 pub(crate) struct World {
+    pub(crate) backups: Backups,
+    disabled: Vec<ServiceName>,
     pub(crate) now: u64,
     pub(crate) nodes: BTreeMap<NodeName, Node>,
     pub(crate) text: String,
@@ -110,6 +127,8 @@ impl World {
         let conf = load(&text).accept().expect("a valid configuration");
         let node = || Node { manager: Manager::Rgmanager, has_conf: true, ..Node::default() };
         let mut world = Self {
+            backups: Backups::default(),
+            disabled: Vec::new(),
             now: 1_800_000_000_000,
             nodes: conf.nodes.iter().map(|it| (it.name.clone(), node())).collect(),
             text: String::new(),
@@ -132,11 +151,21 @@ impl World {
     }
 
     pub(crate) fn install(&mut self, text: String) {
+        let before = self.restored();
         (self.conf, self.text) = (load(&text).accept().expect("a valid configuration"), text);
-        for service in self.conf.services.iter().filter(|service| service.autostart) {
+        if self.restored() != before {
+            let is_released = self.backups.released.as_ref().is_some_and(|(_, number)| *number == self.restored());
+            assert!(is_released && !self.disabled.is_empty(), "data is replaced while it is in use, or by nothing");
+            self.backups.awaits_loss = true;
+        }
+        for service in self.conf.services.iter().filter(|it| it.autostart && !self.disabled.contains(&it.name)) {
             self.owners.entry(service.name.clone()).or_insert_with(|| "n1".into());
         }
         self.changed();
+    }
+
+    pub(crate) fn restored(&self) -> u64 {
+        self.conf.services.iter().filter_map(|service| Some(service.database.as_ref()?.restored())).sum()
     }
 
     pub(crate) fn is_online(&self, name: &NodeName) -> bool {
@@ -171,14 +200,16 @@ impl World {
             });
             let services = self.conf.services.iter().map(|service| {
                 let owner = self.owners.get(&service.name);
+                let idle = if self.can_accept_loss() && service.database.is_some() { "stopped" } else { "disabled" };
                 json!({
-                    "name": service.name, "state": if owner.is_some() { "started" } else { "disabled" }, "owner": owner,
+                    "name": service.name, "state": if owner.is_some() { "started" } else { idle }, "owner": owner,
                     "frozen": false, "partial": false, "restarts": 0, "reason": Reason::New, "resources": [],
                     "database": self.database(service),
                 })
             });
             let status = json!({
                 "cluster": "alpha", "at": self.now, "local": 1, "phase": "member", "locked": false,
+                "conf": { "version": self.conf.version, "digest": digest(&self.text) },
                 "quorum": { "quorate": 2 * online > self.conf.nodes.len() }, "waits_for_fencing_of": [],
                 "nodes": Vec::from_iter(nodes), "services": Vec::from_iter(services),
             });
@@ -187,16 +218,28 @@ impl World {
         self.status.clone()
     }
 
+    fn can_accept_loss(&self) -> bool {
+        self.backups.awaits_loss && self.disabled.is_empty()
+    }
+
     fn database(&self, service: &Service) -> Option<DatabaseStatus> {
         let restart = service.database.as_ref()?.restart();
         let primary = self.owners.get(&service.name).cloned();
+        let backup = Some(Box::new(BackupStatus { last: self.backups.last.clone(), ..BackupStatus::default() }));
         let copy = |node: &NodeName| {
             let role = if primary.as_ref() == Some(node) { CopyRole::Primary } else { CopyRole::Streaming };
-            let figures = shared::status::CopyFigures { restart, ..Default::default() };
+            let figures = shared::status::CopyFigures { restart, backup: backup.clone(), ..Default::default() };
             CopyStatus { node: node.clone(), role, figures, ..CopyStatus::default() }
         };
         let copies = self.conf.copy_nodes(service).map(|node| copy(&node.name)).collect();
-        Some(DatabaseStatus { primary, protection: Protection::TwoNodes, copies, ..DatabaseStatus::default() })
+        Some(DatabaseStatus {
+            primary,
+            protection: Protection::TwoNodes,
+            copies,
+            term: 1,
+            can_accept_loss: self.can_accept_loss(),
+            ..DatabaseStatus::default()
+        })
     }
 
     fn event(&mut self, kind: &str, subject: &str, node: Option<NodeName>) {
@@ -238,7 +281,17 @@ impl World {
                 self.event("fenced", node.as_str(), None);
                 self.restart(&node, "fence");
             }
+            Command::Disable { service } => {
+                self.owners.remove(&service);
+                self.disabled.push(service);
+            }
+            Command::Enable { .. } if self.backups.awaits_loss => self.disabled.clear(),
+            Command::AcceptLoss { service } => {
+                assert!(std::mem::take(&mut self.backups.awaits_loss), "a loss is accepted without a restore");
+                self.owners.extend(self.backups.released.clone().map(|(node, _)| (service, node)));
+            }
             Command::Enable { service, on: to, .. } | Command::Relocate { service, to } => {
+                self.disabled.clear();
                 self.owners.insert(service, to.unwrap_or_else(|| "n1".into()));
             }
             other => panic!("no procedure sends {other:?}"),
@@ -324,6 +377,8 @@ impl World {
             () if is(calls::INSPECT_COPY.spec) => {
                 to_json(copy(if name.as_str() == "n3" { Contents::Data } else { Contents::Fresh }))
             }
+            () if is(calls::INSPECT_REPOSITORY.spec) => to_json(self.repository()),
+            () if is(calls::BACKUP_WORK.spec) => to_json(self.work(name, &body(exchange))),
             () if is(calls::TAKE_OVER_RECORD.spec) => json!({ "text": node.record }),
             () if is(calls::PACEMAKER_FILES.spec) => json!({ "cib_xml": "", "corosync_conf": "" }),
             () if is(calls::ADOPTION_FORECAST.spec) => to_json(shared::adoption::AdoptionForecast::default()),
@@ -343,6 +398,43 @@ impl World {
             }
             () => return self.act(name, exchange, &is).inspect(|_| self.changed()),
         })
+    }
+
+    fn repository(&self) -> RepositoryFacts {
+        let (system, version, now) = ("77".to_owned(), "15".to_owned(), Time(self.now));
+        let backups = Vec::from_iter(self.backups.last.clone());
+        let periods = backups.iter().map(|backup| RestorablePeriod { from: backup.finished, until: now }).collect();
+        let catalog = Catalog { system: system.clone(), version: version.clone(), backups, periods };
+        let (program, catalog) = (Some("2.45".into()), self.backups.is_prepared.then_some(catalog));
+        RepositoryFacts {
+            program,
+            catalog,
+            version,
+            system: Some(system),
+            free_bytes: 90 << 30,
+            now,
+            ..Default::default()
+        }
+    }
+
+    fn work(&mut self, name: &NodeName, work: &Work) -> WorkState {
+        if self.backups.fails.is_some_and(|fails| fails(work.kind)) {
+            return WorkState::Failed { text: "the disk is full".into() };
+        }
+        let (now, backups) = (Time(self.now), &mut self.backups);
+        match work.kind {
+            WorkKind::Prepare => backups.is_prepared = true,
+            WorkKind::BackUp => backups.last = Some(StoredBackup { started: now, finished: now, ..Default::default() }),
+            WorkKind::Test { .. } => backups.tests += 1,
+            WorkKind::Release { .. } => {
+                assert!(!self.disabled.is_empty(), "restored data is released while the database runs");
+                backups.released = Some((name.clone(), work.number));
+            }
+            WorkKind::Discard => backups.released = None,
+            WorkKind::Flush | WorkKind::Restore { .. } => {}
+        }
+        self.changed();
+        WorkState::Done { text: "done".into(), at: now }
     }
 
     /// The calls that change something.

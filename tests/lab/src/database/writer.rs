@@ -100,6 +100,13 @@ impl Writer {
         self.shared.commits().iter().map(|commit| commit.number).collect()
     }
 
+    /// The numbers that were acknowledged before this time, and the first one that was sent after it.
+    pub fn divide(&self, at: SystemTime) -> (BTreeSet<u64>, Option<u64>) {
+        let commits = self.shared.commits();
+        let before = commits.iter().filter(|commit| commit.acknowledged < at).map(|commit| commit.number);
+        (before.collect(), commits.iter().filter(|commit| commit.sent > at).map(|commit| commit.number).min())
+    }
+
     /// Stops writing, and returns the acknowledged numbers.
     pub fn finish(mut self) -> Result<BTreeSet<u64>> {
         self.end()?;

@@ -139,7 +139,8 @@ fn mount_kernel(root: &Path) -> Result<()> {
 }
 
 pub(super) fn bind_given(options: &LabOptions, root: &Path) -> Result<()> {
-    for (from, to) in &options.binds {
+    let binds = options.binds.iter().map(|paths| (paths, true));
+    for ((from, to), read_only) in binds.chain(options.shares.iter().map(|paths| (paths, false))) {
         let at = root.join(to.strip_prefix("/").unwrap_or(to));
         if from.is_dir() {
             fs::create_dir_all(&at)?;
@@ -147,7 +148,7 @@ pub(super) fn bind_given(options: &LabOptions, root: &Path) -> Result<()> {
             fs::create_dir_all(at.parent().context("a file to show needs a folder")?)?;
             OpenOptions::new().create(true).append(true).open(&at)?;
         }
-        bind(from, &at, true)?;
+        bind(from, &at, read_only)?;
     }
     Ok(())
 }

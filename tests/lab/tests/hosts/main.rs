@@ -4,6 +4,7 @@ mod admission;
 mod advice;
 mod alarms;
 mod ansible;
+mod backups;
 mod chaos;
 mod client_checks;
 mod commands;

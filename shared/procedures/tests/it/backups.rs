@@ -1,0 +1,104 @@
+//! Backups and restores. The world itself fails if data is replaced while its database runs.
+
+use management::formats::period::Clock;
+use management::setup::databases::backups::{BackupEntries, RestoreEntries, RestoreReview, WorkKind};
+use procedures::backup::BackUp;
+use procedures::restore::Restore;
+use procedures::{Cluster as _, End, Plan};
+use serde_json::json;
+use shared::ids::ServiceName;
+
+use crate::fake::{Fake, Job};
+use crate::faults::{carry_through, owner, three, with_database, withstands};
+use crate::world::World;
+
+fn db() -> ServiceName {
+    ServiceName::parse("db")
+}
+
+fn set_up(fake: &Fake) -> Plan {
+    let entries = json!({ "repository": "s3://b", "endpoint": "s3.example", "key_id": "AK1", "secret": "canary" });
+    let entries: BackupEntries = serde_json::from_value(entries).expect("entries");
+    let (review, plan) = fake.get(BackUp::plan(fake, &db(), &entries));
+    plan.unwrap_or_else(|| panic!("{:?}", review.findings)).into()
+}
+
+/// The backup is an hour old.
+fn with_backups() -> World {
+    let fake = Fake::new(with_database());
+    assert!(carry_through(&fake, &Job::new(&fake, "backups", set_up(&fake))));
+    let mut world = std::mem::replace(&mut *fake.world(), three());
+    world.advance(world.now + 3_600_000);
+    world
+}
+
+fn review(fake: &Fake, time: &str, is_test: bool) -> (RestoreReview, Option<Restore>) {
+    let entries = RestoreEntries { time: time.into(), node: "n2".into(), ..RestoreEntries::default() };
+    fake.get(Restore::plan(fake, &db(), &entries, Clock::utc(fake.now().0 * 1000), is_test))
+}
+
+fn restore(fake: &Fake) -> Plan {
+    review(fake, "10m", false).1.expect("no errors").into()
+}
+
+#[test]
+fn backups_are_set_up_with_their_key_only_on_the_nodes() {
+    let is_right = |world: &World| {
+        let has_key = |node: &str| {
+            world.nodes[&shared::ids::NodeName::from(node)].secrets.keys().any(|it| it.starts_with("db.backup."))
+        };
+        world.backups.last.is_some() && world.text.contains("backup_secret=\"secret:") && has_key("n1") && has_key("n2")
+    };
+    withstands(with_database, set_up, is_right);
+    assert!(!serde_json::to_string(&set_up(&Fake::new(with_database()))).expect("JSON").contains("canary"));
+}
+
+#[test]
+fn backup_is_made_now() {
+    let is_new = |world: &World| world.backups.last.as_ref().is_some_and(|last| world.now - last.started.0 < 600_000);
+    withstands(with_backups, |fake| fake.get(BackUp::now(fake, &db())).into(), is_new);
+}
+
+#[test]
+fn database_is_restored_once() {
+    withstands(with_backups, restore, |world| world.restored() > 0 && owner(world, "db") == "n2");
+}
+
+#[test]
+fn test_restore_changes_nothing() {
+    let is_right = |world: &World| world.backups.tests > 0 && world.restored() == 0 && owner(world, "db") == "n1";
+    withstands(with_backups, |fake| review(fake, "", true).1.expect("no errors").into(), is_right);
+}
+
+#[test]
+fn failed_restore_leaves_the_database_running_with_its_data() {
+    let kinds: [fn(WorkKind) -> bool; 2] =
+        [|kind| matches!(kind, WorkKind::Restore { .. }), |kind| matches!(kind, WorkKind::Release { .. })];
+    for fails in kinds {
+        let fake = Fake::new(with_backups());
+        fake.world().backups.fails = Some(fails);
+        let job = Job::new(&fake, "task", restore(&fake));
+        assert!(matches!(fake.block_on(job.run()), Some(Ok(End::Failed(_)))));
+        let world = fake.world();
+        assert_eq!((world.restored(), owner(&world, "db")), (0, "n1".to_owned()));
+    }
+}
+
+#[test]
+fn time_that_cannot_be_restored_is_refused_in_the_review() {
+    let fake = Fake::new(with_backups());
+    for (time, text) in [("2h", "cannot be restored"), ("2099-01-01 00:00", "is in the future")] {
+        let (review, plan) = review(&fake, time, false);
+        assert!(plan.is_none() && review.review.findings[0].text.as_str().ends_with(text), "{review:?}");
+    }
+}
+
+#[test]
+fn earlier_task_cannot_undo_a_later_restore() {
+    let fake = Fake::new(with_backups());
+    let (earlier, later) = (Job::new(&fake, "earlier", restore(&fake)), Job::new(&fake, "later", restore(&fake)));
+    assert!(carry_through(&fake, &later));
+    let restored = fake.world().restored();
+    assert!(matches!(fake.block_on(earlier.run()), Some(Ok(End::Failed(_)))));
+    assert_eq!(fake.world().restored(), restored);
+}

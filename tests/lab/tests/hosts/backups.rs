@@ -1,0 +1,283 @@
+//! Backups of PostgreSQL with pgBackRest, and restores to a point in time: in a folder, in S3, and on a host over SSH.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result, ensure};
+use lab::cluster::{Cluster, built_programs};
+use lab::database::{POSTGRESQL, Replicated, numbers, query};
+use lab::{LabOptions, Place, wait_for};
+use shared::status::{BackupStatus, CopyRole};
+
+const DATA: &str = POSTGRESQL.folder;
+const FOLDER: &str = "/srv/backup";
+
+/// Comes before the real program in the path of the servers. The archive is slow, and stands still while a file exists.
+const SLOW_ARCHIVE: &str = "#!/bin/sh\ncase \"$*\" in *archive-push*) sleep 2\n\
+    while [ -e /run/archive-stands ]; do sleep 0.2; done;; esac\nexec /usr/bin/pgbackrest \"$@\"\n";
+
+const S3_SECRET: &str = "canary/s3+7Kq2";
+const S3_SERVER: &str = r#"set -e; mkdir /var/tmp/s3; cd /var/tmp/s3
+openssl req -x509 -newkey rsa:2048 -nodes -keyout key -out cert -subj /CN=s3.test -addext subjectAltName=DNS:s3.test 2> /dev/null
+echo '{"identities":[{"name":"a","credentials":[{"accessKey":"AK1","secretKey":"canary/s3+7Kq2"}],"actions":["Admin"]}]}' > login
+systemd-run --quiet --unit=s3 --working-directory="$PWD" /opt/weed server -dir=. -ip=127.0.0.1 -master.telemetry=false \
+    -master.volumeSizeLimitMB=64 -volume.max=40 -volume.minFreeSpace=10MiB \
+    -s3 -s3.config=login -s3.ip.bind=10.77.0.201 -s3.port.https=9443 -s3.cert.file=cert -s3.key.file=key
+cat cert"#;
+
+fn boot(hosts: usize, lab: impl FnOnce(LabOptions) -> LabOptions) -> Result<Replicated> {
+    let cluster = Cluster::boot_named(POSTGRESQL.options(hosts), |hosts| lab(LabOptions::hosts(hosts)))?;
+    let db = Replicated { limit: Duration::from_secs(240), ..Replicated::new(cluster, POSTGRESQL) };
+    for host in 1..=hosts {
+        db.sh(host, "echo ricci:westos | chpasswd")?;
+    }
+    db.healthy()?;
+    Ok(db)
+}
+
+fn boot_with_folder(hosts: usize) -> Result<(tempfile::TempDir, Replicated)> {
+    let folder = tempfile::tempdir()?;
+    let db = boot(hosts, |lab| lab.share(folder.path(), FOLDER))?;
+    db.sh(1, &format!("chown postgres: {FOLDER}"))?;
+    Ok((folder, db))
+}
+
+fn command(host: usize, words: &str) -> String {
+    format!("HOME=/root timeout 400 ccs -h node{host} -p westos {words} 2>&1")
+}
+
+fn ccs(db: &Replicated, host: usize, words: &str) -> Result<String> {
+    db.sh(host, &command(host, words)).inspect(|said| println!("$ ccs {words}\n{said}"))
+}
+
+/// The command must fail with this text.
+fn refused(db: &Replicated, host: usize, words: &str, text: &str) -> Result<()> {
+    let said = db.cluster.lab.sh(Place::Host(host), &command(host, words))?;
+    ensure!(!said.ok() && said.stdout.contains(text), "{words}: {}", said.stdout);
+    Ok(())
+}
+
+fn wait_backup(db: &Replicated, host: usize, what: &str, test: impl Fn(&BackupStatus) -> bool) -> Result<()> {
+    db.wait(host, what, |status| status.backup().filter(|backup| backup.checked.is_some() && test(backup)).map(drop))
+}
+
+fn wait_problem(db: &Replicated, host: usize, text: &str, is_shown: bool) -> Result<()> {
+    let problems = || db.cluster.lab.sh(Place::Host(host), "clustat --problems").map(|said| said.stdout);
+    let seen = wait_for(text, db.limit, || problems().ok().filter(|said| said.contains(text) == is_shown).map(drop));
+    db.explained(seen.with_context(|| format!("{:?}", problems())))
+}
+
+/// The option of a restore.
+fn time(at: SystemTime) -> Result<String> {
+    Ok(format!("time={}", at.duration_since(UNIX_EPOCH)?.as_millis()))
+}
+
+fn client(db: &Replicated, statements: &str) -> Result<String> {
+    db.explained(wait_for(statements, db.limit, || query(&db.cluster.lab, &db.dialect, statements).ok()))
+}
+
+/// A backup, two switchovers, a power cut, `DROP TABLE`, and a restore to the second before it. The node that lost its
+/// power is away during the restore, and returns with the former history.
+fn story(db: &Replicated, repository: &str) -> Result<()> {
+    let lab = &db.cluster.lab;
+    (1..=3).try_for_each(|host| lab.put(host, "/usr/local/bin/pgbackrest", SLOW_ARCHIVE, 0o755))?;
+    let writer = db.writer()?;
+    ccs(db, 1, &format!("--setbackup db {repository} schedule='weekly monday 03:00' keep=7d"))?;
+    let mut primary = db.healthy()?;
+    for _ in 0..2 {
+        primary = primary % 3 + 1;
+        db.switch_over(primary)?;
+        db.healthy()?;
+        writer.wait_commit(SystemTime::now(), db.limit)?;
+    }
+
+    // Only the standbys have the last complete file of the log when the power fails.
+    let (away, others) = (primary, db.cluster.others(primary));
+    db.sh(away, "touch /run/archive-stands; systemctl disable --quiet rgmanager")?;
+    db.local(away, "select pg_switch_wal();")?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    lab.power_off(away)?;
+    db.wait_copies(&others)?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+    let target = UNIX_EPOCH + Duration::from_secs(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() + 1);
+    writer.wait_commit(target + Duration::from_millis(500), db.limit)?;
+    let (before, first_after) = writer.divide(target);
+    writer.finish()?;
+    client(db, "drop table numbers;")?;
+
+    refused(db, others[0], "--restoredatabase db time='2020-01-01 00:00:00Z'", "cannot be restored")?;
+    let said = ccs(db, others[0], &format!("--restoredatabase db {}", time(target)?))?;
+    ensure!(said.contains("every commit is on two nodes"), "{said}");
+    let restored = numbers(&client(db, POSTGRESQL.list)?);
+    let lost: Vec<&u64> = before.difference(&restored).collect();
+    ensure!(lost.is_empty() && before.len() > 100, "lost data: {lost:?} of {} commits", before.len());
+    ensure!(restored.last() < Some(&first_after.context("no commit followed")?), "later commits were restored");
+    println!("{} commits before the time, {} restored", before.len(), restored.len());
+
+    // It cannot get a new copy yet, and its former one must not count.
+    let rule = "ipproto tcp dport 5432 prohibit";
+    wait_for("the host to be on", db.limit, || lab.restore(away).ok().map(drop))?;
+    wait_for("the host to answer", db.limit, || db.sh(away, &format!("ip rule add {rule}")).ok())?;
+    db.sh(away, "systemctl enable --quiet --now rgmanager")?;
+    let has_no_copy = |role| matches!(role, CopyRole::Empty | CopyRole::Copying | CopyRole::Failed);
+    db.wait(others[0], "no copy on the node that was away", |it| has_no_copy(it.copies[away - 1].role).then_some(()))?;
+    lab.sh(Place::Host(away), &format!("clusvcadm -r db -m node{away}"))?;
+    db.sh(db.wait_copies(&others)?, POSTGRESQL.kill)?;
+    ensure!(numbers(&client(db, POSTGRESQL.list)?) == restored, "the former history is back");
+    db.sh(away, &format!("ip rule del {rule}"))?;
+    db.healthy()?;
+    for host in 1..=3 {
+        ensure!(numbers(&db.local(host, POSTGRESQL.list)?) == restored, "node{host} has other rows");
+        db.sh(host, &format!("test -f {DATA}.before-restore/PG_VERSION"))?;
+    }
+
+    let term = db.status(1).map(|status| status.term);
+    wait_backup(db, 1, "a complete archive", |it| !it.has_hole && it.archive_failure.is_none() && it.last.is_some())?;
+    ccs(db, 1, &format!("--testrestore db {}", time(SystemTime::now())?))?;
+    db.wait(1, "the result of the test", |it| it.restore_test().filter(|(_, test)| test.failure.is_none()).map(drop))?;
+    ensure!(db.status(1).map(|status| status.term) == term, "the test has disturbed the service");
+    println!("{}", db.cluster.clustat(1));
+    Ok(())
+}
+
+#[test]
+fn dropped_table_is_restored_from_a_folder_after_switchovers_and_a_power_cut() -> Result<()> {
+    let (_folder, db) = boot_with_folder(3)?;
+    story(&db, &format!("repository={FOLDER}"))
+}
+
+/// Debian has no small server for S3.
+fn seaweedfs() -> Result<PathBuf> {
+    let folder = built_programs()?.with_file_name("seaweedfs");
+    if !folder.join("bin/weed").exists() {
+        let mut install = Command::new("micromamba");
+        install.args(["create", "--quiet", "--yes", "--channel=conda-forge", "seaweedfs", "--prefix"]).arg(&folder);
+        ensure!(install.status().context("this test needs micromamba")?.success(), "cannot install SeaweedFS");
+    }
+    Ok(folder.join("bin/weed"))
+}
+
+#[test]
+fn dropped_table_is_restored_from_s3_after_switchovers_and_a_power_cut() -> Result<()> {
+    let server = seaweedfs()?;
+    let db = boot(3, |lab| lab.with_console().bind(server, "/opt/weed"))?;
+    let lab = &db.cluster.lab;
+    let certificate = lab.sh_ok(Place::Luci, S3_SERVER)?;
+    let create = "echo s3.bucket.create -name backups | timeout 20 /opt/weed shell -master=127.0.0.1:9333 2>&1 | \
+        grep -q 'created bucket\\|already exists' && curl -sk -o /dev/null https://10.77.0.201:9443";
+    wait_for("the bucket", db.limit, || lab.sh_ok(Place::Luci, create).ok())?;
+    for host in 1..=3 {
+        lab.put(host, "/etc/ssl/s3.crt", format!("{certificate}\n"), 0o644)?;
+        db.sh(host, "echo 10.77.0.201 s3.test >> /etc/hosts")?;
+    }
+    let bucket = "repository=s3://backups/alpha endpoint=s3.test:9443 ca_file=/etc/ssl/s3.crt key_id=AK1";
+    refused(&db, 1, &format!("--setbackup db {bucket} secret=wrong"), "403")?;
+    story(&db, &format!("{bucket} secret={S3_SECRET}"))?;
+    let shown = db.sh(1, "cat /etc/cluster/cluster.conf; journalctl -u ricci -u rgmanager -u cluster-database-db")?;
+    ensure!(!shown.contains(S3_SECRET), "the secret key is in cluster.conf or in a log");
+    Ok(())
+}
+
+/// The nodes and the console's machine log in to each other as postgres.
+fn trust_by_ssh(db: &Replicated) -> Result<()> {
+    let lab = &db.cluster.lab;
+    let key = lab.sh_ok(Place::Luci, "ssh-keygen -q -t ed25519 -N '' -f /tmp/key && cat /tmp/key")?;
+    let script = format!(
+        "set -e; mkdir -p -m 700 ~postgres/.ssh; cd ~postgres/.ssh; umask 077; echo '{key}' > id_ed25519; \
+        ssh-keygen -y -f id_ed25519 > authorized_keys; echo 'StrictHostKeyChecking accept-new' > config; \
+        chown -R postgres: .; ssh-keygen -A; systemctl start ssh"
+    );
+    [Place::Luci, Place::Host(1), Place::Host(2)].into_iter().try_for_each(|it| lab.sh_ok(it, &script).map(drop))?;
+    lab.sh_ok(Place::Luci, &format!("install -d -o postgres {FOLDER}")).map(drop)
+}
+
+#[test]
+fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nodes() -> Result<()> {
+    let db = boot(2, LabOptions::with_console)?;
+    let (lab, repository) = (&db.cluster.lab, format!("repository=ssh://postgres@10.77.0.201{FOLDER}"));
+    trust_by_ssh(&db)?;
+    ccs(&db, 1, "--setparameter db archive_command=/bin/true")?;
+    refused(&db, 1, &format!("--setbackup db {repository}"), "already has an archive_command")?;
+    ccs(&db, 1, &format!("--setbackup db {repository} replace_archive_command=yes"))?;
+    let primary = db.healthy()?;
+    client(&db, "create table if not exists numbers (n bigint); insert into numbers values (1);")?;
+
+    lab.sh_ok(Place::Luci, "systemctl stop ssh")?;
+    db.local(primary, "select pg_switch_wal();")?;
+    refused(&db, 1, "--runbackup db", "Connection refused")?;
+    wait_problem(&db, 1, "The last backup of db failed", true)?;
+    wait_problem(&db, 1, "The log of db is not being archived", true)?;
+    lab.sh_ok(Place::Luci, "systemctl start ssh")?;
+    client(&db, "insert into numbers values (2);")?;
+    db.local(primary, "select pg_switch_wal();")?;
+    ccs(&db, 1, "--runbackup db")?;
+    wait_problem(&db, 1, " of db ", false)?;
+
+    // The log of a tablespace that no backup has must not be replayed into the files of the running copy.
+    [1, 2].into_iter().try_for_each(|host| db.sh(host, "install -d -o postgres /srv/space").map(drop))?;
+    db.local(primary, "create tablespace space location '/srv/space'; alter table numbers set tablespace space;")?;
+    let earlier = SystemTime::now() + Duration::from_millis(1);
+    client(&db, "select pg_sleep(0.01); insert into numbers values (3);")?;
+    db.wait_answer(3 - primary, "select count(*) from numbers;", "3")?;
+    let files = "find /srv/space -type f -exec md5sum {} +";
+    [primary, 3 - primary].into_iter().try_for_each(|host| db.local(host, "checkpoint;").map(drop))?;
+    let present = db.sh(primary, files)?;
+    ccs(&db, 1, &format!("--testrestore db node=node{primary} {}", time(earlier)?))?;
+    ensure!(db.sh(primary, files)? == present, "the test has changed a tablespace in use");
+
+    ccs(&db, 1, "--rmdatabase db")?;
+    let plain = "systemctl is-active --quiet postgresql@*-main";
+    db.explained(wait_for("the plain server", db.limit, || lab.sh_ok(Place::Host(primary), plain).ok()))?;
+    for host in [1, 2] {
+        let wipe =
+            format!("test ! -e {DATA}/rgmanager.mark && systemctl stop 'postgresql@*' && rm -r {DATA} /srv/space");
+        db.explained(wait_for("the release", db.limit, || lab.sh_ok(Place::Host(host), &wipe).ok()))?;
+    }
+    ccs(&db, 1, "--adddatabase db type=postgresql address=10.77.0.83/24")?;
+    refused(&db, 1, &format!("--setbackup db {repository}"), "has the backups of another database")?;
+    let said = ccs(&db, 1, &format!("--restoredatabase db time=latest {repository}"))?;
+    ensure!(said.contains("A client got an answer"), "{said}");
+    for host in [1, 2] {
+        ensure!(numbers(&db.local(host, POSTGRESQL.list)?) == BTreeSet::from([1, 2, 3]), "node{host} has other rows");
+    }
+    Ok(())
+}
+
+/// The lost primary has begun a timeline that the survivor does not know. Then a restore is undone by another one.
+#[test]
+fn archive_keeps_histories_apart_after_an_accepted_loss_and_a_restore() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    db.sh(1, "install -d -o postgres /srv/own")?;
+    db.sh(2, "install -d -o postgres /srv/own")?;
+    refused(&db, 1, "--setbackup db repository=/srv/own", "is not the folder that the primary writes to")?;
+    ccs(&db, 1, &format!("--setbackup db repository={FOLDER}"))?;
+    let (lost, insert) = (db.healthy()?, |number: u64| client(&db, &format!("insert into numbers values ({number});")));
+    let survivor = 3 - lost;
+    client(&db, POSTGRESQL.create)?;
+    insert(1)?;
+    db.sh(lost, &format!("clusvcadm --standby node{survivor}"))?;
+    db.wait(lost, "a stopped standby", |it| (it.copies[survivor - 1].role == CopyRole::Stopped).then_some(()))?;
+    db.sh(lost, "clusvcadm -R db")?;
+    insert(2)?;
+    let between = SystemTime::now() + Duration::from_millis(1);
+    client(&db, "select pg_sleep(0.01); insert into numbers values (3);")?;
+    db.sh(lost, "clusvcadm -d db; systemctl stop rgmanager")?;
+    db.cluster.lab.sh(Place::Host(survivor), &format!("clusvcadm --unstandby node{survivor}; clusvcadm -e db"))?;
+    let accepted = || db.cluster.lab.sh_ok(Place::Host(survivor), "clusvcadm --accept-loss db").ok();
+    db.explained(wait_for("the loss to be accepted", db.limit, accepted))?;
+    insert(4)?;
+    let rows = || Ok::<_, anyhow::Error>(Vec::from_iter(numbers(&client(&db, POSTGRESQL.list)?)));
+    ensure!(rows()? == [1, 4]);
+    let later = SystemTime::now() + Duration::from_millis(1);
+
+    ccs(&db, survivor, &format!("--restoredatabase db {}", time(between)?))?;
+    ensure!(rows()? == [1, 2], "{:?}", rows()?);
+    ccs(&db, survivor, &format!("--restoredatabase db {}", time(later)?))?;
+    ensure!(rows()? == [1, 4], "{:?}", rows()?);
+    db.sh(lost, "systemctl start rgmanager")?;
+    db.healthy()?;
+    ensure!(numbers(&db.local(lost, POSTGRESQL.list)?) == BTreeSet::from([1, 4]));
+    Ok(())
+}
