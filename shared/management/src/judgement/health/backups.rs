@@ -1,5 +1,6 @@
 //! Problems of backups: times of a database that cannot be restored, now or soon.
 
+use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
 use shared::status::{BackupStatus, DatabaseStatus, ServiceStatus};
@@ -14,21 +15,25 @@ fn problem(service: &ServiceStatus, topic: &str, summary: Sentence) -> Problem {
 
 /// A database without a primary has a more urgent problem.
 pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
-    if let Some(backup) = database.backup().filter(|_| database.primary.is_some()) {
-        problems.extend(archive(service, backup));
-        problems.extend(base_backup(service, backup));
+    if let Some((backup, node)) = database.backup().zip(database.primary.as_ref()) {
+        problems.extend(archive(service, backup, node));
+        problems.extend(base_backup(service, backup, node));
         problems.extend(test(service, database));
     }
 }
 
-fn archive(service: &ServiceStatus, backup: &BackupStatus) -> Option<Problem> {
+fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
     let name = service.name.bare();
     Some(match &backup.archive_failure {
         Some(failure) => problem(service, "archive", sentence!("The log of {name} is not being archived", name))
             .cause(&failure.why)
             .since(failure.at)
             .next(sentence!("New commits cannot be restored, and the log fills the disk of the primary."))
-            .advice(sentence!("Repair the repository, or choose another one: ccs --setbackup {name}", name)),
+            .advice(sentence!(
+                "Repair the repository, or choose another one: ccs -h {node} --setbackup {name} repository=…",
+                node,
+                name
+            )),
         None if backup.has_hole => problem(service, "hole", sentence!("The archive of {name} has a hole", name))
             .cause(sentence!("these times can be restored: {periods}", periods = words::periods(&backup.periods)))
             .next(sentence!("A new backup follows by itself. Times after its end can be restored again.")),
@@ -36,7 +41,7 @@ fn archive(service: &ServiceStatus, backup: &BackupStatus) -> Option<Problem> {
     })
 }
 
-fn base_backup(service: &ServiceStatus, backup: &BackupStatus) -> Option<Problem> {
+fn base_backup(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
     let name = service.name.bare();
     let problem = match &backup.failure {
         Some(failure) => {
@@ -48,7 +53,8 @@ fn base_backup(service: &ServiceStatus, backup: &BackupStatus) -> Option<Problem
         None => return None,
     };
     Some(problem.advice(sentence!(
-        "Remove the cause; the primary retries by itself. To retry now: ccs --runbackup {name}",
+        "Remove the cause; the primary retries by itself. To retry now: ccs -h {node} --runbackup {name}",
+        node,
         name
     )))
 }
@@ -58,6 +64,10 @@ fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
     let problem = problem(service, "test", sentence!("The last test restore of {name} failed on {node}", name, node))
         .cause(test.failure.as_ref()?)
         .since(test.at)
-        .advice(sentence!("Remove the cause or make a new backup, then test again: ccs --testrestore {name}", name));
+        .advice(sentence!(
+            "Remove the cause or make a new backup, then test again: ccs -h {node} --testrestore {name}",
+            node,
+            name
+        ));
     Some(Problem { nodes: vec![node.clone()], ..problem })
 }
