@@ -141,6 +141,7 @@ pub fn render(clusters: &[Observed<'_>], now: i64) -> String {
     service_families(&mut text, now);
     client_check_families(&mut text, now);
     database_families(&mut text);
+    backup_families(&mut text);
     text.out.finish()
 }
 
@@ -266,6 +267,49 @@ fn database_families(text: &mut Text<'_>) {
     family("ha_database_lag_bytes", "Log that a standby has not replayed yet.", |copy| Some(copy.lag_bytes? as f64));
     family("ha_database_lag_seconds", "Delay of a standby.", |copy| Some(copy.lag_us? as f64 / 1e6));
     family("ha_database_size_bytes", "Size of a copy.", |copy| Some(copy.figures.size_bytes? as f64));
+}
+
+/// Only databases with backups have samples.
+fn backup_families(text: &mut Text<'_>) {
+    fn time(at: shared::ids::Time) -> f64 {
+        at.0 as f64 / 1e3
+    }
+    let mut family = |name: &'static str, help: &str, value: fn(&shared::status::DatabaseStatus) -> Option<f64>| {
+        text.out.family(name, help);
+        for cluster in text.clusters {
+            for (service, _, status) in cluster.databases() {
+                if let Some(status) = status.filter(|status| status.backup().is_some()) {
+                    let labels = [("cluster", cluster.name), ("service", service)];
+                    text.out.sample(&labels, value(status).unwrap_or(f64::NAN));
+                }
+            }
+        }
+    };
+    family("ha_backup_last_timestamp_seconds", "End of the last backup of a database.", |it| {
+        Some(time(it.backup()?.last.as_ref()?.finished))
+    });
+    family("ha_backup_failed", "1 if the last attempt at a backup failed.", |it| {
+        Some(flag(Some(it.backup()?.failure.is_some())))
+    });
+    family("ha_backup_overdue", "1 if a backup is overdue.", |it| Some(flag(Some(it.backup()?.is_overdue))));
+    family("ha_backup_restorable_from_timestamp_seconds", "Start of the last period that can be restored.", |it| {
+        Some(time(it.backup()?.periods.last()?.from))
+    });
+    family("ha_backup_restorable_until_timestamp_seconds", "End of the last period that can be restored.", |it| {
+        Some(time(it.backup()?.periods.last()?.until))
+    });
+    family("ha_backup_archive_stuck", "1 if the log does not reach the repository.", |it| {
+        Some(flag(Some(it.backup()?.archive_failure.is_some())))
+    });
+    family("ha_backup_archive_waiting_files", "Files of the log that are not archived yet.", |it| {
+        Some(it.backup()?.waiting_files as f64)
+    });
+    family("ha_backup_test_timestamp_seconds", "End of the last test restore.", |it| {
+        Some(time(it.restore_test()?.1.at))
+    });
+    family("ha_backup_test_passed", "1 if the last test restore passed.", |it| {
+        Some(flag(Some(it.restore_test()?.1.failure.is_none())))
+    });
 }
 
 fn node_families(text: &mut Text<'_>, now: i64) {

@@ -69,8 +69,8 @@ mod warm_up;
 mod watchdog;
 mod withdrawal;
 
-pub use watchdog::has_watchdog;
 pub use databases::BackupWork;
+pub use watchdog::has_watchdog;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.
 #[doc(hidden)]
