@@ -267,6 +267,8 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                         crate::http::parts::services::service_panel(app, who, cluster, service, &snapshot).await?;
                     parts.push(Part::Drawn { id: "panel-requests".to_owned(), html: panel.requests.render()? });
                     parts.push(Part::Drawn { id: "panel-status".to_owned(), html: panel.cards().render()? });
+                    let html = crate::http::parts::services::uptime_panel(app, cluster, service).await?.render()?;
+                    parts.push(Part::Drawn { id: "panel-uptime".to_owned(), html });
                     panel.render()?
                 }
                 None => continue,

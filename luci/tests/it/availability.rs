@@ -32,6 +32,9 @@ async fn outage_counts_the_same_in_the_page_the_file_the_api_and_the_metrics() {
     let seconds = metric(&metrics, "ha_service_last_outage_seconds");
     assert!(((ms("until_at") - ms("from_at")) / 1000.0 - seconds).abs() < 0.001, "{told}, {seconds} s");
 
+    let of_service = stage.browser.get("/clusters/alpha/services/service:web").await.text();
+    assert!(of_service.contains("Last outage: ") && !of_service.contains("30 days: 100 %"), "{of_service}");
+
     let counted = told["services"]["service:web"]["unplanned_ms"].as_i64().expect("a number");
     assert!(counted > 0 && told["cluster"]["unplanned_ms"] == counted, "{told}");
     let file = stage.browser.get("/clusters/alpha/availability/file").await;

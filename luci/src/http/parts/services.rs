@@ -7,12 +7,14 @@ use shared::conf::edit::ServiceSpec;
 use shared::ids::ServiceName;
 
 use crate::app::{App, AppError, Who};
+use crate::clock;
 use crate::http::conf::known;
 use crate::http::error::PageError;
 use crate::http::pages::{at, cluster_shell, known_conf, snapshot};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::EventFilter;
 use crate::url::part;
+use crate::views::availability::days_since;
 use crate::views::events::EventsPanel;
 use crate::views::form_errors::FormErrors;
 use crate::views::head::HeadPanel;
@@ -21,6 +23,7 @@ use crate::views::resources::state::{StatePart, States, state_parts};
 use crate::views::resources::tree::resource_nodes;
 use crate::views::services::client_checks::CheckList;
 use crate::views::services::form::ServiceForm;
+use crate::views::services::uptime::UptimePanel;
 use crate::views::services::{ServicePage, ServicePanel, ServicesPanel};
 use crate::watcher::Snapshot;
 
@@ -69,6 +72,16 @@ pub(in crate::http) async fn service_panel(
     Ok(ServicePanel::new(&cluster.name, &name, (snapshot, conf.as_deref()), RequestsPanel::new(&requests), who))
 }
 
+pub(in crate::http) async fn uptime_panel(
+    app: &App,
+    cluster: &Cluster,
+    service: &str,
+) -> Result<UptimePanel, PageError> {
+    let now = clock::now_ms();
+    let record = app.availability(cluster, days_since(now, 30)).await?;
+    Ok(UptimePanel::new(at(cluster, ""), ServiceName::parse(service).as_str(), record, now))
+}
+
 /// States of the resources of an active service.
 pub(in crate::http) async fn resource_states(
     app: &App,
@@ -114,6 +127,7 @@ pub(in crate::http) async fn service_page(
     Ok(ServicePage {
         head: HeadPanel::new(&known.cluster.name, &snapshot, &who),
         service: service_panel(app, &who, &known.cluster, name.as_str(), &snapshot).await?,
+        uptime: uptime_panel(app, &known.cluster, name.as_str()).await?,
         events: EventsPanel::new(&events, &incidents).with_logs(&known.cluster.name, &who),
         tree: resource_nodes(&resources, &now),
         client_checks: known.conf.service(&name).and_then(CheckList::of),

@@ -9,6 +9,7 @@ pub mod form;
 pub mod offers;
 pub mod templates;
 pub mod tiles;
+pub mod uptime;
 
 use askama::Template;
 use management::judgement::health::why;
@@ -314,6 +315,7 @@ pub struct ServicePage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub service: ServicePanel,
+    pub uptime: uptime::UptimePanel,
     pub events: EventsPanel,
     pub name: String,
     pub tags: Vec<String>,
