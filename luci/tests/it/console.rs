@@ -354,7 +354,7 @@ async fn an_edit_on_an_old_version_is_refused_only_if_it_concerns_what_came_betw
     let (page, other) = ("/clusters/alpha/configure/network", "/clusters/alpha/add-failover-domain");
     let stale = browser.get(page).await;
     let (token, base) = (stale.hidden("csrf").expect("token"), stale.hidden("base").expect("base"));
-    let form = |timeout| [("csrf", token.as_str()), ("base", &base), ("a-token", timeout)];
+    let form = |timeout| [("csrf", token.as_str()), ("base", &base), ("section", "totem"), ("a-token", timeout)];
     browser.submit(other, other, &[("name", "first"), ("node", "node1")]).await;
     assert_eq!(browser.post(page, &form("4000")).await.status, StatusCode::SEE_OTHER);
     let answer = browser.post(page, &form("5000")).await;

@@ -192,7 +192,9 @@ async fn nodes_show_their_usage_their_links_and_the_last_day() {
     }
     assert_eq!(app.repo.usage_of(node.id, hour_ago - 2 * STEP_MS).await.expect("read"), [], "old means are removed");
     let text = browser.get("/clusters/alpha/nodes/node1").await.text();
-    assert!(text.contains("Processor 19 % 8 processors 100 % Peak 87 %"), "{text}");
+    assert!(text.contains("Processor 19 % 8 processors Peak 87 %") && text.contains("−6 h"), "{text}");
+    let day = browser.get("/clusters/alpha/nodes/node1?hours=24").await;
+    assert!(day.text().contains("−18 h") && day.body.contains(";hours=24"), "the live updates keep the range");
     let usage = get(browser, "nodes/node1/usage").await;
     assert_eq!((&usage["history"][0]["at"], &usage["now"]["links"][0]["latency_us"]), (&json!(hour_ago), &json!(320)));
 

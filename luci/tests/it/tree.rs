@@ -467,7 +467,7 @@ async fn a_resource_of_a_draft_says_that_it_is_not_applied_and_a_running_service
     let request = format!("{SERVICE}/request");
     stage.done(SERVICE, &request, &[("verb", "enable"), ("node", "node2")]).await;
     let page = stage.browser.wait_for(SERVICE, "node2 reports no resources").await;
-    assert!(page.text().contains("web is running on node2") && !page.body.contains("Not running"), "{}", page.text());
+    assert!(page.text().contains("web has no resources yet") && !page.body.contains("Not running"), "{}", page.text());
     let fields = [("parent", ""), ("kind", "script"), ("a-name", "one"), ("a-file", "/etc/init.d/one")];
     stage.done(&format!("{ADD}?parent=&kind=script"), ADD, &fields).await;
     let page = stage.browser.get(SERVICE).await;
