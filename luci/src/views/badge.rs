@@ -120,12 +120,15 @@ pub fn node(status: &NodeStatus) -> Badge {
         Membership::Member => badge(Kind::Ok, "Cluster member"),
         Membership::Joining => badge(Kind::Busy, "joining"),
         Membership::Grace => badge(Kind::Warn, "rgmanager not responding"),
-        Membership::Lost => badge(Kind::Bad, "not responding"),
+        Membership::Lost => NOT_RESPONDING,
         Membership::Victim => badge(Kind::Bad, "being fenced"),
         Membership::Absent if status.online => badge(Kind::Warn, "online, rgmanager stopped"),
         Membership::Absent => badge(Kind::Off, NOT_A_MEMBER.word),
     }
 }
+
+/// A node that has failed.
+pub const NOT_RESPONDING: Badge = badge(Kind::Bad, "not responding");
 
 /// A node without running cluster software.
 pub const NOT_A_MEMBER: Badge = badge(Kind::Off, "Not a cluster member");

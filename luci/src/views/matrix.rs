@@ -13,7 +13,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::placement::is_allowed;
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{ClusterStatus, CopyRole, Membership, NodeStatus, ReadyState, ServiceStatus};
+use shared::status::{ClusterStatus, CopyRole, FencingStep, Membership, NodeStatus, ReadyState, ServiceStatus};
 use shared::text::ServiceState;
 
 use super::age::Age;
@@ -334,9 +334,15 @@ fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
     let is_here = |service: &&ServiceStatus| service.running_on().contains(&&node.name);
     Column {
         name: node.name.clone(),
-        badge: node_badge(Some(node), snapshot),
+        badge: match &node.fencing {
+            // The cluster only intends to fence it.
+            Some(fencing) if live.is_some() && fencing.step == FencingStep::NoMethod => badge::NOT_RESPONDING,
+            _ => node_badge(Some(node), snapshot),
+        },
         note,
-        services: live.filter(|_| is_member).map(|status| status.services.iter().filter(is_here).count()),
+        services: live
+            .filter(|status| is_member && !status.services.is_empty())
+            .map(|status| status.services.iter().filter(is_here).count()),
         meters: Meters::of(seen).filter(|_| is_member),
     }
 }

@@ -106,6 +106,12 @@ impl Trouble {
             (is_possible && is_allowed).then(|| Remedy { label: label.into(), to: to.path, form: to.form })
         };
         let mut remedies: Vec<Remedy> = problem.remedies.iter().filter_map(button).collect();
+        // One form sets up all nodes.
+        let is_new = problem.kind == Kind::NoFenceMethod && problem.nodes.len() == snapshot.nodes.len();
+        if let Some(first) = remedies.first_mut().filter(|_| is_new) {
+            let to = format!("/clusters/{}/set-up-fencing", part(cluster));
+            *first = Remedy { label: sentence!("Set up fencing").into(), to, form: None };
+        }
         if problem.kind.can_be_accepted() && who.may(Role::Administrator) {
             let to = format!("/clusters/{}/risks?key={}", part(cluster), part(&problem.key));
             remedies.push(Remedy { label: sentence!("Accept risk…").into(), to, form: None });
@@ -113,7 +119,10 @@ impl Trouble {
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == Kind::NodeFailed);
         let advice = about_fencing.cloned().map(super::nodes::beside_button).or_else(|| problem.advice.clone());
-        let details = [problem.plain_cause(), problem.next.as_ref(), advice.as_ref()].into_iter().flatten().cloned();
+        let details = [problem.plain_cause(), problem.next.as_ref(), advice.as_ref().filter(|_| !is_new)]
+            .into_iter()
+            .flatten()
+            .cloned();
         Self {
             class: if problem.severity == Severity::Error { "bad" } else { "warn" },
             text: problem.summary.clone(),

@@ -12,9 +12,10 @@ const PANELS: [&str; 4] = ["panel-head", "panel-trouble", "panel-tiles", "panel-
 const UNSEEN: [&str; 5] = ["hidden", "offer", "drain", "owner", "meters"];
 
 /// Statements that must not stand on one screen.
-const CONTRADICTIONS: [(&str, &str); 10] = [
+const CONTRADICTIONS: [(&str, &str); 11] = [
     ("No action needed", "cannot be fenced"),
     ("No action needed", "Confirm node"),
+    ("Fencing is not possible", "being fenced"),
     ("Maintenance:", "Power on"),
     ("Drill:", "power it on"),
     ("Not tested yet", "Tested with a reboot"),

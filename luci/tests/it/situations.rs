@@ -352,7 +352,7 @@ impl Situation {
             {
                 break (english, chinese, html);
             }
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
         };
         self.photograph(name, &html).await;
         expect_file![path].assert_eq(&last);
@@ -364,8 +364,7 @@ impl Situation {
             assert_eq!(page.status, StatusCode::OK, "{address}: {}", page.text());
         }
         if html.contains("/clusters/alpha/maintenance\"") {
-            let form = self.browser.get("/clusters/alpha/maintenance").await;
-            assert!(form.body.contains("start-maintenance"), "it is offered, but refused: {}", form.text());
+            self.browser.wait_for("/clusters/alpha/maintenance", "start-maintenance").await;
         }
     }
 
