@@ -36,9 +36,10 @@ impl Publisher {
 
     /// The script can call `release FOLDER OPTIONS`. Returns its success and its output.
     fn sh(&self, script: &str) -> (bool, String) {
+        // One at a time, because it may install its tools with apt.
         let release = format!(
-            "release() {{ '{}/xtask' release --url {URL} --maintainer 'The lab <release@ricci.example>' \
-             --key ${{KEY:-release}}@ricci.example \"$@\"; }}",
+            "release() {{ flock --close '{0}/release.lock' '{0}/xtask' release --url {URL} \
+             --maintainer 'The lab <release@ricci.example>' --key ${{KEY:-release}}@ricci.example \"$@\"; }}",
             built_programs().unwrap().display()
         );
         let mut shell = Command::new("sh");
