@@ -21,7 +21,13 @@ const MESSAGES: [&str; 3] = [
     r#"<ricci version="1.0" success="0"><var name="x" value="&lt;a&#10;b &amp; c&gt;"/></ricci>"#,
 ];
 
-const OUTPUTS: [&str; 6] = [
+const OUTPUTS: [&str; 9] = [
+    r#"[{"backup":[{"archive":{"start":"000000010000000000000002","stop":"000000010000000000000002"},"database":{"id":1},
+"info":{"size":22992589},"label":"20261229-071848F","lsn":{"start":"0/2000028","stop":"0/2000100"},"type":"full",
+"timestamp":{"start":1798528728,"stop":1798528735}}],"db":[{"id":1,"system-id":7724622045903424537,"version":"15"}],
+"repo":[{"status":{"code":0,"message":"ok"}}]}]"#,
+    r#"{"00000002.history":{"time":1798528728},"0000000100000000/000000010000000000000002-a72b.zst":{"time":1798528735}}"#,
+    "1\t0/3016338\tbefore 2026-12-29\n# rgmanager left timeline 1 at 1798528735000\nDETAIL: file (8KB, 0.04%) checksum\n",
     "*2\r\n$3\r\nabc\r\n$-1\r\n:1\r\n",
     "{title} {listen-addr} term 5 after 4:70+ aa\nrole:master\nmaster_replid:bb\nmaster_repl_offset:90\n\
      slave0:ip=node2,port=1,state=online,offset=80,lag=0\ndir /srv\nRedis server v=7.0.15\n",

@@ -281,3 +281,32 @@ fn archive_keeps_histories_apart_after_an_accepted_loss_and_a_restore() -> Resul
     ensure!(numbers(&db.local(lost, POSTGRESQL.list)?) == BTreeSet::from([1, 4]));
     Ok(())
 }
+
+#[test]
+fn hole_in_the_archive_is_followed_by_a_backup_and_closed_by_the_old_primary() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    ccs(&db, 1, &format!("--setbackup db repository={FOLDER}"))?;
+    let (old, lab) = (db.healthy()?, &db.cluster.lab);
+    let last = |host| db.status(host).and_then(|status| status.backup()?.last.clone());
+    let first = wait_for("the first backup", db.limit, || last(old))?;
+    lab.put(old, "/usr/local/bin/pgbackrest", "#!/bin/sh\nexit 1\n", 0o755)?;
+    client(&db, "create table if not exists numbers (n bigint); insert into numbers values (1);")?;
+    let during = SystemTime::now() + Duration::from_millis(1);
+    client(&db, "select pg_sleep(0.01); insert into numbers values (2);")?;
+    let file = db.local(old, "select pg_walfile_name(pg_switch_wal());")?;
+    db.local(old, "checkpoint; insert into numbers values (3);")?;
+    db.wait_answer(3 - old, "select max(n) from numbers;", "3")?;
+    db.local(3 - old, "checkpoint;")?;
+    db.sh(3 - old, &format!("rm -f {DATA}/pg_wal/{file}"))?;
+    db.switch_over(3 - old)?;
+    db.healthy()?;
+    db.sh(old, "rm /usr/local/bin/pgbackrest")?;
+    wait_backup(&db, old, "a backup after the hole", |it| it.periods.len() == 2 && !it.has_hole)?;
+    ensure!(last(old).is_some_and(|it| it != first));
+
+    let is_closed = || lab.sh_ok(Place::Host(old), &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).ok();
+    db.explained(wait_for("the missing file", db.limit, is_closed))?;
+    ccs(&db, 1, &format!("--testrestore db {}", time(during)?))?;
+    ensure!(ccs(&db, 1, "--lsbackups db")?.contains(&first.label));
+    Ok(())
+}

@@ -9,15 +9,14 @@ use shared::conf::backup::{PREFIX, Schedule};
 use shared::conf::database::Database;
 use shared::ids::Time;
 use shared::status::{BackupFailure, BackupStatus};
-use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
-use super::{CONFIG, REQUEST, now};
+use super::{CONFIG, REQUEST, Task, now};
 use crate::databases::postgresql::files::Files;
 use crate::databases::postgresql::session::{Row, Session};
-use crate::databases::postgresql::{ANSWER_WAIT, open};
+use crate::databases::postgresql::{ANSWER_WAIT, history, open};
 use crate::databases::reporter::Reporter;
 use crate::databases::server::{Context, Outcome};
 use crate::databases::unit;
@@ -25,6 +24,10 @@ use crate::databases::unit;
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Between two readings of the whole repository, and the same while something is wrong with it.
 const SURVEY_EVERY: [Duration; 2] = [Duration::from_secs(900), Duration::from_secs(15)];
+/// How long the previous primary may archive the end of its log undisturbed. It has finished when it is a standby.
+const HANDOVER_WAIT_MS: u64 = 30_000;
+/// A standby leaves the first attempt at a hole to the primary.
+const STANDBY_WAIT: Duration = Duration::from_secs(40);
 /// The pause after a failed backup doubles from the first to the second.
 const RETRY: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(3600)];
 /// A backup that leaves the next one due, as with a wrong clock, must not cause an endless series.
@@ -38,21 +41,22 @@ const OVERDUE_MS: [u64; 2] = [HOUR_MS, 24 * HOUR_MS];
 const FULL_EVERY_MS: u64 = (7 * 24 - 1) * HOUR_MS;
 const PERIODS_MAX: usize = 8;
 
-/// Whether the server archives, whether its last attempt has failed, the last write to the last archived file, and the
-/// timeline.
+/// Whether the server archives, whether its last attempt has failed, the last write to the last archived file, the
+/// timeline, the system identifier, and the number of standbys.
 const ARCHIVER: &str = "select current_setting('archive_mode') <> 'off', \
         last_failed_time > coalesce(last_archived_time, 'epoch'), \
         case when length(last_archived_wal) = 24 then \
             (extract(epoch from (pg_stat_file('pg_wal/' || last_archived_wal, true)).modification) * 1000)::bigint end, \
         ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::bigint, \
-        (select system_identifier from pg_control_system()) \
+        (select system_identifier from pg_control_system()), \
+        (select count(*) from pg_stat_replication where usename = 'rgmanager_replication') \
     from pg_stat_archiver";
 
 /// Ends its work when it is dropped.
 pub(in crate::databases::postgresql) struct Archivist {
     attributes: BTreeMap<String, String>,
     reporter: Reporter,
-    task: JoinHandle<()>,
+    task: Task,
 }
 
 fn attributes(database: &Database) -> BTreeMap<String, String> {
@@ -63,12 +67,13 @@ impl Archivist {
     pub(super) fn start(ctx: &Context, files: &Files) -> Self {
         let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
         let (files, reporter) = (files.clone(), ctx.reporter.clone());
+        let standbys = ctx.job.copies.len().saturating_sub(1) as u64;
         reporter.note(|figures| figures.backup = Some(Box::default()));
         let task = tokio::spawn(async move {
             let begun = now();
             loop {
                 match Pgbackrest::new(&files, &database, &secrets, CONFIG) {
-                    Ok(program) => return Duty::new(program, &database, reporter).run().await,
+                    Ok(program) => return Duty { program, name: database.name, reporter, begun, standbys }.run().await,
                     Err(why) => {
                         let status = BackupStatus {
                             archive_failure: Some(BackupFailure { at: begun, why }),
@@ -80,17 +85,16 @@ impl Archivist {
                 sleep(SURVEY_EVERY[1]).await;
             }
         });
-        Self { attributes: attributes(&ctx.job.database), reporter: ctx.reporter.clone(), task }
+        Self { attributes: attributes(&ctx.job.database), reporter: ctx.reporter.clone(), task: Task(task) }
     }
 
     pub(super) fn is_for(&self, database: &Database) -> bool {
-        self.attributes == attributes(database) && !self.task.is_finished()
+        self.attributes == attributes(database) && !self.task.0.is_finished()
     }
 }
 
 impl Drop for Archivist {
     fn drop(&mut self) {
-        self.task.abort();
         self.reporter
             .note(|figures| figures.backup.iter_mut().for_each(|it| (it.running_since, it.percent) = (None, None)));
     }
@@ -123,8 +127,18 @@ pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Arch
     if archive.newest() > timeline {
         return Err(format!("another server has archived the later timeline {} in {repository}", archive.newest()));
     }
-    program.fill(&mut archive, timeline).await?;
+    archive.histories.insert(timeline, program.files.read(&history::file(timeline)).unwrap_or_default());
+    let unarchived = program.files.unarchived();
+    program.fill(&mut archive, timeline, |name| !unarchived.contains(name)).await?;
     Ok(archive)
+}
+
+/// For a standby that crashed as the primary: archives what it had left, and what its successor could not fill in.
+pub(super) async fn fill_from_standby(program: Pgbackrest) -> Outcome<()> {
+    sleep(STANDBY_WAIT).await;
+    let (unarchived, Some(mut archive)) = (program.files.unarchived(), program.archive().await?) else { return Ok(()) };
+    let timeline = archive.newest();
+    program.fill(&mut archive, timeline, |name| unarchived.contains(name)).await
 }
 
 fn next_time(schedule: Schedule, after: Time) -> Time {
@@ -145,13 +159,10 @@ struct Duty {
     name: String,
     reporter: Reporter,
     begun: Time,
+    standbys: u64,
 }
 
 impl Duty {
-    fn new(program: Pgbackrest, database: &Database, reporter: Reporter) -> Self {
-        Self { program, name: database.name.clone(), reporter, begun: now() }
-    }
-
     fn note(&self, change: impl FnOnce(&mut BackupStatus)) {
         self.reporter.note(|figures| figures.backup.as_deref_mut().map(change).unwrap_or_default());
     }
@@ -226,7 +237,10 @@ impl Duty {
         let (mut session, mut due, mut surveyed) = (None, None::<Due>, None::<Instant>);
         let (mut attempted, mut retry) = (Time(0), None::<(Instant, Duration)>);
         loop {
-            let Ok(archiver) = ask_archiver(&mut session, &self.program.files).await else {
+            let has_waited =
+                attempted > Time(0) || surveyed.is_some() || now().since_ms(self.begun) >= HANDOVER_WAIT_MS;
+            let is_ready = |row: &Row| has_waited || row.number(5) >= Some(self.standbys);
+            let Some(archiver) = ask_archiver(&mut session, &self.program.files).await.ok().filter(is_ready) else {
                 sleep(LOOK_EVERY).await;
                 continue;
             };

@@ -126,6 +126,13 @@ fn history_number(name: &str) -> Option<u64> {
     u32::from_str_radix(name.strip_suffix(".history")?, 16).ok().map(u64::from)
 }
 
+/// An error of S3 goes on with the whole request and response, which differ each time.
+fn gist(message: &str) -> String {
+    let code = message.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<')).map(|(code, _)| code);
+    let words = message.split_whitespace().take_while(|word| *word != "***").take(60);
+    words.chain(code).collect::<Vec<_>>().join(" ")
+}
+
 fn seconds(seconds: u64) -> Time {
     Time(seconds.saturating_mul(1000))
 }
@@ -158,7 +165,7 @@ impl Archive {
         let Some(stanza) = stanzas.into_iter().next() else { return Ok(None) };
         // 1 to 3: no stanza, no backup, no files of the stanza.
         if let Some(repo) = stanza.repo.iter().find(|repo| repo.status.code > 3) {
-            return Err(repo.status.message.split_whitespace().take(60).collect::<Vec<_>>().join(" "));
+            return Err(gist(&repo.status.message));
         }
         let Some(system) = stanza.db.into_iter().max_by_key(|system| system.id) else { return Ok(None) };
         let own = stanza.backup.into_iter().filter(|set| set.database.id == system.id);
@@ -409,5 +416,7 @@ mod tests {
             |code: u32| format!(r#"[{{"backup":[],"db":[],"repo":[{{"status":{{"code":{code},"message":"why"}}}}]}}]"#);
         assert!(Archive::read(&info(1)).unwrap().is_none());
         assert_eq!(Archive::read(&info(99)).unwrap_err(), "why");
+        let refusal = "failed with 403 (Forbidden):\n*** Path/Query ***:\n<Error><Code>AccessDenied</Code>";
+        assert_eq!(gist(refusal), "failed with 403 (Forbidden): AccessDenied");
     }
 }

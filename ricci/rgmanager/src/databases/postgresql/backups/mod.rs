@@ -14,6 +14,7 @@ use engine::database::Role;
 use node::databases::{beside, entries};
 use shared::conf::database::Database;
 use shared::ids::Time;
+use tokio::task::JoinHandle;
 
 pub(super) use self::archivist::Archivist;
 use self::pgbackrest::Pgbackrest;
@@ -32,6 +33,15 @@ const TAKEN: &str = "# rgmanager: another history has this timeline\n";
 const TAKEN_MAX: u64 = 1000;
 /// A promotion does not wait longer for the repository.
 const TIMELINES_WAIT: Duration = Duration::from_secs(10);
+
+/// Ends when it is dropped.
+pub(super) struct Task(JoinHandle<()>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
 
 /// Only for tests with damaged text.
 pub(super) fn read_output(text: &str) {
@@ -95,6 +105,24 @@ impl Postgresql {
         if is_wanted && self.archivist.is_none() {
             self.archivist = Some(Archivist::start(ctx, files));
         }
+        // A stray could have such files, too, but never receives from the primary.
+        let term = Some(ctx.job.term);
+        if has_backups
+            && !is_wanted
+            && self.known_term == term
+            && std::mem::replace(&mut self.filled_term, term) != term
+        {
+            let program = Pgbackrest::new(files, database, &ctx.surroundings.secrets, CONFIG).ok();
+            let name = database.name.clone();
+            self.filler = program.filter(|_| !files.unarchived().is_empty()).map(|program| {
+                Task(tokio::spawn(async move {
+                    if let Err(why) = archivist::fill_from_standby(program).await {
+                        tracing::warn!("database {name}: cannot archive the log that this copy has left: {why}");
+                    }
+                }))
+            });
+        }
+        self.filler.take_if(|_| is_wanted || !has_backups);
         let tested = has_backups.then(|| files.account.read(&beside(&files.layout.data, TESTED))).flatten();
         ctx.reporter.note(|figures| {
             figures.backup.take_if(|_| !is_wanted);

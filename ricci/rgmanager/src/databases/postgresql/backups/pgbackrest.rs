@@ -14,7 +14,6 @@ use shared::conf::sealed::referred;
 use super::catalog::Archive;
 use crate::databases::folder::text;
 use crate::databases::postgresql::files::{Files, word};
-use crate::databases::postgresql::history;
 use crate::databases::server::Outcome;
 use crate::databases::unit::COMMAND_WAIT;
 
@@ -206,15 +205,21 @@ impl Pgbackrest {
         Ok(Some(archive))
     }
 
-    /// Archives what earlier primaries have not, as far as this one still has it. Adds its history and the files
-    /// to `archive`.
-    pub(super) async fn fill(&self, archive: &mut Archive, timeline: u64) -> Outcome<()> {
-        let (files, unarchived) = (&self.files, self.files.unarchived());
-        archive.histories.insert(timeline, files.read(&history::file(timeline)).unwrap_or_default());
-        for path in node::databases::entries(&files.layout.data.join("pg_wal")) {
+    /// Archives the files of earlier timelines that the history of `timeline` needs, as far as this copy has them and
+    /// `is_free` allows it. Adds them to `archive`.
+    pub(super) async fn fill(
+        &self,
+        archive: &mut Archive,
+        timeline: u64,
+        is_free: impl Fn(&String) -> bool,
+    ) -> Outcome<()> {
+        // rgmanager and ricci would write the same temporary file.
+        let lock = std::fs::File::create(self.files.run.join("fill.lock")).map_err(text)?;
+        let _lock = node::files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)?;
+        for path in node::databases::entries(&self.files.layout.data.join("pg_wal")) {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            if archive.lacks(timeline, &name) && !unarchived.contains(&name) {
-                tracing::info!("database {}: archiving {name}, which an earlier primary has written", self.stanza);
+            if archive.lacks(timeline, &name) && is_free(&name) {
+                tracing::info!("database {}: archiving {name}, which an earlier primary has left", self.stanza);
                 self.run(&self.command(&["archive-push", &word(&path)])).await?;
                 archive.add(&name, super::now());
             }
