@@ -57,8 +57,8 @@ fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<Work> {
         }
         Plan::Drill(drill) => {
             let target = &drill.accepted.target;
-            let next = sentence!("luci measures the recovery, then restores the placement.");
-            let work = work(WorkKind::Drill, of_drill(step, target.name())?, next.into(), None);
+            let (activity, next) = of_drill(step, target.name())?;
+            let work = work(WorkKind::Drill, activity, next, None);
             Some(match target {
                 DrillTarget::Node(node) => Work { node: Some(node.clone()), ..work },
                 DrillTarget::Service(service) => Work { service: Some(service.clone()), ..work },
@@ -100,12 +100,19 @@ fn of_fence_test(step: &Step, node: &NodeName) -> Option<Text> {
     }
 }
 
-fn of_drill(step: &Step, name: &str) -> Option<Text> {
+/// The activity, and what follows.
+fn of_drill(step: &Step, name: &str) -> Option<(Text, Text)> {
     use drill::Step::{AwaitNode, Cause, Observe, Restore};
-    let activity = match drill::Step::try_from(step.step.clone()).ok()? {
-        Cause | Observe => sentence!("measuring the recovery from a failure of {name}", name),
-        AwaitNode => sentence!("{node} is rebooting", node = name),
-        Restore => sentence!("moving the services back"),
+    let (activity, next) = match drill::Step::try_from(step.step.clone()).ok()? {
+        Cause | Observe => (
+            sentence!("measuring the recovery from a failure of {name}", name),
+            sentence!("luci measures the recovery, then restores the placement."),
+        ),
+        AwaitNode => (
+            sentence!("{node} is rebooting", node = name),
+            sentence!("luci moves the services back when {node} has rejoined.", node = name),
+        ),
+        Restore => (sentence!("moving the services back"), sentence!("luci continues by itself.")),
     };
-    Some(activity.into())
+    Some((activity.into(), next.into()))
 }

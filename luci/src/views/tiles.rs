@@ -65,7 +65,7 @@ pub struct Tiles {
 #[template(path = "overview/tiles.html")]
 pub struct TilesPanel {
     pub root: String,
-    /// `None` during an outage.
+    /// `None` during an outage, and without a current status.
     pub tiles: Option<Tiles>,
 }
 
@@ -86,7 +86,7 @@ pub struct Sources<'a> {
 impl TilesPanel {
     /// The figures describe a cluster at rest, and would push the services of an outage off the screen.
     pub fn are_shown(snapshot: &Snapshot) -> bool {
-        snapshot.health().severity() != Some(Severity::Error)
+        snapshot.live().is_some() && snapshot.health().severity() != Some(Severity::Error)
     }
 }
 
@@ -94,7 +94,10 @@ impl Tiles {
     pub fn new(snapshot: &Snapshot, sources: Sources<'_>, who: &Who) -> Self {
         let Sources { conf, month, survival, last_drill, incidents, events } = sources;
         let guide = Guide::new("", snapshot, conf);
-        let can_set_up = who.may(Role::Administrator) && !guide.is_complete() && !snapshot.health().is_disturbed();
+        // A failure does not undo the setup.
+        let has_failed =
+            snapshot.health().is_disturbed() || snapshot.records.unproven.iter().any(|one| one.failed_at.is_some());
+        let can_set_up = who.may(Role::Administrator) && !guide.is_complete() && !has_failed;
         Self {
             month: availability::month(month),
             forecast: has_forecast(snapshot).map(|status| match survival {

@@ -4,7 +4,7 @@ use askama::Template;
 use management::judgement::health::{self, Kind, Problem, Severity};
 use shared::ids::ServiceName;
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
 use shared::status::{ClusterStatus, Membership};
 
 use super::age::Age;
@@ -37,6 +37,15 @@ pub struct Remedy {
     pub label: Text,
     pub to: String,
     pub form: Option<Vec<(&'static str, &'static str)>>,
+    /// Such a button is never the primary one.
+    pub can_lose_data: bool,
+}
+
+impl Remedy {
+    /// A link to a page of the cluster.
+    fn page(label: Sentence, cluster: &str, path: &str) -> Self {
+        Self { label: label.into(), to: format!("/clusters/{}{path}", part(cluster)), form: None, can_lose_data: false }
+    }
 }
 
 /// The problems and the open tasks that the headline does not tell of.
@@ -103,18 +112,31 @@ impl Trouble {
                 health::Remedy::Disable { service } => sentence!("Disable {name}…", name = service.bare()),
                 _ => remedy.label(),
             };
-            (is_possible && is_allowed).then(|| Remedy { label: label.into(), to: to.path, form: to.form })
+            let can_lose_data = matches!(
+                remedy,
+                health::Remedy::AcceptLoss { .. }
+                    | health::Remedy::DiscardData { .. }
+                    | health::Remedy::ConfirmOff { .. }
+            );
+            (is_possible && is_allowed).then(|| Remedy {
+                label: label.into(),
+                to: to.path,
+                form: to.form,
+                can_lose_data,
+            })
         };
         let mut remedies: Vec<Remedy> = problem.remedies.iter().filter_map(button).collect();
         // One form sets up all nodes.
         let is_new = problem.kind == Kind::NoFenceMethod && problem.nodes.len() == snapshot.nodes.len();
         if let Some(first) = remedies.first_mut().filter(|_| is_new) {
-            let to = format!("/clusters/{}/set-up-fencing", part(cluster));
-            *first = Remedy { label: sentence!("Set up fencing").into(), to, form: None };
+            *first = Remedy::page(sentence!("Set up fencing"), cluster, "/set-up-fencing");
+        }
+        if problem.kind == Kind::Stopped && who.may(Role::Operator) {
+            remedies.push(Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"));
         }
         if problem.kind.can_be_accepted() && who.may(Role::Administrator) {
-            let to = format!("/clusters/{}/risks?key={}", part(cluster), part(&problem.key));
-            remedies.push(Remedy { label: sentence!("Accept risk…").into(), to, form: None });
+            let path = format!("/risks?key={}", part(&problem.key));
+            remedies.push(Remedy::page(sentence!("Accept risk…"), cluster, &path));
         }
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == Kind::NodeFailed);

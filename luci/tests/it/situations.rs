@@ -117,6 +117,13 @@ impl Situation {
         for name in &names {
             situation.start(name, if name == "service:mail" { "node2" } else { "node1" }, 7_200, Reason::Autostart);
         }
+        // The events of a failure lie in the past, so the last healthy status must, too.
+        let healthy_at = situation.ago(3_000);
+        situation.edit(move |status| {
+            if status.nodes.iter().all(|node| node.online) {
+                status.at = healthy_at;
+            }
+        });
         let at = luci::clock::ms(situation.now);
         let row = |service: String, until_at| Followed { service, since_at: at - 12 * DAY_MS, until_at };
         let followed = names.into_iter().map(|name| row(name, None)).chain([row(String::new(), Some(at))]).collect();
