@@ -153,7 +153,7 @@ pub struct RepositoryFields {
 
 impl RepositoryFields {
     pub fn new(entries: &BackupEntries, present: &BackupEntries) -> Self {
-        let help = "A folder that all nodes have mounted, `ssh://USER@HOST/FOLDER`, or `s3://BUCKET/FOLDER`.";
+        let help = "A folder that all nodes have mounted, ssh://USER@HOST/FOLDER, or s3://BUCKET/FOLDER.";
         let place = field("repository", "Repository", (help, "/mnt/backup"), entries.repository.clone());
         let (lost_secret, has_secret) = (entries.secret_key().is_some(), !present.key_id.is_empty());
         let secret = field("secret", "Secret key", ("It is stored only on the nodes.", ""), String::new());
@@ -188,7 +188,7 @@ impl RepositoryFields {
 }
 
 pub fn schedule_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Field> {
-    let schedule = "`daily 02:00`, `weekly sunday 02:00`, `hourly` or `every 6h`, in the time zone of the nodes.";
+    let schedule = "daily 02:00, weekly sunday 02:00, hourly or every 6h, in the time zone of the nodes.";
     let keep = "How far back a restore must be possible, in days or weeks.";
     vec![
         kept(field("schedule", "Schedule", (schedule, "daily 02:00"), entries.schedule.clone()), &present.schedule),
@@ -201,7 +201,7 @@ pub fn restore_fields<'a>(
     nodes: impl Iterator<Item = &'a Node>,
     is_test: bool,
 ) -> Vec<Field> {
-    let help = "A time with its zone, an age such as `10m`, or `latest`. Later commits are left out.";
+    let help = "A time with its zone, an age such as 10m, or latest. Later commits are left out.";
     let time = field("time", "Point in time", (help, if is_test { "latest" } else { "" }), entries.time.clone());
     let help = if is_test { "Default: a standby." } else { "It gets the primary. Default: the present one." };
     let nodes = nodes.map(|node| (node.name.to_string(), node.name.as_str().into()));
