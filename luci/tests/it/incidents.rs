@@ -64,7 +64,7 @@ async fn failure_of_the_only_paired_node_becomes_an_incident_when_it_is_back() {
         world.nodes.get_mut("node1").expect("node").running = true;
         at
     });
-    let told = stage.browser.wait_for(API, "\"phase\":\"started\"").await.body;
+    let told = stage.browser.wait_for(API, &format!("\"until\":{}", at.0 + 1)).await.body;
     let told: Value = serde_json::from_str(&told).expect("JSON");
     let (loss, outage) = (&told[0]["losses"][0], &told[0]["outages"][0]);
     assert_eq!(
