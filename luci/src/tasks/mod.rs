@@ -14,13 +14,14 @@ use shared::sentence::Text;
 use crate::app::journal::Journal;
 use crate::app::task_inputs::{Input, input};
 use crate::app::{App, AppError};
-use crate::repo::clusters::ClusterState;
+use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::tasks::{Task, TaskKind, TaskState};
 
 /// Delay before a task is run again after an error of the database.
 const AGAIN: Duration = Duration::from_secs(2);
 /// An error that lasts this many runs fails the task, so that it can be retried or canceled.
 const ERRORS_MAX: u32 = 30;
+const STATUS_WAIT: Duration = Duration::from_secs(10);
 
 /// Runs the tasks that `app` wakes, until luci stops.
 pub async fn drive_woken(app: App) {
@@ -49,6 +50,11 @@ async fn drive(app: App, task: String) {
 
 async fn run(app: &App, id: &str) -> Result<(), AppError> {
     let Some(task) = app.repo.task(id).await?.filter(|task| task.state == TaskState::Running) else { return Ok(()) };
+    if let (TaskKind::Drill, Some(cluster)) = (task.kind, task.cluster_id)
+        && let Some(cluster) = app.repo.cluster(cluster).await?
+    {
+        wait_for_health(app, &cluster).await?;
+    }
     let (journal, plan) = Journal::open(app, task).await?;
     let procedure = plan.procedure();
     let end = procedures::run(procedure, &journal.nodes, &journal).await?;
@@ -75,6 +81,17 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
     app.repo.leave_running(id, state).await?;
     app.watchers.touch(task.cluster_id);
     Ok(())
+}
+
+/// A drill is refused while fencing is untested. After a restart, luci knows the proofs of the members only once it has
+/// their status.
+async fn wait_for_health(app: &App, cluster: &Cluster) -> Result<(), AppError> {
+    if let Some(mut changes) = app.watchers.subscribe(cluster.id) {
+        let is_live = async { changes.wait_for(|snapshot| snapshot.live().is_some()).await.is_ok() };
+        // The drill reports a cluster that does not respond.
+        let _ = tokio::time::timeout(STATUS_WAIT, is_live).await;
+    }
+    Box::pin(app.refresh_health(cluster)).await
 }
 
 async fn fail_drill(app: &App, task: &Task, error: Text) -> Result<(), AppError> {
