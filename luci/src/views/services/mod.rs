@@ -245,7 +245,9 @@ impl ServicePanel {
             next_attempt: status.and_then(|status| status.next_attempt).map(|at| time(crate::clock::ms(at))),
             failed: status.is_some_and(|status| status.state == ServiceState::Failed),
             offers: live.and_then(|live| Some(Offers::of(live.service(name)?, live))).unwrap_or_default(),
-            is_empty: live.and(status).is_some_and(|status| status.state == ServiceState::Started)
+            is_empty: live
+                .and(status)
+                .is_some_and(|status| status.state == ServiceState::Started && status.checks.is_empty())
                 && conf
                     .and_then(|conf| conf.service(name))
                     .is_some_and(|it| it.tree.is_empty() && it.database.is_none()),
