@@ -35,7 +35,7 @@ pub fn result_badge(result: DrillResult) -> Badge {
 
 pub fn title(target: &DrillTarget) -> Text {
     match target {
-        DrillTarget::Node(node) => sentence!("Drill: node {node} fails", node).into(),
+        DrillTarget::Node(node) => sentence!("Drill: {node} fails", node).into(),
         DrillTarget::Service(service) => sentence!("Drill: service {service} fails", service = service.bare()).into(),
     }
 }
