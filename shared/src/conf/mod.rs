@@ -90,7 +90,10 @@ impl Loaded {
     /// Like `accept`, but tolerates errors that `present` also has (see `check::drop_known_errors`). Returns the
     /// configuration with the remaining findings.
     pub fn accept_after(mut self, present: &str) -> Result<(Conf, Vec<Finding>), Vec<Finding>> {
-        drop_known_errors(&load(present).findings, &mut self.findings);
+        let present = load(present);
+        drop_known_errors(&present.findings, &mut self.findings);
+        let undone = present.conf.map(|old| check::check_restores(&old, &self));
+        self.findings.extend(undone.into_iter().flatten());
         match self.conf {
             Some(conf) if !self.findings.iter().any(|finding| finding.severity == Severity::Error) => {
                 Ok((conf, self.findings))

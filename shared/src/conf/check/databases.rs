@@ -9,10 +9,11 @@ use crate::agents::footprint::parse_address;
 use crate::conf::access;
 use crate::conf::backup::{self, Backup};
 use crate::conf::connectivity::words;
-use crate::conf::database::{DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
+use crate::conf::database::{Database, DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
 use crate::conf::document::ElementId;
 use crate::conf::elements::DATABASE;
 use crate::conf::model::{Conf, Service};
+use crate::conf::{Finding, Loaded, Severity};
 use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -156,6 +157,21 @@ fn check_backup(ctx: &mut Context<'_>, database: ElementId) {
     ctx.error(RULE, document.place(database), sentence!("{name} is not valid for backups", name), hint);
 }
 
+/// With a lower number, a node that was off during the restore would count its former data as a copy.
+pub(in crate::conf) fn check_restores(old: &Conf, new: &Loaded) -> Vec<Finding> {
+    let (Some(conf), Some(root)) = (&new.conf, new.document.root()) else { return Vec::new() };
+    let undone = |earlier: &Database| {
+        let (name, number) = (&earlier.name, earlier.restored());
+        let mut databases = conf.services.iter().filter_map(|service| service.database.as_deref());
+        databases.find(|it| it.name == *name && it.restored() < number && conf.version >= old.version)?;
+        let text = sentence!("the database {name} was restored after this version of the configuration", name);
+        let hint =
+            sentence!("keep restored=\"{number}\" in its element; only another restore undoes a restore", number);
+        Some(Finding::new(RULE, Severity::Error, new.document.place(root), text, hint))
+    };
+    old.services.iter().filter_map(|service| service.database.as_deref()).filter_map(undone).collect()
+}
+
 fn check_services(ctx: &mut Context<'_>) {
     let (document, reading) = (ctx.document, ctx.reading);
     let Some(conf) = &reading.conf else { return };
@@ -230,6 +246,15 @@ mod tests {
             let missing = [8, 9].map(|protocol| crate::feature::missing(&loaded(inside).conf.unwrap(), protocol));
             assert_eq!(missing.map(|it| it.map(|it| it.attribute)), [Some(attribute), None]);
         }
+    }
+
+    #[test]
+    fn restore_is_not_undone_by_an_earlier_configuration() {
+        let with = |attribute: &str| loaded(&format!("<database name='db' type='postgresql' {attribute}/>"));
+        let present = with("restored='7'").document.print();
+        let is_accepted = |attribute| with(attribute).accept_after(&present).is_ok();
+        assert_eq!(["", "restored='6'", "restored='7'", "restored='8'"].map(is_accepted), [false, false, true, true]);
+        assert!(loaded("").accept_after(&present).is_ok());
     }
 
     #[test]

@@ -25,6 +25,8 @@ mod services;
 mod spelling;
 mod watchdog;
 
+pub(super) use databases::check_restores;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{Document, ElementId};
@@ -106,6 +108,7 @@ pub fn check_successor(old: &Conf, new: &Loaded) -> Vec<Finding> {
         refuse("cluster-name-changed", "name", text, sentence!("an existing cluster cannot be renamed"));
     }
     findings.extend(check_new_tags(Some(old), new));
+    findings.extend(check_restores(old, new));
     findings
 }
 
