@@ -99,10 +99,14 @@ impl Restore {
         nodes.truncate(if is_test { 1 } else { nodes.len() });
         let none = || Failure::refused(sentence!("no node with a copy of {name} is in service", name = service.bare()));
         let (node, others) = nodes.split_first().ok_or_else(none)?;
-        let is_archiving = primary.is_some() && setup.is_repository_of(configured);
+        let reports = inspect(cluster, &nodes, &setup.query(entries.backup.secret_key())).await;
+        // Reinstalled nodes have the repository in cluster.conf, but an empty database.
+        let mut answers = reports.iter().filter_map(|report| report.facts.as_ref().ok());
+        let has_other =
+            answers.any(|it| it.system.as_ref().zip(it.catalog.as_ref()).is_some_and(|(own, it)| *own != it.system));
+        let is_archiving = primary.is_some() && setup.is_repository_of(configured) && !has_other;
         let restoring =
             Restoring { database: configured, setup: &setup, target_us, is_test, is_archiving, absent: &absent };
-        let reports = inspect(cluster, &nodes, &setup.query(entries.backup.secret_key())).await;
         let review = backups::review_restore(restoring, &reports);
         if review.review.has_errors() {
             return Ok((review, None));

@@ -6,11 +6,12 @@ use procedures::backup::BackUp;
 use procedures::restore::Restore;
 use procedures::{Cluster as _, End, Plan};
 use serde_json::json;
-use shared::ids::ServiceName;
+use shared::ids::{NodeName, ServiceName, Time};
+use shared::status::StoredBackup;
 
 use crate::fake::{Fake, Job};
-use crate::faults::{carry_through, owner, three, with_database, withstands};
-use crate::world::World;
+use crate::faults::{carry_through, owner, withstands};
+use crate::world::{World, conf};
 
 fn db() -> ServiceName {
     ServiceName::parse("db")
@@ -23,12 +24,21 @@ fn set_up(fake: &Fake) -> Plan {
     plan.unwrap_or_else(|| panic!("{:?}", review.findings)).into()
 }
 
+fn world(attributes: &str) -> World {
+    let database = format!("<database name='db' type='postgresql' {attributes}/>");
+    World::new(conf(2, &format!("<service name='db'>{database}<ip address='10.0.0.83'/></service>")))
+}
+
+fn with_database() -> World {
+    world("")
+}
+
 /// The backup is an hour old.
 fn with_backups() -> World {
-    let fake = Fake::new(with_database());
-    assert!(carry_through(&fake, &Job::new(&fake, "backups", set_up(&fake))));
-    let mut world = std::mem::replace(&mut *fake.world(), three());
-    world.advance(world.now + 3_600_000);
+    let mut world = world("backup_repository='/backup'");
+    let at = Time(world.now - 3_600_000);
+    world.backups.is_prepared = true;
+    world.backups.last = Some(StoredBackup { started: at, finished: at, ..StoredBackup::default() });
     world
 }
 
@@ -44,9 +54,8 @@ fn restore(fake: &Fake) -> Plan {
 #[test]
 fn backups_are_set_up_with_their_key_only_on_the_nodes() {
     let is_right = |world: &World| {
-        let has_key = |node: &str| {
-            world.nodes[&shared::ids::NodeName::from(node)].secrets.keys().any(|it| it.starts_with("db.backup."))
-        };
+        let has_key =
+            |node: &str| world.nodes[&NodeName::from(node)].secrets.keys().any(|it| it.starts_with("db.backup."));
         world.backups.last.is_some() && world.text.contains("backup_secret=\"secret:") && has_key("n1") && has_key("n2")
     };
     withstands(with_database, set_up, is_right);

@@ -217,7 +217,7 @@ fn database_is_added() {
     withstands(three, |fake| new_database(fake).into(), is_right);
 }
 
-pub(crate) fn with_database() -> World {
+fn with_database() -> World {
     let fake = Fake::new(three());
     assert!(carry_through(&fake, &Job::new(&fake, "first", new_database(&fake))));
     std::mem::replace(&mut *fake.world(), three())

@@ -228,11 +228,12 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     ensure!(db.sh(primary, files)? == present, "the test has changed a tablespace in use");
 
     ccs(&db, 1, "--rmdatabase db")?;
-    let plain = "systemctl is-active --quiet postgresql@*-main";
+    let plain = "systemctl is-active --quiet postgresql@$(ls /etc/postgresql)-main";
     db.explained(wait_for("the plain server", db.limit, || lab.sh_ok(Place::Host(primary), plain).ok()))?;
     for host in [1, 2] {
-        let wipe =
-            format!("test ! -e {DATA}/rgmanager.mark && systemctl stop 'postgresql@*' && rm -r {DATA} /srv/space");
+        let wipe = format!(
+            "test ! -e {DATA}/rgmanager.mark && systemctl stop postgresql@$(ls /etc/postgresql)-main && rm -r {DATA} /srv/space"
+        );
         db.explained(wait_for("the release", db.limit, || lab.sh_ok(Place::Host(host), &wipe).ok()))?;
     }
     ccs(&db, 1, "--adddatabase db type=postgresql address=10.77.0.83/24")?;
@@ -276,6 +277,9 @@ fn archive_keeps_histories_apart_after_an_accepted_loss_and_a_restore() -> Resul
     ensure!(rows()? == [1, 2], "{:?}", rows()?);
     ccs(&db, survivor, &format!("--restoredatabase db {}", time(later)?))?;
     ensure!(rows()? == [1, 4], "{:?}", rows()?);
+    let older = "sed 's/ restored=\"[0-9]*\"//; s/config_version=\"/&9/' /etc/cluster/cluster.conf > /tmp/older";
+    db.sh(survivor, older)?;
+    refused(&db, survivor, "-f /tmp/older --setconf", "was restored after this version")?;
     db.sh(lost, "systemctl start rgmanager")?;
     db.healthy()?;
     ensure!(numbers(&db.local(lost, POSTGRESQL.list)?) == BTreeSet::from([1, 4]));
@@ -300,13 +304,40 @@ fn hole_in_the_archive_is_followed_by_a_backup_and_closed_by_the_old_primary() -
     db.sh(3 - old, &format!("rm -f {DATA}/pg_wal/{file}"))?;
     db.switch_over(3 - old)?;
     db.healthy()?;
-    db.sh(old, "rm /usr/local/bin/pgbackrest")?;
     wait_backup(&db, old, "a backup after the hole", |it| it.periods.len() == 2 && !it.has_hole)?;
     ensure!(last(old).is_some_and(|it| it != first));
+    wait_problem(&db, old, &format!("node{old} could not continue the backups of db"), true)?;
 
+    db.sh(old, "rm /usr/local/bin/pgbackrest")?;
     let is_closed = || lab.sh_ok(Place::Host(old), &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).ok();
     db.explained(wait_for("the missing file", db.limit, is_closed))?;
     ccs(&db, 1, &format!("--testrestore db {}", time(during)?))?;
     ensure!(ccs(&db, 1, "--lsbackups db")?.contains(&first.label));
+    Ok(())
+}
+
+#[test]
+fn lost_data_of_all_nodes_is_restored_with_and_without_the_roles_of_its_copies() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    ccs(&db, 1, &format!("--setbackup db repository={FOLDER}"))?;
+    db.healthy()?;
+    client(&db, POSTGRESQL.create)?;
+    // Without the roles, the nodes start an empty database, as after a new installation.
+    for (number, also) in [(1, ""), (2, "/var/lib/cluster/databases")] {
+        client(&db, &format!("insert into numbers values ({number});"))?;
+        db.sh(1, "clusvcadm -d db")?;
+        for host in [1, 2] {
+            db.sh(host, &format!("systemctl stop rgmanager && rm -r {DATA} {also}"))?;
+        }
+        [1, 2].into_iter().try_for_each(|host| db.sh(host, "systemctl start rgmanager").map(drop))?;
+        db.cluster.wait_members(1, &[1, 2], db.limit)?;
+        if !also.is_empty() {
+            db.sh(1, "clusvcadm -e db")?;
+            wait_problem(&db, 1, "has the backups of other data", true)?;
+        }
+        ccs(&db, 1, "--restoredatabase db time=latest node=node2")?;
+        ensure!(numbers(&client(&db, POSTGRESQL.list)?) == (1..=number).collect(), "other rows were restored");
+        db.healthy()?;
+    }
     Ok(())
 }

@@ -106,9 +106,8 @@ pub(super) struct Postgresql {
     /// It ends when the next one is due.
     survey: Option<JoinHandle<()>>,
     archivist: Option<Archivist>,
-    /// Archives what a standby has left from its time as the primary, once in a term.
-    filler: Option<backups::Task>,
-    filled_term: Option<u64>,
+    /// With the job for which it was started.
+    deputy: Option<(Job, backups::Task)>,
     /// The last term in which this copy was the primary or received from it.
     known_term: Option<u64>,
     /// The last query got no answer in time.

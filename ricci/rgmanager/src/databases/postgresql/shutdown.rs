@@ -48,7 +48,7 @@ async fn end_senders(files: &Files) {
 impl Postgresql {
     /// `leaves_archiver`: returns while the archiver of a primary still works, and notes that in `archives`.
     pub(super) async fn shut_down(&mut self, ctx: &Context, leaves_archiver: bool) -> Outcome<Option<Position>> {
-        (self.archivist, self.filler, self.filled_term) = (None, None, None);
+        (self.archivist, self.deputy) = (None, None);
         if self.is_down {
             return Ok(None);
         }

@@ -3,7 +3,7 @@
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::{BackupStatus, DatabaseStatus, ServiceStatus};
+use shared::status::{BackupStatus, CopyRole, CopyStatus, DatabaseStatus, ServiceStatus};
 
 use super::problem::{Kind, Problem};
 use crate::setup::databases::backups::words;
@@ -19,7 +19,21 @@ pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, p
         problems.extend(archive(service, backup, node));
         problems.extend(base_backup(service, backup, node));
         problems.extend(test(service, database));
+        let standbys = database.copies.iter().filter(|copy| copy.node != *node && backup.archive_failure.is_none());
+        problems.extend(standbys.filter_map(|copy| standby(service, copy)));
     }
+}
+
+fn standby(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
+    let (name, node) = (service.name.bare(), &copy.node);
+    let report = copy.figures.backup.as_ref().filter(|_| copy.role == CopyRole::Streaming)?;
+    let failure = report.archive_failure.as_ref()?;
+    let problem =
+        problem(service, node.as_str(), sentence!("{node} could not continue the backups of {name}", node, name))
+            .cause(&failure.why)
+            .since(failure.at)
+            .advice(sentence!("Give it pgBackRest and the same access to the repository as the primary."));
+    Some(Problem { nodes: vec![node.clone()], ..problem })
 }
 
 fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {

@@ -26,8 +26,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 const SURVEY_EVERY: [Duration; 2] = [Duration::from_secs(900), Duration::from_secs(15)];
 /// How long the previous primary may archive the end of its log undisturbed. It has finished when it is a standby.
 const HANDOVER_WAIT_MS: u64 = 30_000;
-/// A standby leaves the first attempt at a hole to the primary.
-const STANDBY_WAIT: Duration = Duration::from_secs(40);
 /// The pause after a failed backup doubles from the first to the second.
 const RETRY: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(3600)];
 /// A backup that leaves the next one due, as with a wrong clock, must not cause an endless series.
@@ -119,8 +117,7 @@ pub(super) async fn ask_archiver(session: &mut Option<Session>, files: &Files) -
 /// Reads the repository of a primary, and fills its holes. `archiver` is the result of `ask_archiver`.
 pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Archive> {
     let (repository, timeline) = (&program.backup.repository, archiver.number(3).unwrap_or(1));
-    let missing = || format!("{repository} has nothing of this database; is it mounted, and was it set up?");
-    let mut archive = program.archive().await?.ok_or_else(missing)?;
+    let mut archive = program.archive().await?.ok_or_else(|| program.missing())?;
     if archiver.text(4).parse().map(|system: i64| system.cast_unsigned().to_string()).as_ref() != Ok(&archive.system) {
         return Err(format!("{repository} has the backups of other data"));
     }
@@ -131,14 +128,6 @@ pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> Outcome<Arch
     let unarchived = program.files.unarchived();
     program.fill(&mut archive, timeline, |name| !unarchived.contains(name)).await?;
     Ok(archive)
-}
-
-/// For a standby that crashed as the primary: archives what it had left, and what its successor could not fill in.
-pub(super) async fn fill_from_standby(program: Pgbackrest) -> Outcome<()> {
-    sleep(STANDBY_WAIT).await;
-    let (unarchived, Some(mut archive)) = (program.files.unarchived(), program.archive().await?) else { return Ok(()) };
-    let timeline = archive.newest();
-    program.fill(&mut archive, timeline, |name| unarchived.contains(name)).await
 }
 
 fn next_time(schedule: Schedule, after: Time) -> Time {

@@ -3,6 +3,7 @@
 
 mod archivist;
 mod catalog;
+mod deputy;
 mod pgbackrest;
 mod recovery;
 mod work;
@@ -97,35 +98,24 @@ impl Files {
 }
 
 impl Postgresql {
-    /// Runs the archivist for as long as this is the primary of a database with backups.
+    /// With backups, runs the archivist beside a primary, and the deputy beside a standby.
     pub(super) fn tend_backups(&mut self, ctx: &Context, files: &Files) {
         let (database, has_backups) = (&ctx.job.database, ctx.job.database.backup().is_some());
         let is_wanted = has_backups && matches!(ctx.job.role, Role::Primary { .. });
         self.archivist.take_if(|archivist| !is_wanted || !archivist.is_for(database));
+        self.deputy.take_if(|(job, _)| is_wanted || (&job.database, job.term) != (database, ctx.job.term));
         if is_wanted && self.archivist.is_none() {
             self.archivist = Some(Archivist::start(ctx, files));
         }
-        // A stray could have such files, too, but never receives from the primary.
-        let term = Some(ctx.job.term);
-        if has_backups
-            && !is_wanted
-            && self.known_term == term
-            && std::mem::replace(&mut self.filled_term, term) != term
-        {
-            let program = Pgbackrest::new(files, database, &ctx.surroundings.secrets, CONFIG).ok();
-            let name = database.name.clone();
-            self.filler = program.filter(|_| !files.unarchived().is_empty()).map(|program| {
-                Task(tokio::spawn(async move {
-                    if let Err(why) = archivist::fill_from_standby(program).await {
-                        tracing::warn!("database {name}: cannot archive the log that this copy has left: {why}");
-                    }
-                }))
-            });
+        if !is_wanted && self.deputy.is_none() {
+            ctx.reporter.note(|figures| figures.backup = None);
+            // A stray has unarchived files, too, but never receives from the primary.
+            if has_backups && self.known_term == Some(ctx.job.term) {
+                self.deputy = Some((ctx.job.clone(), deputy::start(ctx, files)));
+            }
         }
-        self.filler.take_if(|_| is_wanted || !has_backups);
         let tested = has_backups.then(|| files.account.read(&beside(&files.layout.data, TESTED))).flatten();
         ctx.reporter.note(|figures| {
-            figures.backup.take_if(|_| !is_wanted);
             figures.restore_test = tested.and_then(|text| serde_json::from_str(&text).ok());
         });
     }

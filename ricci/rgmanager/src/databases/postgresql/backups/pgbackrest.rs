@@ -183,8 +183,14 @@ impl Pgbackrest {
         self.run(&self.command(&[&["repo-ls", "--output=json", &folder], options].concat())).await
     }
 
-    async fn info(&self) -> Outcome<Option<Archive>> {
+    /// Without the files of the log.
+    pub(super) async fn info(&self) -> Outcome<Option<Archive>> {
         Archive::read(&self.run(&self.command(&["info", "--output=json"])).await?)
+    }
+
+    /// The error for a repository that should have been set up.
+    pub(super) fn missing(&self) -> String {
+        format!("{} has nothing of this database; is it mounted, and was it set up?", self.backup.repository)
     }
 
     pub(super) async fn newest_timeline(&self) -> Outcome<u64> {

@@ -109,7 +109,7 @@ impl Recovery<'_> {
     /// Does the work again unless an earlier result is as good: the database may have taken its timeline meanwhile.
     /// Also returns the newest timeline in the repository.
     pub(super) async fn ensure(&self) -> Outcome<(Recovered, u64)> {
-        let archive = self.program.archive().await?.ok_or("the repository has nothing of this database")?;
+        let archive = self.program.archive().await?.ok_or_else(|| self.program.missing())?;
         let end = archive.choose(None).map(|(line, backup)| line.end_after(&backup));
         let is_good = |it: &Recovered| {
             it.number == self.number

@@ -108,6 +108,10 @@ fn of_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport]) 
     (finding, changes)
 }
 
+fn expiry(days: u32) -> Sentence {
+    sentence!("Delete backups that a restore of the last {days} days does not need", days)
+}
+
 /// Checks new or changed backups. `reports` has all nodes with a copy, the primary first.
 pub fn review_setup(database: &Database, setup: &Setup, reports: &[RepositoryReport]) -> Review {
     let (name, repository) = (&database.name, setup.repository());
@@ -129,7 +133,7 @@ pub fn review_setup(database: &Database, setup: &Setup, reports: &[RepositoryRep
     }
     if let Ok(Some(Backup { schedule, keep_days: days, .. })) = Backup::read(&setup.attributes) {
         changes.push(sentence!("Make a backup on this schedule: {schedule}", schedule = schedule.to_string()));
-        changes.push(sentence!("Delete backups that a restore of the last {days} days does not need", days));
+        changes.push(expiry(days));
     }
     finished(findings, changes)
 }
@@ -145,7 +149,8 @@ fn of_target(restoring: Restoring<'_>, catalog: &Catalog, now: Time) -> Option<F
         let remedy = sentence!("The restore fails unless the archive has a later commit. Otherwise enter latest.");
         (!restoring.is_archiving).then(|| warning(text, remedy))
     } else {
-        let is_covered = catalog.periods.iter().any(|period| (period.from..=period.until).contains(&at));
+        // The repository has whole seconds.
+        let is_covered = catalog.periods.iter().any(|period| (period.from..period.until.plus_ms(1000)).contains(&at));
         (!is_covered).then(|| error(sentence!("{time} cannot be restored", time), possible))
     }
 }
@@ -201,7 +206,8 @@ pub fn review_restore(restoring: Restoring<'_>, reports: &[RepositoryReport]) ->
                 sentence!("Keep the present data of each node in {directory}.before-restore", directory),
                 sentence!("Make new copies on the other nodes"),
             ]);
-            changes.extend(archive);
+            let taken = Backup::read(&setup.attributes).ok().flatten().filter(|_| !archive.is_empty());
+            changes.extend(archive.into_iter().chain(taken.map(|backup| expiry(backup.keep_days))));
         }
     }
     for (_, nodes) in grouped(absent.iter().filter(|_| !is_test).map(|node| (node, ()))) {
