@@ -63,7 +63,7 @@ impl Phase {
             Self::Failed => "start failed",
             Self::Started => "started",
             Self::Answered => "answered",
-            Self::Disabled => "stopped by an operator",
+            Self::Disabled => "waited until an operator stopped it",
             Self::Ongoing => "still down",
         }
     }
