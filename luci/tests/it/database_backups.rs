@@ -163,3 +163,29 @@ async fn pages_of_a_database_are_complete_in_a_browser() {
     assert_eq!(window.ask("getSelection().toString().trim()").await, "psql -h 10.0.0.83 -p 5432 -U db_app db_app");
     window.driver.quit().await.expect("the window closes");
 }
+
+#[tokio::test]
+async fn overdue_backup_and_stuck_archive_are_problems_with_metrics() {
+    let mut stage = with_backups().await;
+    stage.fake.change(|world| {
+        world.databases.status = Some(|it| {
+            let backup = it.copies[0].figures.backup.as_mut().expect("backups");
+            (backup.is_overdue, backup.waiting_files) = (true, 7);
+            backup.archive_failure = Some(BackupFailure { at: Time(1_709_294_400_000), why: "not mounted".into() });
+        });
+    });
+    stage.browser.wait_for("/clusters/alpha", "The backup of db is overdue").await;
+    stage.browser.wait_for("/clusters/alpha", "The log of db is not being archived").await;
+    let metrics = stage.browser.get("/metrics").await.body;
+    for (name, value) in [
+        ("overdue", "1"),
+        ("failed", "0"),
+        ("archive_stuck", "1"),
+        ("archive_waiting_files", "7"),
+        ("restorable_from_timestamp_seconds", "1709251200"),
+    ] {
+        let line = format!("ha_backup_{name}{{cluster=\"alpha\",service=\"service:db\"}} {value}");
+        assert!(metrics.lines().any(|other| other == line), "{line}");
+    }
+    assert!(metrics.contains("ha_problems{cluster=\"alpha\",kind=\"backup\"} 2"));
+}
