@@ -65,6 +65,13 @@ async fn relocate_web(stage: &mut Stage) {
 #[tokio::test]
 async fn a_page_is_not_sent_what_it_shows_and_of_a_service_that_moves_only_its_row() {
     let mut stage = two_services().await;
+    // A row changes once more when luci begins to record the days of its service.
+    let recorded = async {
+        while stage.browser.get(HERE).await.body.matches("<path class=\"ok\"").count() < 2 {
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, recorded).await.expect("both rows have their days");
     let (_, mut pushed) = pushed_to(&mut stage).await;
     // The menu is the last of the initial updates.
     pushed.until("panel-side").await;
