@@ -80,7 +80,7 @@ impl Wanted {
 }
 
 fn list<'a>(key: &str, text: &'a str) -> Result<Vec<&'a str>, Fault> {
-    let values: Vec<&str> = text.split([',', '，']).map(str::trim).collect();
+    let values: Vec<&str> = text.split([',', '\u{ff0c}']).map(str::trim).collect();
     if values.contains(&"") {
         return Err(Fault::usage(format!("{key}= has an empty value; separate the values by commas, without spaces")));
     }
