@@ -232,7 +232,7 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     db.explained(wait_for("the plain server", db.limit, || lab.sh_ok(Place::Host(primary), plain).ok()))?;
     for host in [1, 2] {
         let wipe = format!(
-            "test ! -e {DATA}/rgmanager.mark && systemctl stop postgresql@$(ls /etc/postgresql)-main && rm -r {DATA} /srv/space"
+            "test ! -e {DATA}/rgmanager.mark && systemctl stop postgresql@$(ls /etc/postgresql)-main && rm -r {DATA} /srv/space/*"
         );
         db.explained(wait_for("the release", db.limit, || lab.sh_ok(Place::Host(host), &wipe).ok()))?;
     }
