@@ -476,7 +476,10 @@ impl Inner {
         arguments.append(&mut invocation.arguments);
         let record = self.record(spec.id).to_string_lossy().into_owned();
         invocation.environment.push((leftover::VARIABLE.to_owned(), record));
-        Invocation { path: "/bin/sh".into(), arguments, environment: invocation.environment }
+        // dash drops the variables that it cannot read. bash passes them on, but starts more slowly.
+        let needs_bash = invocation.environment.iter().any(|(name, _)| name.contains(['-', '.']));
+        let shell = if needs_bash { "/bin/bash" } else { "/bin/sh" };
+        Invocation { path: shell.into(), arguments, environment: invocation.environment }
     }
 
     fn record(&self, id: RunId) -> PathBuf {
