@@ -483,7 +483,7 @@ fn current_name_of_an_option_wins_over_the_old_one_in_any_order() {
 #[test]
 fn parameter_with_a_hyphen_is_kept() {
     let import = import(&small_with(&primitive("app", "shop", &[("base-url", "a"), ("log.level", "b")]), ""));
-    assert_values(&import, &[("rm/service/ocf", "base-url", &["a"]), ("rm/service/ocf", "log.level", &["b"])]);
+    assert!(conf(&import).contains(r#"base-url="a" log.level="b" type="shop""#), "{}", conf(&import));
     assert_whole(&import);
 }
 
