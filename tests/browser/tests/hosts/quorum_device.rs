@@ -47,6 +47,7 @@ async fn set_up_in_luci(stage: &Stage) -> Result<()> {
     ensure!(!lab.sh(Place::Luci, "runuser -u luci -- cat /etc/corosync/qnetd/nssdb/key4.db")?.ok());
     window.visit(&stage.cluster_url("/set-up")).await?;
     window.wait(&test("guide-devices")).await?.scroll_into_view().await?;
+    window.click("[data-test=guide-devices] summary").await?;
     window.pictures("guide-fencing").await?;
     window.go("[data-test=choice-watchdog] a").await?;
     window.pictures("witness-form").await?;
