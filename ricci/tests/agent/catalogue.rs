@@ -250,6 +250,10 @@ async fn the_openapi_document_has_every_path() {
         path::WITNESS_PROBE,
         path::WITNESS_VOTE,
         path::OPENAPI,
+        path::BACKUP_INSPECTION,
+        path::BACKUP_WORK,
+        path::FENCE_HARDWARE,
+        path::WATCHDOG_TEST,
         calls::CLAIM.spec.path,
     ];
     for path in all {
