@@ -274,7 +274,7 @@ fn backup_families(text: &mut Text<'_>) {
     fn time(at: shared::ids::Time) -> f64 {
         at.0 as f64 / 1e3
     }
-    let mut family = |name: &'static str, help: &str, value: fn(&shared::status::DatabaseStatus) -> Option<f64>| {
+    let mut family = |name: &'static str, help: &str, value: fn(&DatabaseStatus) -> Option<f64>| {
         text.out.family(name, help);
         for cluster in text.clusters {
             for (service, _, status) in cluster.databases() {

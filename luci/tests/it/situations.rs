@@ -105,6 +105,10 @@ impl Situation {
 
     /// Fencing is untested.
     async fn new(fencing: Fencing, services: &str) -> Self {
+        Box::pin(Self::create(fencing, services)).await
+    }
+
+    async fn create(fencing: Fencing, services: &str) -> Self {
         let (luci, fake) = (TestApp::new().await, Fake::new());
         let browser = luci.login("admin", Role::Administrator).await;
         let text = conf(fencing, services);

@@ -283,7 +283,9 @@ impl Procedure for Restore {
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
         let target_us = self.target_us;
         match step {
-            Step::Passwords => store_key(ctx, &self.setup, &[&self.others[..], &[self.node.clone()]].concat()).await,
+            Step::Passwords => {
+                store_key(ctx, &self.setup, &[&self.others[..], std::slice::from_ref(&self.node)].concat()).await
+            }
             Step::Flush => self.flush(ctx).await,
             Step::Test => self.on_node(ctx, WorkKind::Test { target_us }).await,
             Step::Restore => self.on_node(ctx, WorkKind::Restore { target_us }).await,

@@ -1,5 +1,7 @@
 //! From the first login to a service on three fenced nodes, with every click and field counted.
 
+#![expect(clippy::print_stdout, reason = "the counts are worth reading")]
+
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};

@@ -1,5 +1,7 @@
 //! Backups of PostgreSQL with pgBackRest, and restores to a point in time: in a folder, in S3, and on a host over SSH.
 
+#![expect(clippy::print_stdout, reason = "the counts are worth reading")]
+
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
