@@ -35,7 +35,12 @@ fn boot_of(view: &View, name: &NodeName) -> Option<BootId> {
 pub(super) async fn reset(ctx: &Context<'_>, testers: &[NodeName]) -> Result<Text> {
     let name = ctx.node()?;
     let note = Note::OfStep(Step::Watchdog.name(), Some(name));
-    let (asked, now) = (ctx.recall::<BootId>(note).await?, boot_of(&ctx.cluster.view().await, name));
+    let asked = ctx.recall::<BootId>(note).await?;
+    if asked.is_some() {
+        // The earlier attempt may have reset the node a moment ago.
+        ctx.until(STATUS_WAIT, &|view| boot_of(view, name) != asked).await?;
+    }
+    let now = boot_of(&ctx.cluster.view().await, name);
     let before = match asked {
         // An earlier attempt has reset the node.
         Some(asked) if Some(&asked) != now.as_ref() => asked,

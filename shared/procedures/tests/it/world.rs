@@ -364,6 +364,7 @@ impl World {
             () if is(calls::WITNESS_VOTE.spec) => json!({ "votes": true, "needs_restart": false, "log": "" }),
             () if is(calls::TEST_WATCHDOG.spec) => {
                 self.restart(&body::<WatchdogTest>(exchange).node, "watchdog");
+                self.changed();
                 json!({"succeeded": true, "code": 0, "output": "", "duration_ms": 1})
             }
             () if is(calls::TEST_FENCE.spec) => {
