@@ -63,6 +63,7 @@ const SLOW: [(&str, &str, &[&str], Area); 2] =
 const IN_CHROMIUM: &[&str] = &[
     "actions::every_action",
     "building::",
+    "database_backups::pages_of",
     "everyday::",
     "link::",
     "overview::seven_nodes",

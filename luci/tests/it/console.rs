@@ -205,7 +205,8 @@ async fn a_service_is_relocated_from_the_matrix_and_the_stream_tells_it() {
     let fields = [("ask", "relocate node3"), ("from", "overview")];
     let answer = browser.submit("/clusters/alpha", to, &fields).await;
     assert_eq!(answer.location.as_deref(), Some("/clusters/alpha"));
-    let page = browser.wait_for("/clusters/alpha", "data-owner=\"node3\"").await;
+    browser.wait_for("/clusters/alpha", "data-owner=\"node3\"").await;
+    let page = browser.get("/clusters/alpha/services/service:web").await;
     assert!(page.text().contains("relocate was requested by admin via luci"), "{}", page.text());
 
     let told = async {
@@ -342,7 +343,7 @@ async fn after_a_restart_the_last_state_is_shown_as_unknown_since_then() {
     let mut browser = luci.login("second", Role::Viewer).await;
     let page = browser.get("/clusters/alpha").await;
     let text = page.text();
-    assert!(text.contains("Status unknown") && text.contains("unknown since"), "{text}");
+    assert!(text.contains("Status unknown") && text.contains("No connection to the cluster began"), "{text}");
     assert!(text.contains("last known state: started on node1"), "{text}");
     assert!(!page.body.contains("data-state=\"started\""), "nothing looks healthy: {text}");
     assert!(!page.body.contains("Cluster member"), "nothing looks healthy: {text}");

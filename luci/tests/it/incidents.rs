@@ -4,7 +4,7 @@ use serde_json::Value;
 use shared::status::{FenceOutcome, FencedHow};
 
 use crate::fake::{Fake, now};
-use crate::stage::stage;
+use crate::stage::{Stage, stage};
 
 const API: &str = "/api/v1/clusters/alpha/incidents";
 
@@ -50,6 +50,10 @@ async fn failure_of_the_only_paired_node_becomes_an_incident_when_it_is_back() {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
     stage.add_service("web").await;
     stage.luci.execute("UPDATE nodes SET paired_at = NULL WHERE name <> 'node1'").await.expect("unpaired");
+    // Until then, luci may still follow one of the others.
+    let luci = stage.luci.restart().await;
+    let mut stage = Stage { browser: luci.browser_with(&stage.browser), luci, fake: stage.fake };
+    stage.browser.wait_for("/api/v1/clusters/alpha", "\"known\":\"live\"").await;
     stage.browser.wait_for("/api/v1/clusters/alpha/services/web", "\"owner\":\"node1\"").await;
     stage.fake.change(|world| world.nodes.get_mut("node1").expect("node").running = false);
     stage.browser.wait_for("/api/v1/clusters/alpha", "\"known\":\"not-running\"").await;

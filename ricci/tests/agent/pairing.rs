@@ -79,8 +79,9 @@ async fn pairing_needs_a_client_certificate() {
 async fn rate_limit_applies_even_to_a_valid_token() {
     let node = Node::start();
     let manager = Manager::new();
-    problem(manager.pair_with_token(&node, "0000-0000-0000-0000").await, 403, ProblemCode::PairingRefused).await;
+    // The delay after one failure is short, so nothing slow comes between the two attempts.
     let token = node.token();
+    problem(manager.pair_with_token(&node, "0000-0000-0000-0000").await, 403, ProblemCode::PairingRefused).await;
     let slowed = manager.pair_with_token(&node, &token).await;
     let wait: u64 = slowed.headers()["retry-after"].to_str().unwrap().parse().unwrap();
     problem(slowed, 429, ProblemCode::TooManyAttempts).await;
