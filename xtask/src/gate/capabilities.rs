@@ -19,6 +19,7 @@ pub(super) struct Table {
     pub(super) alone: Vec<String>,
     pub(super) with_pacemaker: Vec<String>,
     pub(super) with_libvirt: Vec<String>,
+    pub(super) with_kernels: Vec<String>,
     pub(super) with_releases: Vec<String>,
     #[serde(rename = "capability")]
     pub(super) capabilities: Vec<Capability>,
@@ -72,8 +73,15 @@ impl Table {
         let listed: Vec<&String> = self.capabilities.iter().flat_map(|one| &one.tests).collect();
         let unlisted: Vec<_> = tests.iter().filter(|test| !listed.iter().any(|one| test.starts_with(*one))).collect();
         ensure!(unlisted.is_empty(), "add these tests to a capability in {SOURCE}: {unlisted:?}");
-        let lists =
-            [&self.quick, &self.always, &self.alone, &self.with_pacemaker, &self.with_libvirt, &self.with_releases];
+        let lists = [
+            &self.quick,
+            &self.always,
+            &self.alone,
+            &self.with_pacemaker,
+            &self.with_libvirt,
+            &self.with_kernels,
+            &self.with_releases,
+        ];
         let stories = self.capabilities.iter().filter_map(|one| one.debian13.as_ref());
         let all = listed.into_iter().chain(lists.into_iter().flatten()).chain(stories);
         let unused: Vec<_> = all.filter(|one| !tests.iter().any(|test| test.starts_with(*one))).collect();

@@ -33,6 +33,8 @@ struct HostTest {
     program: Program,
     suite: Suite,
     is_ignored: bool,
+    /// Its hosts have kernels of their own.
+    is_emulated: bool,
 }
 
 impl HostTest {
@@ -42,10 +44,6 @@ impl HostTest {
             Suite::Bookworm => self.path.clone(),
             Suite::Trixie => format!("{} (Debian 13)", self.path),
         }
-    }
-
-    fn is_emulated(&self) -> bool {
-        self.program.name == "kernel"
     }
 
     fn is_in(&self, patterns: &[String]) -> bool {
@@ -93,10 +91,14 @@ impl Gate<'_> {
             tests.extend(program.tests(&[])?.into_iter().map(|name| HostTest {
                 path: format!("{}/{}/{name}", program.package(), program.name),
                 is_ignored: ignored.contains(&name),
+                is_emulated: program.name == "kernel",
                 name,
                 program: program.clone(),
                 suite: self.suite,
             }));
+        }
+        for test in &mut tests {
+            test.is_emulated |= test.is_in(&table.with_kernels);
         }
         tests.sort_by(|one, other| one.path.cmp(&other.path));
         if self.suite != Suite::Trixie {

@@ -98,10 +98,10 @@ fn alternate<'a>(
         let entry = |test: &HostTest| capability.tests.iter().position(|pattern| test.path.starts_with(pattern));
         let mut own: Vec<_> =
             tests.iter().filter(|test| entry(test).is_some() && *age < history.unseen_by(&test.id())).collect();
-        own.sort_by_key(|test| (test.suite == Suite::Trixie, test.is_emulated(), entry(test), &test.path));
+        own.sort_by_key(|test| (test.suite == Suite::Trixie, test.is_emulated, entry(test), &test.path));
         rounds.extend(own.into_iter().enumerate().map(|(round, test)| (round, test, capability.key.clone())));
     }
-    rounds.sort_by_key(|(round, test, _)| round + if test.is_emulated() { EMULATED_DELAY } else { 0 });
+    rounds.sort_by_key(|(round, test, _)| round + if test.is_emulated { EMULATED_DELAY } else { 0 });
     rounds.into_iter().map(|(_, test, key)| (test, key)).collect()
 }
 
@@ -119,6 +119,7 @@ mod tests {
         alone = []
         with_pacemaker = []
         with_libvirt = []
+        with_kernels = []
         with_releases = []
         capability = [
             { key = "a", sources = ["a.rs"], tests = ["a2", "a1"] },
@@ -134,6 +135,7 @@ mod tests {
             program: program.clone(),
             suite: Suite::Bookworm,
             is_ignored: false,
+            is_emulated: false,
         };
         let ordered = order(&toml::from_str(TABLE).unwrap(), names.iter().map(test).collect(), history);
         ordered.into_iter().map(|(test, _)| test.path).collect()

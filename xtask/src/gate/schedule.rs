@@ -81,7 +81,7 @@ impl<'a> Schedule<'a> {
                 let deadline = self.deadline.filter(|_| reason != Reason::Always);
                 // A build or an installation would disturb running clusters.
                 let missing: Vec<Need> = self.needs(&test).filter(|need| !self.prepared.contains_key(need)).collect();
-                let weight = if test.is_emulated() || test.is_in(&self.table.alone) { slots } else { 1 };
+                let weight = if test.is_emulated || test.is_in(&self.table.alone) { slots } else { 1 };
                 let room = if missing.is_empty() { slots - weight } else { 0 };
                 while used > room && self.fits(&test, &missing, deadline) {
                     used -= self.count(ended.recv()?)?;
@@ -116,8 +116,8 @@ impl<'a> Schedule<'a> {
             (true, Need::System(test.suite)),
             (with_pacemaker, Need::Pacemaker),
             (test.is_in(&self.table.with_libvirt), Need::Libvirt),
-            (test.is_emulated(), Need::Kernel),
-            (test.is_emulated() && with_pacemaker, Need::PacemakerDisks),
+            (test.is_emulated, Need::Kernel),
+            (test.is_emulated && with_pacemaker, Need::PacemakerDisks),
             (test.is_in(&self.table.with_releases), Need::Releases),
         ];
         needs.into_iter().filter_map(|(is_needed, need)| is_needed.then_some(need))
@@ -125,7 +125,7 @@ impl<'a> Schedule<'a> {
 
     /// A preparation takes minutes on a fresh machine.
     fn fits(&self, test: &HostTest, missing: &[Need], deadline: Option<Instant>) -> bool {
-        let usual = if test.is_emulated() { USUAL_EMULATED } else { USUAL };
+        let usual = if test.is_emulated { USUAL_EMULATED } else { USUAL };
         let own = self.record.0.get(&test.id()).map_or(usual, |passed| Duration::from_secs(passed.took_s));
         let preparation = if missing.is_empty() { Duration::ZERO } else { GRACE };
         deadline.is_none_or(|deadline| Instant::now() + preparation + own <= deadline)
