@@ -149,6 +149,37 @@ fn only_guarantors_confirm_and_a_restarted_standby_is_not_promoted() -> Result<(
 }
 
 #[test]
+fn restarted_standby_is_promoted_as_soon_as_it_is_a_guarantor() -> Result<()> {
+    let db = boot(2)?;
+    let (primary, writer) = (db.healthy()?, db.writer()?);
+    let (lab, standby) = (&db.cluster.lab, 3 - primary);
+    db.sh(primary, &format!("clusvcadm --standby node{standby}"))?;
+    db.wait(primary, "the primary to miss the stopped copy", |status| {
+        Some(&status.copies[standby - 1]).filter(|it| it.role == CopyRole::Stopped && it.lag_us.is_none()).map(drop)
+    })?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
+
+    // From the moment that its stream flows, the standby cannot query the primary, as if that had already failed.
+    let alter = |account: &str| db.local(primary, &format!("set sql_log_bin = 0; alter user {account};"));
+    let refusals =
+        || lab.journal(Place::Host(standby), "cluster-database-db").map(|log| log.matches("is locked").count());
+    alter(&format!("rgmanager_{standby} account lock"))?;
+    let before = refusals()?;
+    db.sh(primary, &format!("clusvcadm --unstandby node{standby}"))?;
+    db.explained(wait_for("a refused login", db.limit, || refusals().ok().filter(|now| *now > before)))?;
+    alter("rgmanager_replication require x509")?;
+    alter(&format!("rgmanager_{standby} account unlock"))?;
+    ensure!(db.healthy()? == primary);
+
+    lab.power_off(primary)?;
+    db.wait_copies(&[standby])?;
+    lab.restore(primary)?;
+    db.explained(wait_for("the old primary", db.limit, || alter("rgmanager_replication require ssl").ok()))?;
+    db.healthy()?;
+    db.verify(writer).map(drop)
+}
+
+#[test]
 fn existing_mariadb_is_taken_over_with_one_command_and_given_back() -> Result<()> {
     const CCS: &str = "HOME=/root ccs -h node1 -p westos";
     let db = Replicated {

@@ -28,7 +28,7 @@ impl Mariadb {
 
     /// Stops receiving, applies the relay log and forgets the source. Returns the error if the log cannot be applied.
     pub(super) async fn halt(&mut self, files: &Files) -> Outcome<Option<String>> {
-        (self.goal, self.has_vouched) = (None, false);
+        self.has_vouched = false;
         let Some(stream) = self.stream(files).await? else { return Ok(None) };
         if !stream.applies()
             && stream.0.text("Slave_IO_Running") != "No"
@@ -43,9 +43,11 @@ impl Mariadb {
             let stream = self.stream(files).await?.ok_or("the source of this standby was removed")?;
             received.extend(&stream.received());
             if stream.applied().reaches(&received) {
+                self.note_progress(files, &stream)?;
                 break None;
             }
             if !stream.applies() {
+                self.goal = None;
                 files.note(Note::Complete, false)?;
                 break Some(stream.0.text("Last_SQL_Error").to_owned()).filter(|error| !error.is_empty());
             }
@@ -131,8 +133,16 @@ impl Mariadb {
             (true, true) if is_refused => return Ok(Fit::NeedsCopy(format!("{source} no longer has the log"))),
             (true, _) => {}
         }
+        // Before the stream flows: the copy can become a guarantor, and the primary can fail, before the next look.
+        self.goal = has_term.then(|| history.clone());
         self.connect(ctx, files, &peer.host, confirms).await?;
         Ok(Fit::Follows { behind: (!has_term).then(|| history.position()) })
+    }
+
+    /// A primary has every commit that this copy has ever confirmed. With those, the copy is complete again.
+    fn note_progress(&self, files: &Files, stream: &Stream) -> Outcome<()> {
+        let has_reached = self.goal.as_ref().is_some_and(|goal| stream.received().reaches(goal));
+        if has_reached && !files.has(Note::Complete) { files.note(Note::Complete, true) } else { Ok(()) }
     }
 
     /// Changes to the account that the primary has unlocked, and notes when the copy has become complete.
@@ -140,23 +150,22 @@ impl Mariadb {
         let stream = self.stream(files).await?.filter(|stream| stream.host() == ctx.host(source));
         let Some(stream) = stream else { return Ok(()) };
         self.forgive_memory_table(files, &stream).await?;
-        if stream.applies() && !stream.flows() && stream.0.number("Last_IO_Errno") == Some(ACCOUNT_IS_LOCKED) {
+        let is_locked =
+            stream.applies() && !stream.flows() && stream.0.number("Last_IO_Errno") == Some(ACCOUNT_IS_LOCKED);
+        if self.goal.is_none() && (is_locked || stream.flows()) && !files.has(Note::Complete) {
+            let asked = Peer::of(ctx, source)?.ask(None, LOG).await.and_then(|(_, rows)| Log::read(&rows));
+            self.goal = asked.ok().filter(|log| log.has_term).map(|log| log.history);
+        }
+        if is_locked {
             let confirms = stream.0.text("Master_User") != stream_user(ctx.job.node.0, true);
             self.halt(files).await?;
             return self.connect(ctx, files, stream.host(), confirms).await;
         }
+        if stream.flows() {
+            self.note_progress(files, &stream)?;
+        }
         if stream.flows() && !self.has_vouched {
             self.check_local_writes(ctx, files, source).await?;
-        }
-        if stream.flows() && !files.has(Note::Complete) {
-            // The primary has every commit that this copy has ever confirmed.
-            if self.goal.is_none() {
-                let asked = Peer::of(ctx, source)?.ask(None, LOG).await.and_then(|(_, rows)| Log::read(&rows));
-                self.goal = asked.ok().filter(|log| log.has_term).map(|log| log.history);
-            }
-            if self.goal.as_ref().is_some_and(|goal| stream.received().reaches(goal)) {
-                files.note(Note::Complete, true)?;
-            }
         }
         if self.tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
             self.tended = Some(Instant::now());
