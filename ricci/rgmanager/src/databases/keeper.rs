@@ -13,7 +13,7 @@ use super::disk::DiskWatch;
 use super::folder::{self, Folder, Holds, STRAY_SUFFIX};
 use super::lags::Lags;
 use super::reporter::Reporter;
-use super::server::{Context, Fit, Outcome, Seen, Server, State, Surroundings, run_folder};
+use super::server::{ANSWER_WAIT, Context, Fit, Outcome, Seen, Server, State, Surroundings, run_folder};
 use super::{restarts, unit};
 
 /// Between two looks while the cluster waits for a change, and for how long after a new job.
@@ -28,6 +28,8 @@ const TEND_EVERY: Duration = Duration::from_secs(10);
 const MEASURE_EVERY: Duration = Duration::from_secs(60);
 /// A standby that is without a stream for this long is reported.
 const STREAM_USUALLY: Duration = Duration::from_secs(15);
+/// For the answer of a server that has just kept another step waiting for `ANSWER_WAIT`.
+const LAST_ANSWER_WAIT: Duration = Duration::from_secs(10);
 /// A server that cannot write may hang in its stop.
 const UNWRITABLE_STOP_WAIT: Duration = Duration::from_secs(3);
 /// A copy that needs more new copies in one term and within this time would need the next one, too.
@@ -594,11 +596,12 @@ impl<S: Server> Keeper<S> {
             self.steer(ctx).await?;
             let is_awaited = !is_settled && begun.elapsed() < QUICK_FOR;
             if !is_awaited && tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
-                tended = Some(Instant::now());
+                let tending = *tended.insert(Instant::now());
                 self.measure(ctx);
-                // Clients can still work, so this is no reason for a failover.
+                // If the server responds, clients can still work, so this is no reason for a failover.
                 if let Err(why) = self.server.tend(ctx).await {
                     tracing::warn!("database {}: {why}", ctx.job.database.name);
+                    self.fail_if_hung(ctx, tending).await?;
                 }
             }
             self.server
@@ -615,8 +618,21 @@ impl<S: Server> Keeper<S> {
 
     /// If the server has ended meanwhile, the error says so.
     async fn steer(&mut self, ctx: &Context) -> Outcome<()> {
-        let Err(why) = self.server.steer(ctx).await else { return Ok(()) };
+        let begun = Instant::now();
+        let steered = self.server.steer(ctx).await;
+        self.fail_if_hung(ctx, begun).await?;
+        let Err(why) = steered else { return Ok(()) };
         Err(if self.server.look(ctx).await?.state == State::Down { ended(ctx) } else { why })
+    }
+
+    /// After a step that may have waited for the server in vain, so that the next look does not wait as long again.
+    async fn fail_if_hung(&mut self, ctx: &Context, step_begun: Instant) -> Outcome<()> {
+        if step_begun.elapsed() < ANSWER_WAIT {
+            return Ok(());
+        }
+        let looked = tokio::time::timeout(LAST_ANSWER_WAIT, self.server.look(ctx)).await;
+        let title = ctx.job.database.kind.title();
+        looked.map_err(|_| format!("{title} did not respond for {} s", step_begun.elapsed().as_secs()))?.map(drop)
     }
 
     /// Updates the size and the state of the program in the background.

@@ -21,6 +21,9 @@ use shared::status::LocalSetting;
 use super::folder::Folder;
 use super::reporter::Reporter;
 
+/// A server that answers no query for this long has failed. A busy disk or a slow script can delay it for seconds.
+pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(30);
+
 /// The error is a text for the administrator.
 pub(super) type Outcome<T> = Result<T, String>;
 

@@ -28,11 +28,9 @@ use self::history::{FIRST_TERM, History};
 use self::primary::{Probe, Waiting};
 use self::session::{LOG, Log, Row, Session, silent};
 use super::folder::{self, Folder, text};
-use super::server::{Context, Fit, Outcome, Seen, Server, State};
+use super::server::{ANSWER_WAIT, Context, Fit, Outcome, Seen, Server, State};
 use super::unit;
 
-/// A server that answers no query for this long has failed. A busy disk can delay it for seconds.
-const ANSWER_WAIT: Duration = Duration::from_secs(30);
 /// For a crash recovery, and for applying the relay log.
 const REPLAY_WAIT: Duration = Duration::from_secs(6 * 3600);
 /// For applying the relay log of a standby that stops.

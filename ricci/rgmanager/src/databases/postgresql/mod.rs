@@ -37,11 +37,9 @@ use self::session::{Row, Session};
 use self::settings::{Part, REPLICATOR};
 use self::source::{PROMOTIONS, WRITE_WAIT};
 use super::folder::{self, Folder, text};
-use super::server::{Context, Fit, Follower, Outcome, Seen, Server, State};
+use super::server::{ANSWER_WAIT, Context, Fit, Follower, Outcome, Seen, Server, State};
 use super::unit;
 
-/// A server that answers no query for this long has failed. A busy disk can delay it for seconds.
-const ANSWER_WAIT: Duration = Duration::from_secs(30);
 /// For replaying the log.
 const REPLAY_WAIT: Duration = Duration::from_secs(6 * 3600);
 /// PostgreSQL has no notification for the end of a start, a reload or a promotion.

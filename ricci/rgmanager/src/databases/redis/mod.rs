@@ -23,11 +23,9 @@ use self::files::{Files, RECORD, write_record};
 use self::position::{Info, Record, TITLE, Title};
 use self::settings::{ADMINISTRATOR, Logins, NOBODY, REPLICATOR};
 use super::folder::{self, Folder, text};
-use super::server::{Context, Fit, Outcome, Seen, Server, State};
+use super::server::{ANSWER_WAIT, Context, Fit, Outcome, Seen, Server, State};
 use super::unit;
 
-/// A server that answers no command for this long has failed. A slow command or script blocks all others.
-const ANSWER_WAIT: Duration = Duration::from_secs(30);
 /// For loading or saving all data.
 const LOAD_WAIT: Duration = Duration::from_secs(6 * 3600);
 /// A server that has not stepped down by then is killed.
