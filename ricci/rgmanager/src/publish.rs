@@ -247,9 +247,10 @@ fn difference<T: Clone + PartialEq, K: Ord>(old: &[T], new: &[T], key: impl Fn(&
 }
 
 fn log(fact: &Fact) {
-    let line = match &fact.reason {
-        Some(reason) => format!("{} ({})", fact.text, reason.text()),
-        None => fact.text.to_string(),
+    let text = fact.text.to_string();
+    let line = match fact.reason.as_ref().map(|reason| reason.text()) {
+        Some(reason) if !text.ends_with(&format!(": {reason}")) => format!("{text} ({reason})"),
+        _ => text,
     };
     match fact.severity {
         FactSeverity::Info => tracing::info!("{line}"),
