@@ -758,7 +758,8 @@ const STEPS: &str = r#"((action, fields, button) => {
       } else step(element, /date|time/.test(element.type) ? "keys" : "type", value);
     }
     unfold(press);
-    step(press, "submit");
+    // No page follows a download.
+    step(press, action.endsWith("/fence-key/file") ? "click" : "submit");
     return steps;
   }
   return missing + " in the form to " + action;
@@ -874,16 +875,16 @@ impl Play {
     async fn take_steps(&self, steps: &[(String, String)]) -> Result<(), String> {
         for (mark, (what, text)) in steps.iter().enumerate() {
             let css = format!("[data-step=\"{mark}\"]");
-            // These need WebDriver: it waits for the next page, and knows the keys of date and time fields.
+            // These need WebDriver: it notices the next page, and knows the keys of date and time fields.
             if what == "submit" || what == "keys" {
                 let done = async {
+                    if what == "submit" {
+                        return self.window.go(&css).await;
+                    }
                     let element = self.window.driver.find(thirtyfour::By::Css(css)).await?;
                     element.click().await?;
-                    if what == "keys" {
-                        element.clear().await?;
-                        element.send_keys(text.as_str()).await?;
-                    }
-                    thirtyfour::prelude::WebDriverResult::Ok(())
+                    element.clear().await?;
+                    element.send_keys(text.as_str()).await
                 };
                 done.await.map_err(|error| format!("step {mark} ({what}): {error}"))?;
                 continue;

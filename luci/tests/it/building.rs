@@ -4,17 +4,12 @@
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
 
 use crate::fake::Fake;
 use crate::stage::{Stage, stage};
-use crate::window::{Look, Window};
+use crate::support::PATIENCE;
+use crate::window::{LOOK_AGAIN, Look, Window};
 use thirtyfour::prelude::*;
-
-/// Page load timeout.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// Polling interval while a page loads.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// The agents that the service uses, with their real metadata.
 const AGENTS: [&str; 3] = ["IPaddr2", "Filesystem", "apache"];
@@ -56,11 +51,8 @@ impl Person {
 
     /// Clicks and waits for the page that follows.
     async fn go(&self, css: &str) {
-        let page = self.find("html").await;
-        let button = self.find(css).await;
-        button.click().await.unwrap_or_else(|error| panic!("a click on {css}: {error}"));
-        let gone = page.wait_until().wait(PATIENCE, LOOK_AGAIN).stale().await;
-        gone.unwrap_or_else(|error| panic!("no page follows a click on {css}: {error}"));
+        self.find(css).await;
+        self.window.go(css).await.unwrap_or_else(|error| panic!("a click on {css}: {error}"));
         self.find("main").await;
     }
 

@@ -87,9 +87,7 @@ pub(crate) async fn log_in(window: &Window, base: &str) {
 async fn press(window: &Window, fill: &str, button: &str, mark: &'static str) {
     use thirtyfour::extensions::query::ElementQueryable as _;
     window.ask(fill).await;
-    let css = format!("[data-test={button}]");
-    window.driver.find(thirtyfour::By::Css(css)).await.expect(button).click().await.expect("click");
-    // A click can return before the next page has loaded.
+    window.go(&format!("[data-test={button}]")).await.expect(button);
     window.driver.query(thirtyfour::By::Css(mark)).first().await.expect(mark);
 }
 

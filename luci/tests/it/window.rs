@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use base64::Engine as _;
 use luci::language::Language;
@@ -11,6 +12,10 @@ use tempfile::TempDir;
 use thirtyfour::prelude::*;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
+
+use crate::support::PATIENCE;
+
+pub(crate) const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// A browser window; closes along with its driver when dropped.
 pub(crate) struct Window {
@@ -111,7 +116,17 @@ impl Window {
         said["result"]["value"].clone()
     }
 
-    /// Clicks at a point of the window. WebDriver's click costs three times as much, but it waits for the next page.
+    /// Clicks a link or a button, and waits for the page that follows. WebDriver's click alone can return before the
+    /// browser has begun to send a form.
+    pub(crate) async fn go(&self, css: &str) -> WebDriverResult<()> {
+        let page = self.driver.find(By::Tag("html")).await?;
+        self.driver.find(By::Css(css)).await?.click().await?;
+        page.wait_until().wait(PATIENCE, LOOK_AGAIN).error("no page follows the click").stale().await?;
+        // WebDriver searches only a page that has loaded.
+        self.driver.query(By::Tag("body")).wait(PATIENCE, LOOK_AGAIN).first().await.map(drop)
+    }
+
+    /// Clicks at a point of the window. WebDriver's click costs three times as much.
     pub(crate) async fn click_at(&self, x: f64, y: f64) {
         for kind in ["mousePressed", "mouseReleased"] {
             let click = json!({"type": kind, "x": x, "y": y, "button": "left", "clickCount": 1});
