@@ -59,12 +59,12 @@ impl Counts {
         }
     }
 
-    /// Keeps the beginning of the output below `---- its_name stdout ----`.
+    /// Keeps the beginning of the output below `---- its_name stdout ----`, and of the cause, which can follow long logs.
     fn read_message(&mut self, line: &str) {
-        if line.starts_with("---- ") && line.ends_with(" ----") {
+        if (line.starts_with("---- ") && line.ends_with(" ----")) || line == "Caused by:" {
             self.messages.push(line.to_owned());
             self.lines_left = MESSAGE_LINES;
-        } else if line == "stack backtrace:" || line == "failures:" {
+        } else if line.eq_ignore_ascii_case("stack backtrace:") || line == "failures:" {
             self.lines_left = 0;
         } else if self.lines_left > 0 && !line.trim().is_empty() {
             self.messages.push(line.to_owned());
@@ -95,6 +95,16 @@ mod tests {
         assert_eq!((counts.passed, counts.failed), (3, 1));
         let kept = ["---- web::moves stdout ----", "thread 'web::moves' panicked at web.rs:7:5:", "no owner"];
         assert_eq!(counts.messages, kept);
+    }
+
+    #[test]
+    fn cause_is_kept_after_long_logs() {
+        let logs = "a line of a log\n".repeat(100);
+        let printed =
+            format!("---- db stdout ----\nError: {logs}\nCaused by:\n    lost data\n\nStack backtrace:\n   0: main");
+        let mut counts = Counts::default();
+        printed.lines().for_each(|line| counts.read(line));
+        assert_eq!(counts.messages[MESSAGE_LINES + 1..], ["Caused by:", "    lost data"]);
     }
 
     #[test]
