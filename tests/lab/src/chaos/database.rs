@@ -1,11 +1,13 @@
 //! Random faults on three hosts with a replicated database and two writers.
 //!
-//! After every round, the database must return to full health without a command and have every acknowledged commit. At
-//! the end, all copies must be equal. Every third round begins with a habit of administrators.
+//! After every round, the database must return to full health and have every acknowledged commit. At the end, all
+//! copies must be equal. Every third round begins with a habit of administrators; only a deleted folder may need a
+//! command.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use shared::status::{CopyRole, CopyStatus};
 
 use super::{Chance, FORMING, HOSTS, Report};
 use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
@@ -27,13 +29,13 @@ pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str
     let (began, mut chance, mut report) = (Instant::now(), Chance { seed, drawn: 0 }, Report::default());
     while began.elapsed() < time {
         report.rounds += 1;
-        let (mut story, mut commands) = (Vec::new(), Vec::new());
+        let (mut story, mut clients, mut commands) = (Vec::new(), Vec::new(), Vec::new());
         let mut faults = 1 + chance.below(3);
         if report.rounds % 3 == 1 {
             let habits = if dialect.kind == POSTGRESQL.kind { &HABITS[..] } else { &HABITS[..4] };
             let kind = habits[(report.rounds as usize / 3 + (seed % 60) as usize) % habits.len()];
             let host = db.cluster.others(primary)[chance.below(HOSTS - 1)];
-            indulge(&db, kind, (primary, host), &mut commands).with_context(|| format!("seed {seed}: {kind}"))?;
+            indulge(&db, kind, (primary, host), &mut clients).with_context(|| format!("seed {seed}: {kind}"))?;
             *report.faults.entry(kind).or_default() += 1;
             story.push(kind.to_owned());
             faults = 1;
@@ -66,9 +68,14 @@ pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str
                     "select pg_terminate_backend(pid) from pg_stat_activity where wait_event = 'PgSleep';",
                 ));
             }
-            primary = db.healthy()?;
+            wait_struck(&db, &mut commands)?;
+            // The status can be older than the last fault, but these commits cannot.
             let now = std::time::SystemTime::now();
             db.explained(first.wait_commit(now, RECOVERED).and_then(|()| second.wait_commit(now, RECOVERED)))?;
+            if story.starts_with(DELETED_FOLDER) && discard_if_asked(&db)? {
+                say("      a copy needed the command --discard");
+            }
+            primary = db.healthy()?;
             db.check_kept(&(&first.acknowledged() | &second.acknowledged()))?;
             ensure!(watch.overlaps().is_empty(), "two owners: {:?}", watch.overlaps());
             Ok(())
@@ -84,6 +91,26 @@ pub fn run(dialect: Dialect, seed: u64, time: Duration, mut say: impl FnMut(&str
     db.check_kept(&of_first)?;
     say(&format!("{} acknowledged commits are on every copy", of_first.len() + db.verify(second)?));
     Ok(report)
+}
+
+/// Waits until all faults have taken effect. A command on a hanging host runs only after the repair.
+fn wait_struck(db: &Replicated, commands: &mut [Running]) -> Result<()> {
+    commands.iter_mut().try_for_each(|command| db.explained(command.wait(RECOVERED)).map(drop))?;
+    let stays_up = |host| db.cluster.lab.sh_ok(Place::Host(host), "! systemctl list-jobs | grep reboot.target").is_ok();
+    db.explained(wait_for("the end of reboots", RECOVERED, || (1..=HOSTS).all(stays_up).then_some(())))
+}
+
+/// A server that starts or stops while its folder is emptied leaves files there. The cluster deletes no unknown files,
+/// and asks for a command. Returns whether it did.
+fn discard_if_asked(db: &Replicated) -> Result<bool> {
+    let asking = db.wait(1, "copies that stream or ask for a command", |status| {
+        let works = |copy: &&CopyStatus| matches!(copy.role, CopyRole::Primary | CopyRole::Streaming);
+        match status.copies.iter().find(|copy| !works(copy)) {
+            Some(copy) => (copy.role == CopyRole::NeedsDiscard).then(|| Some(copy.node.clone())),
+            None => Some(None),
+        }
+    })?;
+    asking.map_or(Ok(false), |node| db.sh(1, &format!("clusvcadm --discard {NAME} -m {node}")).map(|_| true))
 }
 
 const FAULTS: [&str; 14] = [
@@ -103,19 +130,15 @@ const FAULTS: [&str; 14] = [
     "switchover",
 ];
 
+const DELETED_FOLDER: &str = "deleted folder";
 const LONG_TRANSACTION: &str = "long transaction";
 
 /// The last two exist only in PostgreSQL.
 const HABITS: [&str; 6] =
-    ["promotion by hand", "deleted folder", "full disk", "setting by hand", LONG_TRANSACTION, "logical client"];
+    ["promotion by hand", DELETED_FOLDER, "full disk", "setting by hand", LONG_TRANSACTION, "logical client"];
 
 /// Begins with a healthy database. One random fault follows.
-fn indulge(
-    db: &Replicated,
-    habit: &str,
-    (primary, standby): (usize, usize),
-    commands: &mut Vec<Running>,
-) -> Result<()> {
+fn indulge(db: &Replicated, habit: &str, (primary, standby): (usize, usize), clients: &mut Vec<Running>) -> Result<()> {
     let is_postgresql = db.dialect.kind == POSTGRESQL.kind;
     let is_noticed = || db.wait(primary, "one guarantor", |it| (!it.copies[standby - 1].is_guarantor).then_some(()));
     match habit {
@@ -125,7 +148,7 @@ fn indulge(
             db.local(standby, if is_postgresql { "select pg_promote(false);" } else { written })?;
             is_noticed()
         }
-        "deleted folder" => db.empty_folder(standby).and_then(|()| is_noticed()),
+        DELETED_FOLDER => db.empty_folder(standby).and_then(|()| is_noticed()),
         "full disk" => {
             db.use_small_disk(standby)?;
             db.switch_over(standby)?;
@@ -144,9 +167,9 @@ fn indulge(
             };
             db.local(primary, &statement).map(drop)
         }
-        LONG_TRANSACTION => db.begin_batch(primary).map(|batch| commands.push(batch)),
+        LONG_TRANSACTION => db.begin_batch(primary).map(|batch| clients.push(batch)),
         _ => {
-            commands.push(db.begin_logical_client(primary)?);
+            clients.push(db.begin_logical_client(primary)?);
             db.switch_over(standby)?;
             db.sh(primary, "pkill -KILL -x pg_recvlogical || true").map(drop)
         }
