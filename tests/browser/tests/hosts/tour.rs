@@ -70,7 +70,7 @@ async fn demo_is_healthy_and_survives_a_maintenance_and_a_pulled_plug() -> Resul
         let (client, cut) = (stage.poll_service()?, lab.power_off(owner)?);
         if illustrations::are_wanted() {
             window.wait_within("[data-test=cluster-head][data-kind=bad]", FAILOVER).await?;
-            window.wait_text("watchdog").await?;
+            window.wait_text("Starts here").await?;
             window.illustrate("outage", 720).await?;
         }
         client.wait_page(cut, FAILOVER, |page| page.starts_with("node") && page != host_name(owner)).map(drop)
