@@ -746,7 +746,7 @@ const STEPS: &str = r#"((action, fields, button) => {
       const element = box || same[0];
       unfold(element);
       if (box) {
-        if (box.checked !== (value !== "off")) step(box, "click");
+        if (box.checked !== (value !== "off")) step(box, "tick", String(!box.checked));
       } else if (element.tagName === "TEXTAREA" && value.startsWith("s/")) {
         const [from, to] = [value.slice(2, value.indexOf("/", 2)), value.slice(value.indexOf("/", 2) + 1)];
         if (!element.value.includes(from)) return "the text has no " + from;
@@ -877,6 +877,7 @@ impl Play {
             let css = format!("[data-step=\"{mark}\"]");
             // These need WebDriver: it notices the next page, and knows the keys of date and time fields.
             if what == "submit" || what == "keys" {
+                self.check_ticks(&steps[..mark]).await?;
                 let done = async {
                     if what == "submit" {
                         return self.window.go(&css).await;
@@ -905,6 +906,17 @@ impl Play {
                     return Err(format!("step {mark}: the field does not take the focus"));
                 }
                 self.window.enter(text).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// A click misses its box if the page shifts at that moment, for example when a font or a live update arrives.
+    async fn check_ticks(&self, taken: &[(String, String)]) -> Result<(), String> {
+        for (mark, (_, wanted)) in taken.iter().enumerate().filter(|(_, (what, _))| what == "tick") {
+            let holds = format!("document.querySelector('[data-step=\"{mark}\"]')?.checked === {wanted}");
+            if self.window.ask(&holds).await != true {
+                return Err(format!("step {mark}: the click does not change the box"));
             }
         }
         Ok(())
