@@ -60,6 +60,8 @@ pub struct ClusterOptions {
     pub witness: bool,
     /// Attributes of the fence device instance of a host, e.g. ` delay="2"`.
     pub fence_extra: Vec<String>,
+    /// The attribute of the fence devices; `None`: they have the default, as those of users do.
+    pub power_wait_s: Option<u32>,
     /// The password the fence devices are configured with.
     pub fence_password: String,
     /// The fence devices are given by name, not by address.
@@ -88,6 +90,7 @@ impl ClusterOptions {
             fencing: Fencing::Device,
             witness: false,
             fence_extra: vec![String::new(); hosts],
+            power_wait_s: Some(0),
             fence_password: BMC_PASSWORD.to_owned(),
             fence_by_name: false,
             fence_daemon: "post_join_delay=\"10\"".to_owned(),
@@ -136,9 +139,10 @@ impl ClusterOptions {
             }
             devices += &format!(
                 "    <fencedevice name=\"bmc-{name}\" agent=\"fence_ipmilan\" ip=\"{}\" username=\"{BMC_USER}\" \
-                 password=\"{}\" lanplus=\"1\" cipher=\"3\" power_wait=\"0\"/>\n",
+                 password=\"{}\" lanplus=\"1\" cipher=\"3\"{}/>\n",
                 if self.fence_by_name { format!("{name}-bmc") } else { bmc_address(host).to_string() },
                 self.fence_password,
+                self.power_wait_s.map(|seconds| format!(" power_wait=\"{seconds}\"")).unwrap_or_default(),
             );
         }
         if matches!(self.fencing, Fencing::Watchdog | Fencing::Both) {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Place, epoch_s, host_name, wait_for};
 use shared::ids::RequestId;
-use shared::socket::{Ask, PutConf, Reply};
+use shared::socket::Ask;
 use shared::status::{Command, Request};
 
 use crate::token::LOAD;
@@ -127,12 +127,9 @@ fn certain_failures_skip_the_timeouts_and_a_pause_does_not() {
 /// With the default timeouts of the cluster and of the agent.
 #[test]
 fn node_that_is_switched_off_on_order_is_not_waited_for() {
-    let cluster = Cluster::boot(ClusterOptions { token_ms: 10_000, ..ClusterOptions::web(3) }).unwrap();
+    let cluster =
+        Cluster::boot(ClusterOptions { token_ms: 10_000, power_wait_s: None, ..ClusterOptions::web(3) }).unwrap();
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
-    ready(&cluster);
-    let text = cluster.options.conf(2).replace(" power_wait=\"0\"", "");
-    let put = cluster.ask(1, &Ask::PutConf { text, origin: "the lab".into(), despite_agents: false }).unwrap();
-    assert!(matches!(put, Reply::PutConf { result: PutConf::Accepted { .. } }), "{put:?}");
     for is_drill in [false, true] {
         let owner = ready(&cluster);
         // Not the member that watches the owner.

@@ -54,6 +54,9 @@ pub(crate) struct Wanted {
     /// Measure only Patroni.
     #[arg(long, conflicts_with = "without_patroni")]
     only_patroni: bool,
+    /// Measure only the commits per second.
+    #[arg(long, conflicts_with = "only_patroni")]
+    only_throughput: bool,
 }
 
 /// A manager of the database.
@@ -82,15 +85,16 @@ impl Suite for Replicated {
 type Times = BTreeMap<&'static str, Vec<f64>>;
 
 pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
+    if wanted.only_throughput {
+        return throughput(&boot()?, wanted.runs);
+    }
     println!(
         "PostgreSQL with {} MB on 3 hosts; default timeouts, except power_wait=0; one commit per 10 ms.",
         wanted.megabytes
     );
     let mut columns = Vec::new();
     if !wanted.only_patroni {
-        let mut options = POSTGRESQL.options(3);
-        options.fence_extra = vec![" action=\"off\"".to_owned(); 3];
-        let db = Replicated { cluster: Cluster::boot(options)?, dialect: POSTGRESQL, limit: LIMIT };
+        let db = boot()?;
         let ready = |primary| db.cluster.wait_watched(primary, LIMIT);
         columns.push(("ours", db.explained(gaps(&db, wanted, ready))?));
         throughput(&db, wanted.runs)?;
@@ -108,6 +112,12 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<()> {
         println!("{row:<28}{}", columns.iter().map(cell).collect::<String>());
     }
     Ok(())
+}
+
+fn boot() -> Result<Replicated> {
+    let mut options = POSTGRESQL.options(3);
+    options.fence_extra = vec![" action=\"off\"".to_owned(); 3];
+    Ok(Replicated { cluster: Cluster::boot(options)?, dialect: POSTGRESQL, limit: LIMIT })
 }
 
 fn pgbench(lab: &Lab, login: &str, options: &str) -> Result<String> {

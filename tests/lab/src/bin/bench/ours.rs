@@ -29,9 +29,11 @@ pub(crate) fn measure(hosts: usize, wanted: &Cuts) -> Result<Table> {
         options = options.with_overlap("always");
     }
     options.token_ms = wanted.token_ms().unwrap_or(NEW_CLUSTER_TOKEN_MS);
-    // The lab's devices have no pause; 2 s is the default of fence_ipmilan.
-    let device = if wanted.defaults { " power_wait=\"2\"" } else { " action=\"off\"" };
-    options.fence_extra = vec![device.to_owned(); hosts];
+    if wanted.defaults {
+        options.power_wait_s = None;
+    } else {
+        options.fence_extra = vec![" action=\"off\"".to_owned(); hosts];
+    }
     if wanted.without_fast_detection {
         options.fence_daemon += " fast_detection=\"0\"";
     }
