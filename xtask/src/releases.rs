@@ -1,6 +1,7 @@
-//! Builds rgmanager of earlier releases from the repository's history, for the tests of mixed clusters.
+//! Builds earlier releases from the repository's history, for the tests of mixed clusters and upgrades.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
@@ -10,7 +11,10 @@ use crate::run;
 /// The commits of 0.1.0, 0.2.0 and 0.3.0.
 const RELEASES: [&str; 3] = ["0862cde", "7efc9eb8", "0402d2d9"];
 
-/// Leaves each program in `target/releases/COMMIT/rgmanager`, unless it is there already.
+/// Of this one, the package for nodes is built as well.
+const PACKAGED: &str = RELEASES[2];
+
+/// Leaves `rgmanager` and `ricci.deb` in `target/releases/COMMIT`, unless they are there already.
 pub(crate) fn build() -> Result<()> {
     RELEASES.into_iter().try_for_each(build_release)
 }
@@ -18,7 +22,8 @@ pub(crate) fn build() -> Result<()> {
 fn build_release(commit: &str) -> Result<()> {
     let target = std::path::absolute(run::target())?;
     let folder = target.join("releases").join(commit);
-    if folder.join("rgmanager").exists() {
+    let (is_packaged, package) = (commit == PACKAGED, folder.join("ricci.deb"));
+    if folder.join("rgmanager").exists() && (!is_packaged || package.exists()) {
         return Ok(());
     }
     let (source, archive) = (folder.join("source"), folder.join("source.tar"));
@@ -31,6 +36,7 @@ fn build_release(commit: &str) -> Result<()> {
     fs::copy("Cargo.lock", source.join("Cargo.lock"))?;
     let status = Command::new(run::cargo_path())
         .args(["build", "--workspace", "--bin", "rgmanager"])
+        .args(is_packaged.then_some(["--bin=ricci", "--bin=cluster-commands", "--bin=xtask"]).into_iter().flatten())
         .current_dir(&source)
         // A wrapper changes the names of the compiled crates, so that they cannot be taken for ours.
         .env("RUSTC_WORKSPACE_WRAPPER", "/usr/bin/env")
@@ -40,7 +46,21 @@ fn build_release(commit: &str) -> Result<()> {
     if !status.success() {
         bail!("cannot build rgmanager of {commit}");
     }
+    if is_packaged {
+        pack(&source.join("target"), &package)?;
+    }
     fs::rename(source.join("target/debug/rgmanager"), folder.join("rgmanager"))?;
     fs::remove_file(archive)?;
     Ok(fs::remove_dir_all(source)?)
+}
+
+/// With the release's own xtask, which packs all programs. luci would take minutes to compile, and is not needed.
+fn pack(target: &Path, package: &Path) -> Result<()> {
+    let programs = target.join("debug");
+    fs::copy("/bin/true", programs.join("luci"))?;
+    let mut xtask = Command::new(programs.join("xtask"));
+    run::command(xtask.args(["package", "--debug"]).env("CARGO", "true").env("CARGO_TARGET_DIR", target))?;
+    let mut archives = fs::read_dir(programs.join("debian"))?.flatten();
+    let archive = archives.find(|entry| entry.file_name().to_string_lossy().starts_with("ricci_"));
+    Ok(fs::rename(archive.context("the release has no package ricci")?.path(), package)?)
 }

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
-use lab::cluster::{SERVICE_ADDRESS, built_programs};
-use lab::{BMC_PASSWORD, Finished, Lab, LabOptions, Place, bmc_address, host_name, wait_for};
+use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS, built_programs, released_daemon};
+use lab::database::{POSTGRESQL, Replicated};
+use lab::{BMC_PASSWORD, Finished, Lab, LabOptions, Place, Running, bmc_address, host_name, wait_for};
 
 const SOON: Duration = Duration::from_secs(300);
 /// On the lab's client.
@@ -52,6 +53,23 @@ impl Publisher {
         let (ok, said) = self.sh(script);
         assert!(ok, "{script}\n{said}");
         said
+    }
+
+    /// Publishes this build in the folder `site`.
+    fn release_build(&self, revision: u32) {
+        let programs = built_programs().unwrap();
+        let options = format!("--programs '{}' --revision {revision} --skip dnf,lint,manual", programs.display());
+        self.sh_ok(&format!("release site {options}"));
+    }
+
+    /// Serves the folder `site` at `URL`.
+    fn serve(&self, lab: &Lab) -> Running {
+        let site = self.path("site").to_string_lossy().into_owned();
+        let server = ["python3", "-m", "http.server", "--directory", &site, "8000"];
+        let server = lab.spawn(Place::Client, &server, &self.path("server.log")).unwrap();
+        let fetch = format!("curl -fsS --noproxy '*' {URL}/key.asc");
+        wait_for("the web server", SOON, || lab.sh_ok(Place::Client, &fetch).ok()).unwrap();
+        server
     }
 }
 
@@ -123,14 +141,11 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     assert_eq!(blocks, commands("README.zh-CN.md", "安装"));
     let [on_every_node, on_one_node, on_console] = &blocks[..] else { panic!("{blocks:?}") };
     let publisher = Publisher::new();
-    let programs = built_programs().unwrap();
-    publisher.sh_ok(&format!("release site --programs '{}' --revision 1 --skip dnf,lint,manual", programs.display()));
+    publisher.release_build(1);
     let lab = Lab::create(LabOptions::hosts(3)).unwrap();
-    let site = publisher.path("site").to_string_lossy().into_owned();
-    let server = ["python3", "-m", "http.server", "--directory", &site, "8000"];
-    let _server = lab.spawn(Place::Client, &server, &publisher.path("server.log")).unwrap();
+    let _server = publisher.serve(&lab);
     (1..=3).for_each(|host| remove_product(&lab, host));
-    wait_for("the web server", SOON, || type_command(&lab, 3, &on_every_node[0]).ok().then_some(())).unwrap();
+    type_all(&lab, 3, &on_every_node[..1]);
     refuse_forgeries(&lab, &publisher);
 
     let began = Instant::now();
@@ -165,6 +180,53 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     assert_eq!(lab.sh_ok(Place::Host(survivor), left).unwrap(), "/etc/cluster/cluster.conf\n");
     assert_eq!(lab.boot_id(survivor).unwrap(), boot);
     watch.finish().unwrap();
+}
+
+#[test]
+fn apt_upgrade_from_release_0_3_0_fences_nobody_and_loses_no_commit() -> anyhow::Result<()> {
+    const HOLD: &str = "/etc/systemd/system/rgmanager.service.d/hold.conf";
+    const RUNS_INSTALLED: &str = "cmp -s /proc/$(systemctl show --value -p MainPID rgmanager)/exe /usr/sbin/rgmanager";
+    let publisher = Publisher::new();
+    publisher.release_build(2);
+    let package = released_daemon("0402d2d9")?.with_file_name("ricci.deb");
+    let mut options = ClusterOptions { fencing: Fencing::Both, ..POSTGRESQL.options(3) };
+    // This build must not see the cluster before the release has created it.
+    options.files.push((HOLD.into(), "[Unit]\nConditionPathExists=/nonexistent\n".into(), 0o644));
+    let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(package, "/opt/ricci.deb"))?;
+    let db = Replicated::new(cluster, POSTGRESQL);
+    let (lab, hosts) = (&db.cluster.lab, [1, 2, 3]);
+    let _server = publisher.serve(lab);
+    let install = format!(
+        "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness luci && dpkg -i /opt/ricci.deb && \
+        rm -rf {HOLD} /etc/apt/sources.list /etc/apt/sources.list.d/* && systemctl daemon-reload"
+    );
+    hosts.iter().try_for_each(|host| db.sh(*host, &install).map(drop))?;
+    hosts.iter().try_for_each(|host| db.sh(*host, "systemctl start --no-block rgmanager").map(drop))?;
+    let primary = db.healthy()?;
+    let (watch, writer) = (lab.watch_address(SERVICE_ADDRESS.parse()?), db.writer()?);
+    let are_armed = |host| {
+        let armed = || db.cluster.status(host).filter(|it| it.nodes.iter().all(|node| node.watchdog.is_some()));
+        db.explained(wait_for("the armed watchdogs", db.limit, armed))
+    };
+
+    let add_repository = commands("README.md", "Install").remove(0).remove(0);
+    for host in hosts {
+        are_armed(host)?;
+        type_all(lab, host, &[add_repository.clone(), "apt update".into(), "apt upgrade".into()]);
+        db.sh(host, &format!("! {RUNS_INSTALLED} && systemctl reload rgmanager"))?;
+        db.explained(wait_for("the new daemon", db.limit, || lab.sh_ok(Place::Host(host), RUNS_INSTALLED).ok()))?;
+        let seen_from_host: Vec<usize> = [host].into_iter().chain(db.cluster.others(host)).collect();
+        assert_eq!(db.wait_copies(&seen_from_host)?, primary, "{}", db.cluster.log(host));
+        db.explained(writer.wait_commit(SystemTime::now(), db.limit))?;
+    }
+    are_armed(primary)?;
+    assert_eq!([db.cluster.fencings()?, db.cluster.resets()?].concat(), [""; 0]);
+
+    db.explained(writer.gap(lab.power_off(primary)?, db.limit))?;
+    lab.restore(primary)?;
+    db.healthy()?;
+    db.verify(writer)?;
+    watch.finish().map(drop)
 }
 
 /// A small program stands in for ours, which would take minutes to compress and lint.
