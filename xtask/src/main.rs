@@ -36,7 +36,7 @@ mod templates;
 mod test;
 mod tidy;
 
-use std::process::Command;
+use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, ensure};
 use build::{ARCHITECTURES, Build, Profile};
@@ -84,7 +84,7 @@ enum Task {
     Fuzz(fuzz::Selection),
     /// Build the Debian image for lab hosts, with our packages installed; commands that use hosts do this first (root).
     Image,
-    /// Build rgmanager of the earlier releases, for the tests of mixed clusters.
+    /// Build the earlier releases, for the tests of mixed clusters and upgrades.
     Releases,
     /// Run the tests on namespace-based hosts (root).
     Lab {
@@ -129,7 +129,14 @@ enum Task {
     },
 }
 
-fn main() -> Result<()> {
+/// Without a backtrace, which would push the names of failed tests out of the end of a log.
+fn main() -> ExitCode {
+    let Err(error) = run_task() else { return ExitCode::SUCCESS };
+    eprintln!("Error: {error:#}");
+    ExitCode::FAILURE
+}
+
+fn run_task() -> Result<()> {
     let started_in = std::env::current_dir()?;
     std::env::set_current_dir(run::root())?;
     let Arguments { debian, optimised, task } = Arguments::parse();
