@@ -61,7 +61,8 @@ impl Counts {
 
     /// Keeps the beginning of the output below `---- its_name stdout ----`, and of the cause, which can follow long logs.
     fn read_message(&mut self, line: &str) {
-        if (line.starts_with("---- ") && line.ends_with(" ----")) || line == "Caused by:" {
+        let is_late_panic = self.lines_left == 0 && line.starts_with("thread '") && line.contains(" panicked at ");
+        if (line.starts_with("---- ") && line.ends_with(" ----")) || line == "Caused by:" || is_late_panic {
             self.messages.push(line.to_owned());
             self.lines_left = MESSAGE_LINES;
         } else if line.eq_ignore_ascii_case("stack backtrace:") || line == "failures:" {
@@ -105,6 +106,11 @@ mod tests {
         let mut counts = Counts::default();
         printed.lines().for_each(|line| counts.read(line));
         assert_eq!(counts.messages[MESSAGE_LINES + 1..], ["Caused by:", "    lost data"]);
+
+        let printed = format!("---- db stdout ----\n{logs}thread 'db' panicked at db.rs:7:5:\nno page");
+        let mut counts = Counts::default();
+        printed.lines().for_each(|line| counts.read(line));
+        assert_eq!(counts.messages[MESSAGE_LINES + 1..], ["thread 'db' panicked at db.rs:7:5:", "no page"]);
     }
 
     #[test]
