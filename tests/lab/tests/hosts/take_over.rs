@@ -122,7 +122,8 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
 
     let client = site.client("node2");
     let cut = site.lab.power_off(2).unwrap();
-    client.wait_page(cut, SOON, |page| page == "node3").unwrap();
+    let logs = || [1, 3].map(|host| site.lab.journal(Place::Host(host), "rgmanager").unwrap_or_default()).concat();
+    client.wait_page(cut, SOON, |page| page == "node3").unwrap_or_else(|error| panic!("{error:#}\n{}", logs()));
     site.wait(1, "clustat -m node2 | grep -q 'Online.*rgmanager'");
     site.wait(2, "pidof redis-server && ! pidof pacemakerd");
     site.wait(2, "crm_resource --locate -r role | xargs | grep -v 'Master.*Master' | grep Master | grep -q node2");
