@@ -82,6 +82,8 @@ fn postgresql_standby_that_is_promoted_by_hand_is_set_aside() -> Result<()> {
 
     // No daemon sees this promotion of a witness, and the server starts as a standby again.
     let (stray, good) = (db.cluster.others(primary)[0], db.cluster.others(primary)[1]);
+    // A frozen primary keeps the standbys that it waits for.
+    db.wait_answer(primary, "select current_setting('synchronous_standby_names') like '%node%node%';", "t")?;
     db.sh(good, "clusvcadm -Z db")?;
     db.sh(stray, &format!("rm {}/rgmanager.standby", POSTGRESQL.folder))?;
     db.local(stray, "select pg_promote();")?;
