@@ -10,8 +10,8 @@ use management::judgement::health::{Health, Kind, Severity, is_down};
 use management::setup::databases::words;
 use shared::conf::model::Conf;
 use shared::status::{
-    ClientCheckState, ClientCheckStatus, ClusterStatus, CopyStatus, DatabaseStatus, NodeStatus, Protection,
-    ServiceStatus,
+    ClientCheckState, ClientCheckStatus, ClusterStatus, CopyStatus, DatabaseStatus, FolderProtection, FolderState,
+    FolderStatus, NodeStatus, Protection, ServiceStatus,
 };
 
 use crate::app::checks::Checks;
@@ -141,6 +141,7 @@ pub fn render(clusters: &[Observed<'_>], now: i64) -> String {
     service_families(&mut text, now);
     client_check_families(&mut text, now);
     database_families(&mut text);
+    folder_families(&mut text);
     backup_families(&mut text);
     text.out.finish()
 }
@@ -267,6 +268,47 @@ fn database_families(text: &mut Text<'_>) {
     family("ha_database_lag_bytes", "Log that a standby has not replayed yet.", |copy| Some(copy.lag_bytes? as f64));
     family("ha_database_lag_seconds", "Delay of a standby.", |copy| Some(copy.lag_us? as f64 / 1e6));
     family("ha_database_size_bytes", "Size of a copy.", |copy| Some(copy.figures.size_bytes? as f64));
+}
+
+/// Without a current status there are no samples, because only the nodes know which of them have a copy.
+fn folder_families(text: &mut Text<'_>) {
+    let mut folders: Vec<(&str, &str, &FolderStatus)> = Vec::new();
+    for cluster in text.clusters {
+        for service in cluster.live().into_iter().flat_map(|status| &status.services) {
+            folders.extend(service.folders.iter().map(|folder| (cluster.name, service.name.as_str(), folder)));
+        }
+    }
+    text.out.family("ha_folder_protection", "1 for where the writes to a replicated folder go.");
+    for &(cluster, service, folder) in &folders {
+        let current = match folder.protection() {
+            FolderProtection::TwoNodes => "two-nodes",
+            FolderProtection::Alone(_) => "alone",
+            FolderProtection::NoCopy => "no-copy",
+            FolderProtection::Unknown => UNKNOWN,
+        };
+        for state in ["two-nodes", "alone", "no-copy", UNKNOWN] {
+            let labels = [("cluster", cluster), ("service", service), ("folder", &folder.name), ("state", state)];
+            text.out.sample(&labels, flag(Some(state == current)));
+        }
+    }
+    let copies = folders.iter().flat_map(|&(cluster, service, folder)| {
+        folder.copies.iter().map(move |copy| {
+            (
+                [("cluster", cluster), ("service", service), ("folder", &*folder.name), ("node", copy.node.as_str())],
+                copy.report,
+            )
+        })
+    });
+    text.out.family("ha_folder_copy_state", "1 for the current state of the copy of a folder on a node.");
+    for (labels, report) in copies.clone() {
+        for (of, state) in FolderState::ALL {
+            text.out.sample(&[&labels[..], &[("state", state)]].concat(), flag(Some(report.state == of)));
+        }
+    }
+    text.out.family("ha_folder_behind_bytes", "What a node still has to receive of a folder.");
+    for (labels, report) in copies {
+        text.out.sample(&labels, report.behind_bytes as f64);
+    }
 }
 
 /// Only databases with backups have samples.

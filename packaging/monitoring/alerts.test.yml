@@ -75,6 +75,16 @@ tests:
             exp_annotations:
               summary: Prometheus cannot read the metrics of ricci on node1
               description: 'Start it with: systemctl start ricci'
+  - interval: 1m
+    input_series:
+      - {series: 'ha_folder_protection{cluster="alpha",folder="shop",state="alone"}', values: '0 1x7'}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: ClusterFolderAlone, exp_alerts: []}
+      - eval_time: 7m
+        alertname: ClusterFolderAlone
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: alpha, folder: shop, state: alone}
+            exp_annotations: {summary: 'The folder shop in cluster alpha is not on two nodes'}
   # The only standby of db falls behind, and the primary continues alone. Later its commits wait.
   - interval: 1m
     input_series:

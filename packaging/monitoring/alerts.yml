@@ -56,6 +56,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The copy of {{ $labels.service }} on {{ $labels.node }} is {{ $value | humanizeDuration }} behind"
+      - alert: ClusterFolderAlone
+        expr: ha_folder_protection{state=~"alone|no-copy"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The folder {{ $labels.folder }} in cluster {{ $labels.cluster }} is not on two nodes"
       # Most failovers are shorter than the interval between two scrapes.
       - alert: ClusterServiceWasDown
         expr: (ha_service_last_outage_seconds > 0) and (time() - ha_service_last_outage_timestamp_seconds < 900)

@@ -151,6 +151,7 @@ put 755 packaging/dlm/fence_dlm %{_libexecdir}/ricci/fence_dlm
 put 755 packaging/pacemaker/pacemakerd %{_libexecdir}/ricci/pacemaker/pacemakerd
 put 755 packaging/ipmi/ipmitool %{_libexecdir}/ricci/ipmitool
 put 755 packaging/drbd/fence_drbd %{_libexecdir}/ricci/fence_drbd
+put 755 packaging/drbd/folder_space %{_libexecdir}/ricci/folder_space
 for service in corosync dlm; do
     put 644 "packaging/$service/ricci.conf" "/usr/lib/systemd/system/$service.service.d/ricci.conf"
 done

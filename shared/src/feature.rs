@@ -3,6 +3,7 @@
 
 use crate::agents::mapping;
 use crate::conf::model::Conf;
+use crate::conf::prerequisite::Prerequisite;
 use crate::conf::{backup, client_check};
 use crate::placement::rules;
 
@@ -69,6 +70,8 @@ pub enum Feature {
     Promotion,
     /// Connectivity targets with a command or a weight.
     WeightedTargets,
+    /// `<compose>`. A node that lacks the current data of a folder, or an image, is excluded.
+    Prerequisites,
 }
 
 impl Feature {
@@ -100,7 +103,8 @@ impl Feature {
             | Self::Backups
             | Self::FenceDoubts
             | Self::RecoveryMoves
-            | Self::WeightedTargets => 9,
+            | Self::WeightedTargets
+            | Self::Prerequisites => 9,
         }
     }
 
@@ -137,6 +141,11 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     }
     if !Feature::WeightedTargets.is_in(protocol) && conf.connectivity.targets.iter().any(|it| it.weight.is_some()) {
         return Some(Requirement { attribute: "weight", feature: Feature::WeightedTargets });
+    }
+    let mut prerequisites = conf.services.iter().flat_map(|service| &service.prerequisites);
+    if !Feature::Prerequisites.is_in(protocol) && prerequisites.any(|it| matches!(it, Prerequisite::Application { .. }))
+    {
+        return Some(Requirement { attribute: crate::conf::compose::ELEMENT, feature: Feature::Prerequisites });
     }
     if !Feature::Promotion.is_in(protocol) && conf.replicas().next().is_some() {
         return Some(Requirement { attribute: crate::conf::replicated::ELEMENT, feature: Feature::Promotion });

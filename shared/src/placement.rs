@@ -4,6 +4,7 @@
 pub mod constraints;
 pub mod course;
 pub mod losses;
+pub mod prerequisites;
 pub mod promotion;
 pub mod rules;
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::forecast::Forecast;
 use crate::ids::{DomainName, NodeName, ServiceName};
+use crate::placement::prerequisites::is_lack;
 use crate::sentence;
 use crate::sentence::Sentence;
 use crate::status::{Reason, Refusal};
@@ -214,6 +215,9 @@ impl WeakPoint {
             (Weakness::Blocked { reason: Reason::Locked }, _) => sentence!("Unlock the services after maintenance."),
             (Weakness::Blocked { reason: Reason::DependencyMissing { service } }, _) => {
                 sentence!("Let {service} run on another node, too.", service = service.bare())
+            }
+            (Weakness::Blocked { reason: Reason::Excluded { why } }, _) if is_lack(why) => {
+                sentence!("Solve the problem of that node; see: clustat --problems")
             }
             (Weakness::Blocked { reason: Reason::Excluded { .. } }, _) => {
                 sentence!("Add capacity or a node, or relax the placement rules.")

@@ -115,6 +115,7 @@ pub enum RuleKind {
     Prefer,
     Capacity,
     Promotion,
+    Images,
 }
 
 /// A check and its result.
@@ -291,6 +292,7 @@ impl Test {
                 RuleKind::Prefer => "preferred attribute",
                 RuleKind::Capacity => "capacity",
                 RuleKind::Promotion => "promotion",
+                RuleKind::Images => "images",
             },
             Self::Tried => "no failed start",
             Self::Avoided => "just moved away",

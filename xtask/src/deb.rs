@@ -72,6 +72,7 @@ pub(crate) const PACKAGES: [Package; 5] = [
             ("packaging/dlm/fence_dlm", "usr/libexec/ricci"),
             ("packaging/drbd/ricci.conf", "usr/lib/systemd/system/drbd@.service.d"),
             ("packaging/drbd/fence_drbd", "usr/libexec/ricci"),
+            ("packaging/drbd/folder_space", "usr/libexec/ricci"),
             ("packaging/ipmi/ipmitool", "usr/libexec/ricci"),
             ("packaging/pacemaker", "usr/libexec/ricci/pacemaker"),
             ("packaging/agents", "usr/lib/ocf/resource.d/ricci"),

@@ -1,7 +1,8 @@
 //! The Debian system that the lab's hosts boot, in two layers below `target/lab`: Debian with everything that tests
 //! need, and our packages as apt installs them there. The first is made again when a list of packages changes
 //! (minutes), the second whenever our packages do (seconds). The lab finds them by the list `target/lab/image`.
-//! Other lists name an image that also has other cluster managers, one with libvirt, and one of a second release of Debian.
+//! Other lists name an image that also has other cluster managers, one with libvirt, one with Docker, and one of a second
+//! release of Debian.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -35,9 +36,12 @@ impl Suite {
 /// The image of most tests has none of these, because resource agents use Pacemaker's tools if they are installed.
 const RIVALS: &[&str] = &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"];
 const LIBVIRT: &[&str] = &["libvirt-daemon-system", "libvirt-clients", "qemu-system-x86"];
+const CONTAINERS: &[&str] =
+    &["docker.io", "docker-cli", "docker-compose", "podman", "crun", "busybox-static", "sqlite3"];
 const LIST: &str = "image";
 const LIST_WITH_RIVALS: &str = "image-with-rivals";
 const LIST_WITH_LIBVIRT: &str = "image-with-libvirt";
+const LIST_WITH_DOCKER: &str = "image-with-docker";
 const LIST_BESIDE: &str = "image-of-other-release";
 
 /// What the hosts have beside our packages and what those need.
@@ -118,6 +122,7 @@ chroot "$new/root" systemctl disable --quiet luci corosync-qnetd
 chroot "$new/root" systemctl disable --quiet sbd_remote
 [ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
 [ ! -e "$new/root/usr/bin/patroni" ] || chroot "$new/root" systemctl disable --quiet patroni etcd
+[ ! -e "$new/root/usr/bin/podman" ] || rm -f "$new/root"/etc/systemd/system/*.wants/podman* "$new/root"/etc/systemd/system/*.wants/netavark*
 "#;
 
 /// Makes the image of this release, as far as it has changed, and lets new labs use it.
@@ -152,6 +157,11 @@ pub(crate) fn install_with_libvirt(suite: Suite, archives: &[PathBuf]) -> Result
     install_as(LIST_WITH_LIBVIRT, suite, archives, LIBVIRT)
 }
 
+/// Always Debian 13, because Debian 12 has only Compose 1.
+pub(crate) fn install_with_docker(archives: &[PathBuf]) -> Result<PathBuf> {
+    install_as(LIST_WITH_DOCKER, Suite::Trixie, archives, CONTAINERS)
+}
+
 /// `extra`: more packages of Debian.
 fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<PathBuf> {
     let folder = std::path::absolute(run::target())?.join("lab");
@@ -164,7 +174,7 @@ fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) ->
     let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
     fs::write(folder.join("image.new"), list)?;
     fs::rename(folder.join("image.new"), folder.join(name))?;
-    let lists = [LIST, LIST_WITH_RIVALS, LIST_WITH_LIBVIRT, LIST_BESIDE]
+    let lists = [LIST, LIST_WITH_RIVALS, LIST_WITH_LIBVIRT, LIST_WITH_DOCKER, LIST_BESIDE]
         .map(|list| fs::read_to_string(folder.join(list)).unwrap_or_default());
     let listed = lists.iter().flat_map(|list| list.lines()).filter_map(|tree| Path::new(tree).parent());
     remove_old(&folder, &[base].into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
@@ -202,17 +212,29 @@ fn base(folder: &Path, suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
     finish(&new, &layer)
 }
 
-/// The archives that the layer of Debian needs to install these packages. They come from the release of this machine.
+/// The archives that the layer of Debian needs to install these packages.
 fn download(base: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
     let folder = base.join(format!("downloads-{}", key(&names)));
-    fs::create_dir_all(folder.join("partial"))?;
-    let status = format!("-oDir::State::status={}/tree/var/lib/dpkg/status", base.display());
-    let cache = format!("-oDir::Cache::archives={}", folder.display());
-    let words = ["install", "-q", "-y", "--download-only", "--no-install-recommends", &status, &cache];
-    run::program("apt-get", &[&words, names].concat())?;
+    if !folder.exists() {
+        let (new, tree) = (begin(&folder)?, base.join("tree"));
+        ["partial", "lists/partial"].into_iter().try_for_each(|part| fs::create_dir_all(new.join(part)))?;
+        let places = [
+            format!("-oDir::State::status={}/var/lib/dpkg/status", tree.display()),
+            format!("-oDir::Etc::sourcelist={}/etc/apt/sources.list", tree.display()),
+            "-oDir::Etc::sourceparts=-".to_owned(),
+            format!("-oDir::State::lists={}/lists", new.display()),
+            format!("-oDir::Cache={}", new.display()),
+            format!("-oDir::Cache::archives={}", new.display()),
+        ];
+        let places = places.each_ref().map(String::as_str);
+        run::program("apt-get", &[&["update", "-q"][..], &places].concat())?;
+        let words = ["install", "-q", "-y", "--download-only", "--no-install-recommends"];
+        run::program("apt-get", &[&words[..], &places, names].concat())?;
+        finish(&new, &folder)?;
+    }
     let files = fs::read_dir(&folder)?.flatten().map(|entry| entry.path());
     Ok(files.filter(|path| path.extension().is_some_and(|ending| ending == "deb")).collect())
 }

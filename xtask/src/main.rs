@@ -118,7 +118,7 @@ enum Task {
     },
     /// Add this commit to a folder for a web server: signed apt and dnf repositories, checksums, notes, the manual.
     Release(release::Options),
-    /// Run a benchmark: `failover`, `relocate`, `detect`, `database`, `commands`, `console`, `engine`.
+    /// Run a benchmark: `failover`, `relocate`, `detect`, `database`, `application`, `folder`, `commands`, `console`, `engine`.
     Bench {
         /// Use debug builds on the hosts: ready sooner, but the times are longer.
         #[arg(long)]
@@ -209,6 +209,9 @@ fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[Strin
     if package == "lab" && (arguments.is_empty() || arguments.iter().any(|name| name.contains("guest"))) {
         image::install_with_libvirt(debian, &deb::build(profile)?)?;
     }
+    if arguments.is_empty() || arguments.iter().any(|name| name.contains("compose") || name.contains("quadlet")) {
+        image::install_with_docker(&deb::build(profile)?)?;
+    }
     let mut words = vec!["test", "--package", package, "--test", "hosts", "--"];
     words.extend(arguments.iter().map(String::as_str));
     run::cargo(&words)
@@ -220,6 +223,9 @@ fn kernel_tests(debian: Suite, profile: Profile, arguments: &[String]) -> Result
     kernel::build()?;
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("pacemaker")) {
         kernel::make_disks(&image::build_with_rivals(debian, profile)?)?;
+    }
+    if arguments.is_empty() || arguments.iter().any(|name| name.contains("compose")) {
+        kernel::make_disks(&image::install_with_docker(&deb::build(profile)?)?)?;
     }
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("release") || name.contains("gfs2")) {
         releases::build()?;
@@ -236,7 +242,14 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
         "engine" => return bench_engine(arguments),
         _ => {}
     }
-    let image = image::build_with_rivals(debian, if debug { Profile::Dev } else { Profile::Dist })?;
+    let profile = if debug { Profile::Dev } else { Profile::Dist };
+    let image = image::build_with_rivals(debian, profile)?;
+    if what == "application" {
+        image::install_with_docker(&deb::build(profile)?)?;
+    } else if what == "folder" {
+        kernel::build()?;
+        kernel::make_disks(&image)?;
+    }
     if debug {
         run::cargo(&["build", "--package", "lab", "--bins"])?;
     } else {

@@ -16,7 +16,7 @@ use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::{Folded, Step, done};
 use crate::state::migration::can_migrate;
-use crate::state::placement::{Load, eligible_nodes};
+use crate::state::placement::{Load, eligible_nodes, unequipped};
 use crate::state::record::{Order, Pause, Record};
 use crate::state::replicated::{Replicated, RequestRecord, node_name};
 
@@ -151,6 +151,9 @@ impl Replicated {
             Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => {
                 refuse(ResultCode::Failure, sentence!("no other copy can be promoted; see clustat --why"))
             }
+            Command::Relocate { to: None, .. } => {
+                self.lack_of_successor(conf, service).map_or(Handling::Order, |lack| refuse(ResultCode::Failure, lack))
+            }
             Command::Migrate { .. } if is_there => Handling::Already(ResultCode::Success),
             Command::Migrate { to, .. } => self.admit_migrate(conf, service, to),
             Command::Freeze { .. } | Command::Unfreeze { .. } => Handling::Mark,
@@ -184,6 +187,12 @@ impl Replicated {
         owner.is_some() && !eligible_nodes(self).into_iter().any(takes_over)
     }
 
+    /// Like `lacks_standby`, for folders and images.
+    fn lack_of_successor(&self, conf: &Conf, name: &ServiceName) -> Option<Sentence> {
+        let (service, owner) = (conf.service(name)?, self.services.get(name)?.owner?);
+        unequipped(service, owner, &eligible_nodes(self), &Load::of(self, conf))
+    }
+
     /// Checks the other services of the node before the service is stopped (rhel6.md#requests).
     fn admit_beside_others(
         &self,
@@ -203,7 +212,7 @@ impl Replicated {
             Some(Veto::Unpromotable(_)) if self.services.get(&service.name).is_some_and(|it| it.owner.is_none()) => {
                 handling
             }
-            Some(veto @ (Veto::NoData | Veto::Unpromotable(_) | Veto::Rule(_))) => {
+            Some(veto @ (Veto::NoData | Veto::Unpromotable(_) | Veto::Lacks(_) | Veto::Rule(_))) => {
                 refuse(ResultCode::Failure, veto.sentence(name))
             }
             Some(veto) => refuse(code, veto.sentence(name)),

@@ -50,7 +50,7 @@ pub(crate) fn no_place(state: &Replicated, conf: &Conf, service: &Service, recor
 /// Why other services, or their absence, exclude every node that is left; `None`: they are not the reason.
 pub(crate) fn blocked_by(service: &Service, record: &Record, nodes: &[NodeId], load: &Load<'_>) -> Option<Reason> {
     let mut vetoes = blocking_vetoes(service, record, nodes, load);
-    let is_rule = |veto: &Veto<'_>| matches!(veto, Veto::Rule(_) | Veto::Unpromotable(_));
+    let is_rule = |veto: &Veto<'_>| matches!(veto, Veto::Rule(_) | Veto::Unpromotable(_) | Veto::Lacks(_));
     let lacks_data = vetoes.contains(&Veto::NoData) && record.round.tried.is_empty();
     // After a failed start, the service is tried again on that node.
     let is_ruled_out = vetoes.iter().any(is_rule) && record.round.tried.is_empty();

@@ -18,7 +18,7 @@ use crate::policy::plan::{Local, PendingDecision, Plan};
 use crate::policy::standby;
 use crate::state::dependency;
 use crate::state::migration::can_migrate;
-use crate::state::placement::{Criterion, Load, Rank, eligible_nodes, is_no_worse, rank, situation};
+use crate::state::placement::{Criterion, Load, Rank, eligible_nodes, is_no_worse, rank, situation, unequipped};
 use crate::state::record::{Record, has_restarts_left};
 use crate::state::replicated::{Replicated, node_name};
 use crate::state::rivals;
@@ -226,6 +226,10 @@ impl ServiceView<'_> {
             return self.migrate_away(service, load, &reason).or_else(|| self.stop(AfterStop::Recover, reason));
         }
         if self.state.standby.contains(&owner) {
+            // It stays until the other node has caught up.
+            if unequipped(service, owner, self.eligible_nodes, load).is_some() {
+                return None;
+            }
             let node = node_name(self.conf, owner);
             let reason = Reason::Standby { node };
             let stop = || self.stop(AfterStop::Recover, reason.clone()).filter(|_| self.state.lost.is_empty());

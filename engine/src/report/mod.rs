@@ -4,6 +4,7 @@ pub(crate) mod adoption;
 mod databases;
 mod drill;
 mod predict;
+mod prerequisites;
 mod status;
 mod survival;
 pub mod why;

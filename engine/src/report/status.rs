@@ -260,6 +260,7 @@ impl Engine {
             (None, state) | (Some(_), state @ ServiceState::Failed) => state,
             (Some(_), _) => ServiceState::Recoverable,
         };
+        let service = conf.service(name);
         ServiceStatus {
             name: name.clone(),
             state: shown,
@@ -287,6 +288,8 @@ impl Engine {
             next_attempt: record.next_attempt(),
             checks: Vec::new(),
             database: state.database(conf, name).map(|database| Box::new(database.status())),
+            folders: service.map(|it| super::prerequisites::folders(state, conf, it)).unwrap_or_default(),
+            applications: service.map(|it| super::prerequisites::applications(state, conf, it)).unwrap_or_default(),
             resources: record.resources.clone(),
             ready: self.readiness(state, conf, name, record),
         }

@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use shared::agents::footprint::Rival;
 use shared::conf::model::{Conf, Service};
 use shared::conf::placement::Dimension;
+use shared::conf::prerequisite;
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName};
 use shared::placement::constraints::{self, Position, Standing};
 use shared::placement::rules::{self, Usage, Veto};
 pub use shared::placement::{Level, Situation, level};
 use shared::placement::{is_allowed, promotion};
+use shared::sentence::Sentence;
 use shared::status::MoreTargets;
 use shared::text::ServiceState;
 
@@ -212,7 +214,8 @@ impl Usage for Load<'_> {
     }
 
     fn attribute(&self, node: NodeId, name: &str) -> Option<&str> {
-        self.state.attribute(self.conf, node, name)
+        let is_ignored = prerequisite::is_attribute(name) && !self.state.supports(Feature::Prerequisites);
+        self.state.attribute(self.conf, node, name).filter(|_| !is_ignored)
     }
 
     fn position(&self, service: &ServiceName) -> Position {
@@ -277,6 +280,20 @@ pub(crate) fn blocking_vetoes<'a>(
     let allowed =
         online.iter().filter(|node| is_allowed(load.conf, service, **node) && !record.round.tried.contains(*node));
     allowed.map(|node| load.veto(*node, service)).collect::<Option<_>>().unwrap_or_default()
+}
+
+/// If the other nodes could take over, but each lacks the data of a folder or an image: what the first one lacks.
+pub(crate) fn unequipped<'a>(
+    service: &'a Service,
+    owner: NodeId,
+    online: &[NodeId],
+    load: &Load<'a>,
+) -> Option<Sentence> {
+    service.prerequisites.first()?;
+    let others = online.iter().filter(|node| **node != owner);
+    let vetoes: Vec<_> = others.map(|node| Some((*node, load.veto(*node, service)?))).collect::<Option<_>>()?;
+    let (node, veto) = vetoes.into_iter().find(|(_, veto)| matches!(veto, Veto::Lacks(_)))?;
+    Some(veto.sentence(&node_name(load.conf, node)))
 }
 
 /// The situation of a recorded service.

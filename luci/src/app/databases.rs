@@ -40,7 +40,7 @@ pub enum Accepted<'a> {
 }
 
 impl Accepted<'_> {
-    fn covers(self, review: &Review) -> bool {
+    pub(super) fn covers(self, review: &Review) -> bool {
         !review.has_errors()
             && match self {
                 Self::Nothing => false,

@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod agents;
+pub mod applications;
 pub mod availability;
 pub mod balancers;
 pub mod bundle;

@@ -141,9 +141,14 @@ impl Input {
                 database::AddDatabase { creation: *creation, accepted: None }.into()
             }
             // Its steps are stored already.
-            Self::CreateService { service, setup, database: None } => {
-                template::Creation { service: *service, setup: *setup, stages: Vec::new(), accepted: None }.into()
+            Self::CreateService { service, setup, database: None } => template::Creation {
+                service: *service,
+                setup: *setup,
+                stages: Vec::new(),
+                folder: None,
+                accepted: None,
             }
+            .into(),
             Self::Rehearse { service, nodes } => rehearsal::Rehearsal { service, nodes: names(nodes) }.into(),
             Self::Witness { nodes, host } => witness::Witness { nodes: names(nodes), host }.into(),
             Self::Storage { plan, stages } => {

@@ -29,6 +29,7 @@ use super::parts::notifications::notifications_panel;
 use super::parts::overview::{
     events_panel, head_panel, history, incidents_panel, requests_panel, tiles_panel, trouble_panel,
 };
+use super::parts::services::containers_card;
 use super::parts::storage::storage_panel;
 use super::resources::balancer::balancer_now;
 use super::side::{Side, Sides};
@@ -122,11 +123,8 @@ pub(super) async fn cluster_stream(
     let drawing = app.clone();
     // After a reconnect, the page may match neither its initial content nor the current state, so everything is sent.
     let shown = wanted.matrix.filter(|_| !headers.contains_key("last-event-id"));
-    let every = if wanted.balancer.is_some() || wanted.panels.contains("storage") || wanted.panels.contains("logs") {
-        COUNTERS
-    } else {
-        AT_LEAST
-    };
+    let is_polled = ["storage", "logs", "containers"].iter().any(|panel| wanted.panels.contains(panel));
+    let every = if wanted.balancer.is_some() || is_polled { COUNTERS } else { AT_LEAST };
     Ok(stream(app, sides, who, menu, changes, Opened { shown, every }, move |who| {
         let (app, cluster, wanted) = (drawing.clone(), cluster.clone(), wanted.clone());
         async move { cluster_parts(&app, &who, &cluster, &wanted).await }
@@ -256,6 +254,11 @@ async fn cluster_parts(app: &App, who: &Who, cluster: &Cluster, wanted: &Wanted)
                     parts.push(Part::Drawn { id: part.id, html });
                 }
                 continue;
+            }
+            "containers" => {
+                let service = ServiceName::parse(wanted.service.as_deref().unwrap_or_default());
+                let Some(card) = containers_card(app, who, cluster, &service).await? else { continue };
+                card.render()?
             }
             "balancer" => {
                 parts.extend(balancer_parts(app, who, cluster, wanted).await?);

@@ -92,6 +92,7 @@ pub fn routes() -> Vec<Route> {
     routes.extend(configuration_pages());
     routes.extend(everyday_pages());
     routes.extend(services::databases::routes());
+    routes.extend(services::applications::routes());
     routes.extend(services::backups::routes());
     routes.extend(api::routes());
     routes

@@ -9,9 +9,10 @@ use crate::language;
 const BASE: [&str; 8] = ["ip", "fs", "lvm", "netfs", "nfsclient", "drbd", "bind-mount", "clusterfs"];
 
 /// The names of units, init scripts, agents and resource types, with their product.
-const PRODUCTS: [(&[&str], &str); 14] = [
+const PRODUCTS: [(&[&str], &str); 15] = [
     (&["apache", "apache2", "httpd"], "Apache"),
     (&["bind9", "named"], "BIND"),
+    (&["compose", "docker-compose"], "Compose"),
     (&["haproxy"], "HAProxy"),
     (&["lvs"], "LVS"),
     (&["mariadb"], "MariaDB"),

@@ -59,6 +59,10 @@ fn service_of(plan: &Plan) -> Option<&ServiceName> {
     match plan {
         Plan::Template(creation) => Some(&creation.service.name),
         Plan::Database(database) => Some(&database.creation.service.name),
+        Plan::Application(application) => Some(&application.service.name),
+        Plan::UpdateApplication(update) => Some(&update.service),
+        Plan::AddFolder(folder) => Some(&folder.service),
+        Plan::RemoveFolder(folder) => folder.service.as_ref(),
         Plan::Copy(copy) => Some(&copy.service),
         Plan::RollingRestart(restart) => Some(&restart.service),
         Plan::Backup(backup) => Some(&backup.service),

@@ -1270,6 +1270,13 @@ const ELSEWHERE: &[&str] = &[
     "/clusters/{cluster}/fence-test",
     // `placement`.
     "/clusters/{cluster}/rebalance",
+    // `applications`.
+    "/clusters/{cluster}/add-application",
+    "/clusters/{cluster}/services/{service}/update-application",
+    "/clusters/{cluster}/services/{service}/add-folder",
+    "/clusters/{cluster}/services/{service}/grow-folder",
+    "/clusters/{cluster}/services/{service}/remove-folder",
+    // `replication`.
     "/clusters/{cluster}/add-database",
     "/clusters/{cluster}/services/{service}/database",
     "/clusters/{cluster}/services/{service}/add-copy",

@@ -3,6 +3,8 @@
 
 #![allow(dead_code, unreachable_pub, reason = "shared by tests and an example, each of which uses only a part")]
 
+#[path = "fake_applications.rs"]
+pub mod applications;
 #[path = "fake_databases.rs"]
 pub mod databases;
 #[path = "fake_support.rs"]
@@ -165,6 +167,7 @@ impl std::fmt::Debug for StatusEdit {
 /// The state that all nodes share.
 #[derive(Debug, Default)]
 pub struct World {
+    pub applications: applications::Applications,
     pub databases: databases::Databases,
     /// How the server of a node differs from a fresh installation.
     pub servers: BTreeMap<String, fn(&mut ServerFacts)>,
@@ -276,6 +279,7 @@ impl Fake {
             .route(path::NODE, get(report))
             .route(path::HEALTH, get(health))
             .merge(support::routes())
+            .merge(applications::routes())
             .merge(databases::routes())
             .merge(witness::routes())
             .route(path::DIAGNOSIS, get(diagnosis))
@@ -461,6 +465,8 @@ impl World {
                 ready: Vec::new(),
                 next_attempt: None,
                 database: databases::status(self, conf.as_ref(), service),
+                folders: applications::folders(self, service),
+                applications: Vec::new(),
                 checks: service.checks.iter().map(|check| client_check(check, known, self.failed_checks)).collect(),
                 copies: false,
                 resources: resources
@@ -1019,8 +1025,10 @@ async fn storage(State(server): State<Server>) -> Response {
         port: Some(7788),
         primary: is_owner,
         condition: if is_resolved { drbd::Condition::InSync } else { drbd::Condition::Disconnected },
+        is_ahead: false,
         out_of_sync_bytes: 12 << 20,
     }));
+    applications::add_storage(&world, &server.name, &mut found);
     for (node, step) in &world.storage_steps {
         match step {
             Step::LogIn { portal, target, .. } if *node == server.name => {

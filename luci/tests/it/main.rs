@@ -3,6 +3,7 @@
 
 mod actions;
 mod api;
+mod applications;
 mod audit;
 mod availability;
 mod backup;

@@ -23,6 +23,8 @@ const MORE: &[(&str, &[&str])] = &[
     ("/clusters/{cluster}/services/{service}", &["", "?1#settings"]),
     ("/clusters/{cluster}/add-fence-device", &["", "?agent=fence_ipmilan", "?agent=fence_unheard"]),
     ("/clusters/{cluster}/add-service", &["", "?copies=all"]),
+    ("/clusters/{cluster}/services/{service}/grow-folder", &["?folder=web"]),
+    ("/clusters/{cluster}/services/{service}/remove-folder", &["?folder=web"]),
     ("/clusters/{cluster}/add-resource", &["", "?q=web", "?q=nothing-like-it", "?kind=ip", "?kind=fs", UNSEEN]),
     ("/clusters/{cluster}/services/{service}/add-resource", &["", "?parent=0", "?kind=script", UNSEEN]),
     ("/clusters", &["", "?q=web&only=problems", "?q=nothing-like-it"]),
@@ -80,6 +82,8 @@ const NO_PAGE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/rebuild-copy",
     "/clusters/{cluster}/services/{service}/discard-data",
     "/clusters/{cluster}/services/{service}/accept-loss",
+    // `applications` opens it.
+    "/clusters/{cluster}/services/{service}/container-log",
     // `database_backups` opens these.
     "/clusters/{cluster}/services/{service}/backups",
     "/clusters/{cluster}/services/{service}/turn-off-backups",

@@ -59,6 +59,8 @@ fn filled(route: &Route, task: &str) -> String {
         ("{action}", "none"),
         ("{service}", "service:web"),
         ("{place}", "0"),
+        ("{folder}", "none"),
+        ("{container}", "none"),
         ("{name}", "nobody"),
         ("{kind}", "ip"),
         ("{version}", "1"),

@@ -30,7 +30,7 @@ pub(crate) async fn cluster(luci: &TestApp, fake: &Fake) -> (Browser, String) {
 }
 
 /// Saves the configuration through the cluster.conf editor.
-async fn write_conf(browser: &mut Browser) {
+pub(crate) async fn write_conf(browser: &mut Browser) {
     let page = "/clusters/alpha/configure/text";
     let form = browser.get(page).await;
     let text = form.body.split_once("<textarea").and_then(|(_, rest)| rest.split_once('>')).expect("text").1;

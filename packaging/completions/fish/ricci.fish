@@ -56,6 +56,7 @@ complete -c ricci -n "__fish_ricci_needs_command" -f -a "corosync-conf" -d 'Rege
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
+complete -c ricci -n "__fish_ricci_needs_command" -f -a "compose" -d 'Start, stop or check a project of Docker Compose (used by its resource agent)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
 complete -c ricci -n "__fish_ricci_needs_command" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
@@ -244,6 +245,29 @@ complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l package-updat
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -s h -l help -d 'Print help'
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l conf -d 'Cluster configuration file' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l corosync-dir -d 'Directory of corosync.conf and authkey' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l socket -d 'Control socket of rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l cluster-state-dir -d 'State directory of rgmanager. Deleted when the node is removed from the cluster' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l init -d 'How to start and stop corosync and rgmanager. `auto`: with systemd if it is running, otherwise directly' -r -f -a "auto\t''
+systemd\t''
+direct\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l run-dir -d 'Directory for PID files of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l log-dir -d 'Directory for the output of daemons started by ricci (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l ocf-root -d 'Directory that contains `resource.d/<provider>/` with the resource agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l fence-dir -d 'Directory of the fence agents' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l corosync-program -d 'Path of corosync (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l rgmanager-program -d 'Path of rgmanager (`--init direct`). Default: rgmanager in the directory of this program, or /usr/sbin/rgmanager' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l corosync-cfgtool -d 'Path of corosync-cfgtool, which checks whether corosync is ready (`--init direct`)' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l reboot-program -d 'Program that reboots this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l legacy-protocol -d 'Also accept the XML protocol of RHEL 6, from clients that do not negotiate an HTTP version' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
+off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l state-dir -d 'Directory for the certificate, paired managers, tokens and pending operations' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l conf -d 'Cluster configuration file' -r -F
@@ -291,14 +315,15 @@ complete -c ricci -n "__fish_ricci_using_subcommand detach" -l package-updates -
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -s h -l help -d 'Print help'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "serve" -d 'Accept connections from luci and ccs (default)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "token" -d 'Print a one-time token for pairing, valid for 15 minutes'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "status" -d 'Show the status of this node'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fingerprint" -d 'Print the SHA-256 fingerprint of this node\'s certificate'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "corosync-conf" -d 'Regenerate corosync.conf from cluster.conf (used before corosync starts)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
-complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd update-packages detach help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "serve" -d 'Accept connections from luci and ccs (default)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "token" -d 'Print a one-time token for pairing, valid for 15 minutes'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "status" -d 'Show the status of this node'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fingerprint" -d 'Print the SHA-256 fingerprint of this node\'s certificate'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "corosync-conf" -d 'Regenerate corosync.conf from cluster.conf (used before corosync starts)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fallback-page" -d 'Serve the fallback page of a load balancer (used by its resource agent)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fence-dlm" -d 'Wait until rgmanager has fenced the node that is named on stdin (used by dlm)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "fence-drbd" -d 'Wait until rgmanager has fenced the other node of a DRBD resource (used by DRBD)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "compose" -d 'Start, stop or check a project of Docker Compose (used by its resource agent)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "update-packages" -d 'Run the package update that a manager has requested (used by `serve`)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "detach" -d 'Run a program as a daemon (used by `serve`)'
+complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint corosync-conf fallback-page fence-dlm fence-drbd compose update-packages detach help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'

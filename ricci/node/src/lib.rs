@@ -4,10 +4,12 @@
 
 pub mod addresses;
 pub mod catalogue;
+pub mod compose;
 pub mod corosync;
 pub mod corosync_conf;
 pub mod databases;
 pub mod distribution;
+pub mod docker;
 pub mod fence_addresses;
 pub mod files;
 pub mod guests;

@@ -121,6 +121,8 @@ mod tests {
             ready: Vec::new(),
             next_attempt: None,
             database: None,
+            folders: Vec::new(),
+            applications: Vec::new(),
             checks: Vec::new(),
             copies: false,
             resources: vec![ResourceStatus { name, depth: 0, state: ResourceState::Stopping, at: Time(3_000) }],

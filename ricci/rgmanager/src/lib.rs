@@ -50,6 +50,7 @@ pub mod pauses;
 mod plan;
 mod ports;
 mod power_on;
+mod prerequisites;
 mod presence;
 pub mod publish;
 mod qdevice;

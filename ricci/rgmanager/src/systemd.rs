@@ -498,6 +498,8 @@ pub(crate) fn enabled_text(unit: &str) -> String {
 pub struct Unsuitable {
     /// Systemd also starts them at boot, before the cluster has decided where they run.
     pub at_boot: Vec<String>,
+    /// The same for the units of Podman, each with its file.
+    pub(crate) quadlets: Vec<(String, String)>,
     /// Not installed.
     pub(crate) missing: Vec<String>,
 }
@@ -507,7 +509,7 @@ pub async fn unsuitable(path: &Path, units: &BTreeSet<String>) -> Unsuitable {
     if units.is_empty() {
         return Unsuitable::default();
     }
-    let mut arguments = vec!["show", "--property=Id,LoadState,UnitFileState", "--"];
+    let mut arguments = vec!["show", "--property=Id,LoadState,UnitFileState,WantedBy,SourcePath", "--"];
     arguments.extend(units.iter().map(String::as_str));
     let shown = systemctl(path, &arguments, Some(ANSWER_WAIT), CancellationToken::new()).await;
     read_unsuitable(&shown.output)
@@ -522,7 +524,21 @@ fn read_unsuitable(output: &str) -> Unsuitable {
         let blocks = output.split("\n\n").filter(|block| value(block, name) == state);
         blocks.map(|block| value(block, "Id")).collect()
     };
-    Unsuitable { at_boot: with("UnitFileState", "enabled"), missing: with("LoadState", "not-found") }
+    // Podman's generator follows the section [Install] of a Quadlet, and systemd cannot disable the result.
+    let is_quadlet = |block: &&str| {
+        value(block, "UnitFileState") == "generated" && value(block, "SourcePath").contains("/containers/systemd/")
+    };
+    let is_wanted = |block: &&str| value(block, "WantedBy").split(' ').any(|unit| unit.ends_with(".target"));
+    let quadlets = output
+        .split("\n\n")
+        .filter(is_quadlet)
+        .filter(is_wanted)
+        .map(|block| (value(block, "Id"), value(block, "SourcePath")));
+    Unsuitable {
+        at_boot: with("UnitFileState", "enabled"),
+        quadlets: quadlets.collect(),
+        missing: with("LoadState", "not-found"),
+    }
 }
 
 #[cfg(test)]
@@ -565,7 +581,8 @@ mod tests {
     fn units_that_start_at_boot_or_are_not_installed_are_not_suitable() {
         let output = "Id=a.service\nLoadState=loaded\nUnitFileState=enabled\n\nId=b.service\nLoadState=loaded\n\
             UnitFileState=disabled\n\nId=c.service\nLoadState=not-found\nUnitFileState=";
-        let expected = Unsuitable { at_boot: vec!["a.service".into()], missing: vec!["c.service".into()] };
+        let expected =
+            Unsuitable { at_boot: vec!["a.service".into()], quadlets: Vec::new(), missing: vec!["c.service".into()] };
         assert_eq!(read_unsuitable(output), expected);
     }
 }

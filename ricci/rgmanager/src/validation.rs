@@ -74,6 +74,14 @@ async fn unsuitable_units(next: &Loaded, present: Option<&Loaded>) -> Vec<Findin
         let text = sentence!("{unit} is enabled at boot on this node, so it can run on two nodes", unit);
         tell(&unit, "unit-enabled-at-boot", text, sentence!("on every node, run: systemctl disable {unit}", unit));
     }
+    for (unit, file) in unsuitable.quadlets {
+        let text = sentence!("{unit} is enabled at boot on this node, so it can run on two nodes", unit);
+        let hint = sentence!(
+            "on every node, remove the section [Install] from {file}, and run: systemctl daemon-reload",
+            file
+        );
+        tell(&unit, "unit-enabled-at-boot", text, hint);
+    }
     for unit in unsuitable.missing {
         let text = sentence!("systemd on this node does not know {unit}", unit);
         tell(&unit, "agent-no-unit", text, sentence!("correct its name, or install it on every node of the service"));

@@ -53,6 +53,12 @@ pub enum Command {
         #[arg(long, default_value = "/proc/drbd")]
         states: PathBuf,
     },
+    /// Start, stop or check a project of Docker Compose (used by its resource agent).
+    #[command(hide = true)]
+    Compose {
+        /// The action of the agent.
+        action: String,
+    },
     /// Run the package update that a manager has requested (used by `serve`).
     #[command(hide = true)]
     UpdatePackages,

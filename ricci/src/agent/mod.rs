@@ -6,6 +6,7 @@
 //! affects only that request.
 
 mod app;
+mod applications;
 pub mod arguments;
 mod attempts;
 pub mod balancer;
@@ -18,6 +19,7 @@ mod detach;
 mod diagnosis;
 mod fence_key;
 mod fence_test;
+mod folders;
 mod handlers;
 mod health;
 mod heartbeat;

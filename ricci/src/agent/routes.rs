@@ -25,7 +25,10 @@ use super::pins::Pin;
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{fail_service, survival};
-use super::{diagnosis, fence_test, handlers, packages, repair, servers, support, take_over, usage, witness};
+use super::{
+    applications, diagnosis, fence_test, folders, handlers, packages, repair, servers, support, take_over, usage,
+    witness,
+};
 use node::fingerprint::Fingerprint;
 
 /// The client; the server adds it to every request.
@@ -156,6 +159,15 @@ pub(super) fn table() -> Vec<Route> {
         route(calls::STORAGE_STEP, "Change the storage of this node.", handlers::storage_step),
         route(calls::INSPECT_SERVER, "How a server is installed and configured.", servers::inspect),
         route(calls::SERVER_STEP, "Prepare a server for the cluster.", servers::step),
+        route(calls::INSPECT_FOLDER, "The place and the space of a replicated folder.", folders::inspect),
+        route(calls::FOLDER_STEP, "Create, fill, enlarge or remove a replicated folder.", folders::step),
+        route(calls::READ_PROJECT, "The project of Docker Compose in a directory.", applications::project),
+        route(calls::INSPECT_APPLICATION, "Whether this node can run a project.", applications::inspect).up_to(CONF),
+        route(calls::APPLICATION_STEP, "Adopt a project, or update its images.", applications::step).up_to(CONF),
+        route(calls::PEER_IMAGES, "An archive of images, for a node with the same key.", applications::send_images)
+            .open(),
+        route(calls::CONTAINERS, "The containers of a service. `log`: the name of one.", applications::containers)
+            .named("Containers"),
         route(calls::INSPECT_COPY, "Whether this node can hold a copy of a database.", servers::inspect_copy),
         route(calls::SET_COPY_ASIDE, "Stop a database server and rename its data.", servers::set_copy_aside),
         route(calls::INSPECT_REPOSITORY, "What a repository of backups can restore.", servers::inspect_repository),

@@ -17,7 +17,7 @@ use tracing_subscriber::{EnvFilter, Layer as _};
 
 fn main() -> ExitCode {
     match run(Arguments::parse()) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         Err(error) => {
             // Print one line with the causes. If stderr is unavailable, the exit code still reports the failure.
             let _ = writeln!(io::stderr(), "ricci: {error:#}{}", what_to_do(&error));
@@ -31,8 +31,11 @@ fn what_to_do(error: &anyhow::Error) -> &'static str {
     if causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied) { "; run it as root" } else { "" }
 }
 
-fn run(Arguments { options, command }: Arguments) -> anyhow::Result<()> {
-    match command.unwrap_or(Command::Serve) {
+fn run(Arguments { options, command }: Arguments) -> anyhow::Result<ExitCode> {
+    let done = match command.unwrap_or(Command::Serve) {
+        Command::Compose { action } => {
+            return Ok(runtime(1)?.block_on(Box::pin(ricci::compose::resource::run(&action))).into());
+        }
         Command::Serve => {
             let own = OwnLines::default();
             start_logging(own.clone());
@@ -60,7 +63,8 @@ fn run(Arguments { options, command }: Arguments) -> anyhow::Result<()> {
             let error = agent::become_daemon(&pid_file, program, arguments);
             Err(anyhow::Error::from(error).context(format!("cannot run {}", program.display())))
         }
-    }
+    };
+    done.map(|()| ExitCode::SUCCESS)
 }
 
 fn runtime(threads: usize) -> io::Result<tokio::runtime::Runtime> {

@@ -160,6 +160,8 @@ fn status(state: ServiceState) -> ClusterStatus {
         ready: Vec::new(),
         next_attempt: None,
         database: None,
+        folders: Vec::new(),
+        applications: Vec::new(),
         checks: Vec::new(),
         copies: false,
         resources: Vec::new(),

@@ -11,9 +11,9 @@ use crate::fake::{FakeRgmanager, Ran, Say, run, three_nodes};
 use shared::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
 use shared::socket::{Ask, Reply};
 use shared::status::{
-    ClusterStatus, Command, CopyStatus, DatabaseStatus, Failure, FenceOutcome, FenceProof, FenceVerdict, FencedHow,
-    FencingStatus, FencingStep, NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState, ResourceStatus,
-    TargetStatus,
+    ApplicationFault, ApplicationStatus, ClusterStatus, Command, CopyStatus, DatabaseStatus, Failure, FenceOutcome,
+    FenceProof, FenceVerdict, FencedHow, FencingStatus, FencingStep, FolderCopy, FolderReport, FolderStatus, NodeFault,
+    NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState, ResourceStatus, TargetStatus,
 };
 use shared::watch::{Source, Watch};
 
@@ -212,6 +212,10 @@ fn full_status() -> ClusterStatus {
     });
     service.resources = vec![ResourceStatus { name: resource, depth: 0, state: ResourceState::Started, at }];
     (service.next_attempt, service.copies) = (Some(at), true);
+    let copies = vec![FolderCopy { node: name("node1"), report: FolderReport::default() }];
+    service.folders = vec![FolderStatus { name: "shop".into(), mountpoint: None, copies }];
+    let faults = vec![NodeFault { node: name("node2"), fault: ApplicationFault::NoImage }];
+    service.applications = vec![ApplicationStatus { project: "shop".into(), faults }];
     service.ready = vec![NodeReadiness { node: name("node2"), state: ReadyState::Ready, failure: None }];
     let check = serde_json::json!({
         "name": "http", "kind": "http", "target": "10.0.0.1:80", "state": "no-answer", "since": at,

@@ -212,6 +212,8 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
         ready: Vec::new(),
         next_attempt: None,
         database: None,
+        folders: Vec::new(),
+        applications: Vec::new(),
         checks: Vec::new(),
         copies: false,
         resources: Vec::new(),

@@ -7,9 +7,13 @@ use management::formats::period::Period;
 use management::judgement::diagnosis::Diagnosis;
 use management::judgement::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::judgement::diagnosis::repair::{RepairNode, Repaired};
+use management::setup::applications::{
+    ApplicationDone, ApplicationStep, ContainerStatus, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts, ProjectQuery,
+};
 use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer};
 use management::setup::databases::backups::{RepositoryFacts, RepositoryQuery, Work, WorkState};
 use management::setup::databases::{CopyFacts, CopyQuery};
+use management::setup::folders::{FolderFacts, FolderQuery, FolderStep};
 use management::setup::storage::{Inspect, Inspection, NodeStorage, StepRequest};
 use management::setup::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
 use management::wire::api::{self, StepDone, path};
@@ -32,6 +36,8 @@ use crate::claims::{Lease, LeaseRequest};
 pub const KEEPALIVED_PAUSE_S: u64 = 60;
 /// For requests that query systemd several times or stop corosync.
 const WITH_SYSTEMD_S: u64 = 55;
+/// For steps that copy the files or the images of a user.
+pub const COPY_S: u64 = 12 * 3600;
 
 pub const ALIVE: Call<(), api::Alive> = Call::new(Get, path::ALIVE);
 pub const PAIR: Call<api::PairRequest, api::Paired> = Call::new(Post, path::PAIR).within(20).patient();
@@ -53,6 +59,18 @@ pub const INSPECT_SERVER: Call<InspectServer, ServerFacts> =
     Call::new(Post, path::SERVER_INSPECTION).within(40).to("check or prepare servers");
 pub const SERVER_STEP: Call<ServerStep, StepDone> =
     Call::new(Post, path::SERVER_STEP).within(3600).patient().to("check or prepare servers");
+pub const INSPECT_FOLDER: Call<FolderQuery, FolderFacts> =
+    Call::new(Post, path::FOLDER_INSPECTION).within(280).patient().to("replicate folders");
+pub const FOLDER_STEP: Call<FolderStep, StepDone> =
+    Call::new(Post, path::FOLDER_STEP).within(COPY_S).patient().to("replicate folders");
+pub const READ_PROJECT: Call<ProjectQuery, ProjectFacts> =
+    Call::new(Post, path::PROJECT).within(280).patient().to("run Compose applications");
+pub const INSPECT_APPLICATION: Call<HostNeeds, HostFacts> =
+    Call::new(Post, path::APPLICATION_INSPECTION).within(120).to("run Compose applications");
+pub const APPLICATION_STEP: Call<ApplicationStep, ApplicationDone> =
+    Call::new(Post, path::APPLICATION_STEP).within(COPY_S).patient().to("run Compose applications");
+pub const PEER_IMAGES: Call<ImagesQuestion, ()> = Call::new(Post, path::PEER_IMAGES).within(60);
+pub const CONTAINERS: Call<(), Vec<ContainerStatus>> = Call::new(Get, path::CONTAINERS).to("run Compose applications");
 pub const INSPECT_COPY: Call<CopyQuery, CopyFacts> =
     Call::new(Post, path::COPY_INSPECTION).within(40).to("replicate databases");
 pub const SET_COPY_ASIDE: Call<CopyQuery, StepDone> =

@@ -9,7 +9,7 @@ use management::wire::api::ProblemCode;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
-use shared::status::{Command, FactKind};
+use shared::status::{Command, FactKind, FolderProtection};
 use shared::why::Assumption;
 
 use crate::cluster::{Boxed, Cluster, View, awaits_client_check, is_changing, is_moving};
@@ -62,6 +62,12 @@ async fn predict(cluster: &dyn Cluster, view: &View, node: &NodeName, risk: Risk
     if let Some(frozen) = services.find(|service| service.frozen && service.running_on().contains(&node)) {
         let service = frozen.name.bare();
         return Ok(Some(sentence!("{service} is frozen on {node}; unfreeze it first", service, node).into()));
+    }
+    let mut folders = view.live().into_iter().flat_map(|status| &status.services).flat_map(|service| &service.folders);
+    if let Some(sole) = folders.find(|it| risk == Risk::Planned && it.protection() == FolderProtection::Alone(node)) {
+        return Ok(Some(
+            sentence!("new writes to the folder {name} are only on {node}", name = sole.name, node).into(),
+        ));
     }
     let lost = cluster.predict(&Assumption::NodeLost { node: node.clone() }).await?;
     if lost.steps.iter().any(|step| step.kind == FactKind::QuorumLost) {

@@ -19,11 +19,13 @@ mod runner;
 mod service;
 mod task;
 
+pub mod application;
 pub mod backup;
 pub mod copy;
 pub mod database;
 pub mod drill;
 pub mod fence_test;
+pub mod folder;
 pub mod hand_back;
 pub mod join;
 pub mod keepalived;
@@ -55,6 +57,11 @@ plans! {
     Maintenance(maintenance::Maintenance) is Maintenance,
     Template(template::Creation) is CreateService,
     Database(database::AddDatabase) is CreateService,
+    Application(application::adopt::AddApplication) is CreateService,
+    UpdateApplication(application::update::UpdateApplication) is UpdateApplication,
+    AddFolder(folder::add::AddFolder) is Folder,
+    GrowFolder(folder::grow::GrowFolder) is Folder,
+    RemoveFolder(folder::remove::RemoveFolder) is Folder,
     Copy(copy::AddCopy) is AddCopy,
     RollingRestart(rolling_restart::RollingRestart) is RollingRestart,
     Backup(backup::BackUp) is Backup,
@@ -81,6 +88,8 @@ named! {
         Storage = "storage",
         Maintenance = "maintenance",
         CreateService = "create-service",
+        UpdateApplication = "update-application",
+        Folder = "folder",
         AddCopy = "add-copy",
         RollingRestart = "rolling-restart",
         Backup = "backup",

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{BootId, NodeName, Time};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{ClusterStatus, Command, Membership, NodeStatus, ServiceStatus};
+use shared::status::{ClusterStatus, Command, FolderProtection, Membership, NodeStatus, ServiceStatus};
 use shared::text::ServiceState;
 
 use crate::claims::{STEADY, obstacle};
@@ -340,6 +340,13 @@ fn examine(view: &View, name: &NodeName, wish: Wish<'_>) -> std::result::Result<
             node
         )
         .into());
+    }
+    let mut folders = status.services.iter().flat_map(|service| &service.folders);
+    if let Some((name, node)) = folders.find_map(|folder| match folder.protection() {
+        FolderProtection::Alone(node) => Some((&folder.name, node)),
+        _ => None,
+    }) {
+        return Err(sentence!("new writes to the folder {name} are only on {node}", name, node).into());
     }
     wish(status, own).map_or_else(|| Ok(own.clone()), Err)
 }

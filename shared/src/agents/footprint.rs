@@ -126,6 +126,12 @@ pub fn things(resource: &Resource) -> Vec<Thing> {
                     .collect()
             }
             "drbd" => value("resource").map(|name| Thing::Disk(format!("drbd:{name}"))).into_iter().collect(),
+            "compose" => {
+                let own = crate::conf::compose::Application::of(resource).map(|it| vec![it.project]);
+                own.map(|own| Thing::Server { agent: "compose".to_owned(), own, config: String::new() })
+                    .into_iter()
+                    .collect()
+            }
             "exportfs" => {
                 let (Some(path), Some(client)) = (value("directory"), value("clientspec")) else { return Vec::new() };
                 vec![Thing::Export { path: folder_name(path), client: client.to_owned() }]

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::kinds::{Becomes, Compose, KINDS, Kind, Runs};
+use crate::conf::compose::Application;
 use crate::conf::model::{Conf, Resource};
 use crate::conf::replicated;
 use crate::sentence;
@@ -430,6 +431,10 @@ fn compose_parameter(
                     value(resource, "migrate_options").map(|options| format!("{options} ")).unwrap_or_default();
                 put("migrate_options", format!("{options}{PAUSE_GUEST}"));
             }
+        }
+        Compose::CheckedApplication => {
+            let application = Application::read(|name| value(resource, name).map(str::to_owned));
+            application.map_err(|(attribute, reason)| invalid(resource, attribute, reason))?;
         }
         Compose::NameAs(parameter) => {
             let name =

@@ -330,6 +330,9 @@ pub struct Service {
     /// The instances of its `<replicated>` resources, if they have one primary.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted: Vec<String>,
+    /// What its `<drbd>` and `<compose>` resources need on a node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prerequisites: Vec<super::prerequisite::Prerequisite>,
     #[serde(default, skip_serializing_if = "ServiceRules::is_empty")]
     pub rules: ServiceRules,
     /// The top-level resources in document order.
@@ -448,6 +451,7 @@ impl Service {
             checks: Vec::new(),
             database: None,
             promoted: Vec::new(),
+            prerequisites: Vec::new(),
             rules: ServiceRules::default(),
             tree: Vec::new(),
         }

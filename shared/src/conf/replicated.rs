@@ -97,6 +97,7 @@ impl Service {
     /// Whether the placement of the service depends on this attribute of nodes.
     pub fn reads_attribute(&self, name: &str) -> bool {
         self.promoted.iter().any(|instance| name == score_name(instance) || name == ban_name(instance))
+            || self.prerequisites.iter().any(|it| it.attribute() == name)
             || self.rules.require.iter().chain(&self.rules.prefer).any(|condition| condition.attribute == name)
     }
 }

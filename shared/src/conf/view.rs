@@ -431,6 +431,7 @@ impl Reader<'_> {
             checks: self.read_client_checks(element, &tree),
             database: self.read_database(element).filter(|_| kind == "service").map(Box::new),
             promoted,
+            prerequisites: super::prerequisite::Prerequisite::all_of(&tree),
             rules: ServiceRules { after, require, prefer, demand: Size::read(attribute) },
             name,
             tree,

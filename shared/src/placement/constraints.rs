@@ -192,6 +192,7 @@ fn free_amount(name: &NodeName, dimension: Dimension, needed: u64, free: u64) ->
 pub fn tests(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) -> Vec<Test> {
     let Some(name) = conf.node_by_id(node).map(|node| &node.name) else { return Vec::new() };
     let mut tests = Vec::from_iter(super::promotion::test(service, (node, name), usage));
+    tests.extend(super::prerequisites::tests(service, (node, name), usage));
     let mut push = |rule, outcome, why| tests.push(Test::Rule { rule, outcome, why });
     for breach in breaches(conf, service, node, usage) {
         push(breach.rule(), Outcome::Blocks, breach.sentence(name));

@@ -6,10 +6,12 @@
 
 use super::constraints::{Breach, Position, breaches};
 use super::is_allowed;
+use super::prerequisites;
 use super::promotion::{self, Hindrance};
 use crate::agents::footprint::Rival;
 use crate::conf::model::{Conf, Service};
 use crate::conf::placement::Dimension;
+use crate::conf::prerequisite::Prerequisite;
 use crate::feature::{Feature, Requirement};
 use crate::ids::{NodeId, NodeName, ServiceName};
 use crate::sentence;
@@ -63,6 +65,8 @@ pub enum Veto<'a> {
     NoData,
     /// `<replicated>`: the node's copy cannot be promoted.
     Unpromotable(Hindrance<'a>),
+    /// The node lacks the current data of a folder, or an image.
+    Lacks(&'a Prerequisite),
     /// A placement rule of cluster.conf.
     Rule(Breach<'a>),
 }
@@ -78,7 +82,7 @@ struct Candidate<'a, 'u> {
 type Rule = for<'a> fn(&Candidate<'a, '_>) -> Option<Veto<'a>>;
 
 /// In the order in which they are reported.
-const RULES: &[Rule] = &[standby, domain, same_files, exclusive, needs, data, promotable];
+const RULES: &[Rule] = &[standby, domain, same_files, exclusive, needs, data, promotable, equipped];
 
 /// Every rule that excludes the node.
 pub fn vetoes<'a>(
@@ -149,6 +153,10 @@ fn promotable<'a>(it: &Candidate<'a, '_>) -> Option<Veto<'a>> {
     promotion::score(it.service, it.node, it.usage).err().map(Veto::Unpromotable)
 }
 
+fn equipped<'a>(it: &Candidate<'a, '_>) -> Option<Veto<'a>> {
+    prerequisites::lacking(it.service, it.node, it.usage).map(Veto::Lacks)
+}
+
 impl Veto<'_> {
     pub fn sentence(self, name: &NodeName) -> Sentence {
         match self {
@@ -162,6 +170,7 @@ impl Veto<'_> {
             Self::NoData => sentence!("{name} has no up-to-date copy of the database", name),
             Self::Rule(breach) => breach.sentence(name),
             Self::Unpromotable(hindrance) => hindrance.sentence(name),
+            Self::Lacks(prerequisite) => prerequisite.sentence(name),
             Self::NoCopy(service) => {
                 sentence!("the service needs {service}, which is not running on {name}", service, name)
             }
@@ -177,6 +186,7 @@ impl Veto<'_> {
             | Self::Exclusive
             | Self::ExclusiveThere
             | Self::Unpromotable(_)
+            | Self::Lacks(_)
             | Self::Rule(_) => None,
             Self::NoData => Some(Test::DatabaseCopy { is_current: false }),
             Self::NoCopy(service) => Some(Test::Dependency { on: service.clone(), started: false }),

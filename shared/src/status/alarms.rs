@@ -34,6 +34,8 @@ pub enum AlarmKind {
     DuplicateAddress,
     /// The node runs a systemd unit of a service that runs on another node.
     DuplicateUnit,
+    /// The node had containers of a service that runs on another node.
+    DuplicateContainer,
     /// corosync cannot save its state, and will exit at the next change of the membership.
     CorosyncStateUnwritable,
     /// The node cannot save configurations, or which services are disabled.

@@ -7,6 +7,7 @@ mod client_checks;
 mod databases;
 mod facts;
 mod fencing;
+mod prerequisites;
 mod requests;
 mod services;
 
@@ -28,6 +29,10 @@ pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencedHow,
     FencingStatus, FencingStep, WatchdogStatus, fencing_advice,
+};
+pub use prerequisites::{
+    ApplicationFault, ApplicationStatus, FolderCopy, FolderProtection, FolderReport, FolderState, FolderStatus,
+    NodeFault,
 };
 pub use requests::{Answer, Command, Outcome, Refusal, Request};
 pub use services::{

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClientCheckStatus, Command, DatabaseStatus, Reason};
+use super::{ApplicationStatus, ClientCheckStatus, Command, DatabaseStatus, FolderStatus, Reason};
 use crate::ids::{NodeName, RequestId, ResourceName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -51,6 +51,12 @@ pub struct ServiceStatus {
     /// The replicated database of the service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<Box<DatabaseStatus>>,
+    /// Its replicated folders, and other DRBD resources.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub folders: Vec<FolderStatus>,
+    /// Its Compose applications.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub applications: Vec<ApplicationStatus>,
 }
 
 impl ServiceStatus {

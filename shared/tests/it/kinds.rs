@@ -87,6 +87,11 @@ const ROWS: &[(&str, &str, &str)] = &[
     ),
     ("tomcat-6", "name*! config_file shutdown_wait service_name<service%name", "ocf:heartbeat:tomcat"),
     ("drbd", "name*! resource!+", "ocf:ricci:drbd"),
+    (
+        "compose",
+        "name*! directory!+ project files env_files profiles images former_images updates max_repairs",
+        "ocf:ricci:compose",
+    ),
     ("oracledb", "name*! listener_name+ user! home! type vhost+ tns_admin+", "ocf:heartbeat:oracle"),
     ("orainstance", "name*! user! home! listeners lockfile tns_admin+", "ocf:heartbeat:oracle"),
     ("oralistener", "name*! user! home! tns_admin+", "ocf:heartbeat:oralsnr"),

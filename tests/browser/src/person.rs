@@ -121,6 +121,12 @@ impl Chromium {
         Ok(())
     }
 
+    /// Clicks once, and waits for an element of a page that may take longer than the driver waits.
+    pub async fn go_slowly(&self, css: &str, next: &str, limit: Duration) -> Result<()> {
+        self.driver.execute("setTimeout(() => arguments[0].click())", vec![self.wait(css).await?.to_json()?]).await?;
+        self.wait_within(next, limit).await.map(drop)
+    }
+
     /// Like `go`, and expects a green success message.
     pub async fn go_well(&self, css: &str) -> Result<()> {
         self.go(css).await?;

@@ -36,7 +36,10 @@ pub(crate) fn lay_out(folder: &Path, host: usize) -> Result<()> {
     disk.put(Path::new("/etc/machine-id"), uuid.replace('-', "").as_bytes(), 0o444)?;
     // Both packages are installed everywhere; nodes run ricci, luci's machine runs luci.
     let (enabled, masked) = match host {
-        CONSOLE => (vec!["luci.service".to_owned()], vec!["corosync.service".to_owned(), "ricci.service".to_owned()]),
+        CONSOLE => {
+            let of_nodes = ["corosync", "ricci", "docker", "containerd"];
+            (vec!["luci.service".to_owned()], of_nodes.map(|unit| format!("{unit}.service")).to_vec())
+        }
         _ => (options.enabled, options.masked),
     };
     for unit in &enabled {

@@ -18,6 +18,9 @@ const LIST_WITH_RIVALS: &str = "lab/image-with-rivals";
 /// The same with libvirt and QEMU.
 const LIST_WITH_LIBVIRT: &str = "lab/image-with-libvirt";
 
+/// Debian 13 with Docker and Podman.
+const LIST_WITH_DOCKER: &str = "lab/image-with-docker";
+
 /// The file with the path of the kernel directory, for hosts that run their own kernel.
 const KERNEL: &str = "lab/kernel";
 
@@ -48,6 +51,12 @@ pub(crate) fn find_with_rivals() -> Result<Vec<PathBuf>> {
 pub(crate) fn find_with_libvirt() -> Result<Vec<PathBuf>> {
     let missing = "there is no image with libvirt yet; run: cargo xtask lab guests";
     read(&beside(&std::env::current_exe()?, LIST_WITH_LIBVIRT).context(missing)?)
+}
+
+/// Finds the layers of the image that can run containers.
+pub(crate) fn find_with_docker() -> Result<Vec<PathBuf>> {
+    let missing = "there is no image with Docker yet; run: cargo xtask lab compose";
+    read(&beside(&std::env::current_exe()?, LIST_WITH_DOCKER).context(missing)?)
 }
 
 fn read(list: &Path) -> Result<Vec<PathBuf>> {

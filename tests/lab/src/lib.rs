@@ -33,6 +33,7 @@ mod probe;
 mod process;
 mod protocol;
 mod run;
+pub mod shop;
 mod sweep;
 mod wait;
 

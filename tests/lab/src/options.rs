@@ -111,6 +111,12 @@ impl LabOptions {
         Ok(self)
     }
 
+    /// Boots Debian 13 with Docker, Compose and Podman.
+    pub fn with_docker(mut self) -> Result<LabOptions> {
+        self.image = image::find_with_docker()?;
+        Ok(self)
+    }
+
     /// Runs each host in QEMU with its own kernel. `cargo xtask lab --kernel` builds the prerequisites.
     pub fn with_kernels(mut self) -> Result<LabOptions> {
         let kernel = image::find_kernel()?;

@@ -5,6 +5,7 @@
 
 mod answers;
 mod certificate;
+mod compose;
 mod conf;
 mod crm;
 mod heartbeat;
@@ -40,7 +41,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 19] = [
+pub const PARSERS: [Parser; 20] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -174,6 +175,13 @@ pub const PARSERS: [Parser; 19] = [
         samples: certificate::samples,
         large: certificate::large,
         sources: &["shared/pinning/src"],
+    },
+    Parser {
+        name: "compose-project",
+        check: compose::check,
+        samples: compose::samples,
+        large: compose::large,
+        sources: &["shared/management/src/setup/applications"],
     },
     Parser {
         name: "values",

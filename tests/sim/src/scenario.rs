@@ -331,9 +331,10 @@ impl Stage<'_> {
             }
             ["database", "forgets"] => sim.databases.habits.forgets = true,
             ["rosters", "lost", "on", node] => sim.lose_rosters(parse_node(node)?),
-            ["attribute", node, name, value] => {
+            ["attribute", node, name, ref words @ ..] => {
+                let value = words.join(" ");
                 sim.tell(|| format!("world: an agent on {node} sets {name} to {value}"));
-                sim.set_attribute(parse_node(node)?, name, Some(value).filter(|value| *value != "nothing"));
+                sim.set_attribute(parse_node(node)?, name, Some(value.as_str()).filter(|value| *value != "nothing"));
             }
             ["heal"] => sim.heal_network(),
             ["kill", node] => sim.kill_daemon(parse_node(node)?),

@@ -19,6 +19,7 @@ pub(super) struct Table {
     pub(super) alone: Vec<String>,
     pub(super) with_pacemaker: Vec<String>,
     pub(super) with_libvirt: Vec<String>,
+    pub(super) with_docker: Vec<String>,
     pub(super) with_kernels: Vec<String>,
     pub(super) with_releases: Vec<String>,
     #[serde(rename = "capability")]
@@ -79,6 +80,7 @@ impl Table {
             &self.alone,
             &self.with_pacemaker,
             &self.with_libvirt,
+            &self.with_docker,
             &self.with_kernels,
             &self.with_releases,
         ];

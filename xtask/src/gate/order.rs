@@ -119,6 +119,7 @@ mod tests {
         alone = []
         with_pacemaker = []
         with_libvirt = []
+        with_docker = []
         with_kernels = []
         with_releases = []
         capability = [

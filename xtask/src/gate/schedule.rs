@@ -36,8 +36,10 @@ enum Need {
     System(Suite),
     Pacemaker,
     Libvirt,
+    Docker,
     Kernel,
     PacemakerDisks,
+    DockerDisks,
     Releases,
 }
 
@@ -112,11 +114,14 @@ impl<'a> Schedule<'a> {
 
     fn needs(&self, test: &HostTest) -> impl Iterator<Item = Need> + use<> {
         let with_pacemaker = test.is_in(&self.table.with_pacemaker);
+        let with_docker = test.is_in(&self.table.with_docker);
         let needs = [
             (true, Need::System(test.suite)),
             (with_pacemaker, Need::Pacemaker),
             (test.is_in(&self.table.with_libvirt), Need::Libvirt),
+            (with_docker, Need::Docker),
             (test.is_emulated, Need::Kernel),
+            (test.is_emulated && with_docker, Need::DockerDisks),
             (test.is_emulated && with_pacemaker, Need::PacemakerDisks),
             (test.is_in(&self.table.with_releases), Need::Releases),
         ];
@@ -138,6 +143,8 @@ impl<'a> Schedule<'a> {
             Need::System(other) => Some(image::install_beside(other, archives)?),
             Need::Pacemaker => Some(image::install_with_rivals(suite, archives)?),
             Need::Libvirt => Some(image::install_with_libvirt(suite, archives)?),
+            Need::Docker => Some(image::install_with_docker(archives)?),
+            Need::DockerDisks => kernel::make_disks(&image::install_with_docker(archives)?).map(|()| None)?,
             Need::Kernel => kernel::build().map(|()| None)?,
             Need::PacemakerDisks => kernel::make_disks(&image::install_with_rivals(suite, archives)?).map(|()| None)?,
             Need::Releases => releases::build().map(|()| None)?,

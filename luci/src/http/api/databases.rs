@@ -81,7 +81,7 @@ pub(super) fn refusal(review: &Review) -> AppError {
     AppError::Invalid { fields: findings.chain(changes).map(|text| FieldError::new(field, text)).collect() }
 }
 
-fn accepted(accept: bool) -> Accepted<'static> {
+pub(super) fn accepted(accept: bool) -> Accepted<'static> {
     if accept { Accepted::Any } else { Accepted::Nothing }
 }
 

@@ -2,6 +2,7 @@
 //! the OpenAPI document is generated from the routes.
 
 mod account;
+mod applications;
 mod audit;
 mod availability;
 mod balancers;
@@ -82,6 +83,7 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(storage::routes());
     routes.extend(templates::routes());
     routes.extend(databases::routes());
+    routes.extend(applications::routes());
     routes.extend(database_backups::routes());
     routes.extend(tasks::routes());
     routes.extend(notifications::routes());

@@ -1,10 +1,13 @@
 //! The panels and the page of a service.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Deserialize;
+use shared::conf::compose::Application;
 use shared::conf::edit::ServiceSpec;
 use shared::ids::ServiceName;
+use shared::sentence;
 
 use crate::app::{App, AppError, Who};
 use crate::clock;
@@ -13,6 +16,7 @@ use crate::http::error::PageError;
 use crate::http::pages::{at, cluster_shell, known_conf, snapshot};
 use crate::repo::clusters::Cluster;
 use crate::repo::events::EventFilter;
+use crate::repo::users::Role;
 use crate::url::part;
 use crate::views::availability::days_since;
 use crate::views::events::EventsPanel;
@@ -22,6 +26,7 @@ use crate::views::requests::RequestsPanel;
 use crate::views::resources::state::{StatePart, States, state_parts};
 use crate::views::resources::tree::resource_nodes;
 use crate::views::services::client_checks::CheckList;
+use crate::views::services::containers::ContainersCard;
 use crate::views::services::form::ServiceForm;
 use crate::views::services::uptime::UptimePanel;
 use crate::views::services::{ServicePage, ServicePanel, ServicesPanel};
@@ -31,6 +36,8 @@ use crate::watcher::Snapshot;
 const EVENTS: i64 = 20;
 /// Number of requests shown for a service.
 const REQUESTS: usize = 5;
+/// A page does not wait longer for the owner of its service.
+const CONTAINERS_WAIT: Duration = Duration::from_secs(2);
 
 pub(in crate::http) async fn services_panel(
     app: &App,
@@ -82,6 +89,28 @@ pub(in crate::http) async fn uptime_panel(
     Ok(UptimePanel::new(at(cluster, ""), ServiceName::parse(service).as_str(), record, now))
 }
 
+/// `None` if the service has no Compose application.
+pub(in crate::http) async fn containers_card(
+    app: &App,
+    who: &Who,
+    cluster: &Cluster,
+    name: &ServiceName,
+) -> Result<Option<ContainersCard>, PageError> {
+    let conf = known_conf(app, cluster).await?;
+    let service = conf.as_deref().and_then(|conf| conf.service(name));
+    if service.is_none_or(|service| Application::all_of(service).next().is_none()) {
+        return Ok(None);
+    }
+    let found = match app.containers(cluster, name, None, CONTAINERS_WAIT).await {
+        Ok(found) => {
+            found.filter(|(_, containers)| !containers.is_empty()).ok_or_else(|| "No container is running.".into())
+        }
+        Err(error) => Err(sentence!("The containers are unknown: {why}", why = error.text()).into()),
+    };
+    let (operator, administrator) = (who.may_operate(service), who.may(Role::Administrator));
+    Ok(Some(ContainersCard { found, path: service_address(cluster, name.as_str()), operator, administrator }))
+}
+
 /// States of the resources of an active service.
 pub(in crate::http) async fn resource_states(
     app: &App,
@@ -121,6 +150,8 @@ pub(in crate::http) async fn service_page(
         Some(balancer) => format!("balancer,{panels}&balancer={}", part(&balancer.name)),
         None => panels,
     };
+    let containers = containers_card(app, &who, &known.cluster, &name).await?;
+    let panels = if containers.is_some() { format!("containers,{panels}") } else { panels };
     let newest = known_conf(app, &known.cluster).await?;
     let now = States::new(&snapshot, newest.as_deref(), &name);
     let (resources, _) = crate::app::client_checks::split(&known.document, &name).unwrap_or_default();
@@ -138,6 +169,7 @@ pub(in crate::http) async fn service_page(
         root: service_address(&known.cluster, name.as_str()),
         name: name.into(),
         entered: Vec::new(),
+        containers,
         balancer,
         errors,
     })

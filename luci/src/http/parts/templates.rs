@@ -88,6 +88,8 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<Wanted, AppError
         route_table: fields.optional("a-ip-route-table"),
         probe_port: fields.number("a-ip-probe-port", "the port")?,
         device: fields.optional("a-fs-device"),
+        size: fields.optional("a-fs-size"),
+        space: fields.optional("a-folder-space"),
         mountpoint: fields.optional("a-fs-mountpoint"),
         source: fields.optional("source").map(NodeName::from),
         unit: fields.optional("a-program-unit"),

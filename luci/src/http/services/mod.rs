@@ -1,5 +1,6 @@
 //! Service groups: the list, and a single service.
 
+pub(super) mod applications;
 pub(super) mod backups;
 pub(super) mod client_checks;
 mod copies;

@@ -3,10 +3,13 @@
 pub mod backups;
 pub mod client_checks;
 pub mod connect;
+pub mod containers;
 pub mod databases;
 pub mod effect;
+pub mod folders;
 pub mod form;
 pub mod offers;
+pub mod reviewed;
 pub mod templates;
 pub mod tiles;
 pub mod uptime;
@@ -32,9 +35,11 @@ use super::{Shell, time};
 use crate::app::Who;
 use crate::language::{Speech, filters};
 use crate::repo::users::Role;
+use crate::url::part;
 use crate::watcher::Snapshot;
 use client_checks::{CheckList, CheckResult};
 use databases::CopiesCard;
+use folders::FolderCard;
 use form::ServiceForm;
 use offers::{Occupancy, Offers};
 
@@ -161,6 +166,7 @@ pub struct ServicePanel {
     pub checks: Vec<CheckResult>,
     /// The copies of its database; `None` also without a current status.
     pub database: Option<CopiesCard>,
+    pub folders: Vec<FolderCard>,
     /// Nodes that the service can be started on or relocated to.
     pub targets: Vec<NodeName>,
     pub frozen: bool,
@@ -209,6 +215,8 @@ impl ServicePanel {
         } else {
             None
         };
+        let path = format!("/clusters/{}/services/{}", part(cluster), part(name.as_str()));
+        let folders = live.and(status).into_iter().flat_map(|status| &status.folders);
         Self {
             cluster: cluster.to_owned(),
             name: name.to_string(),
@@ -236,6 +244,7 @@ impl ServicePanel {
             database: live
                 .and(status)
                 .and_then(|status| Some(CopiesCard::new(cluster, name, status.database.as_deref()?, conf, who))),
+            folders: folders.map(|folder| FolderCard::new(folder, &path, who.may(Role::Administrator))).collect(),
             targets,
             frozen: status.is_some_and(|status| status.frozen),
             runs: status.is_some_and(|status| !status.running_on().is_empty()),
@@ -327,6 +336,7 @@ pub struct ServicePage {
     pub form: Option<ServiceForm>,
     pub tree: Vec<ResourceNode>,
     pub client_checks: Option<CheckList>,
+    pub containers: Option<containers::ContainersCard>,
     pub balancer: Option<super::resources::balancer::BalancerCard>,
     /// Entered values that were not saved: attribute and value.
     pub entered: Vec<(&'static str, String)>,
@@ -335,6 +345,10 @@ pub struct ServicePage {
 }
 
 impl ServicePage {
+    pub fn can_have_folder(&self) -> bool {
+        !(self.service.has_copies || self.service.is_vm) && self.service.database.is_none()
+    }
+
     /// The usual first resource types, with their titles.
     pub fn beginnings(&self) -> Vec<(&'static str, String)> {
         let kinds = if self.form.as_ref().is_some_and(|form| form.copies) { BEGINNINGS_OF_COPIES } else { BEGINNINGS };

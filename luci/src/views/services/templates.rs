@@ -25,6 +25,8 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("route_table", "ip-route-table", ""),
     ("probe_port", "ip-probe-port", ""),
     ("device", "fs-device", "fs"),
+    ("size", "fs-size", ""),
+    ("space", "folder-space", ""),
     ("mountpoint", "fs-mountpoint", "fs"),
     ("unit", "program-unit", "systemd"),
     ("file", "program-file", "script"),
@@ -48,11 +50,11 @@ const CLOUDS: &[(&str, &str)] = &[
 fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
     use ServiceTemplate::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Script, Systemd, Vm};
     match template {
-        Apache | Nginx | Mariadb | Samba => [&["address", "device"], &["mountpoint"]],
-        Postgresql | Redis => [&["address", "device"], &["mountpoint", "unit"]],
-        Nfs => [&["address", "device", "target"], &["mountpoint", "options"]],
-        Systemd => [&["unit", "address", "port", "device", "mountpoint"], &[]],
-        Script => [&["file", "address", "port", "device", "mountpoint"], &[]],
+        Apache | Nginx | Mariadb | Samba => [&["address", "device", "size"], &["mountpoint", "space"]],
+        Postgresql | Redis => [&["address", "device", "size"], &["mountpoint", "space", "unit"]],
+        Nfs => [&["address", "device", "size", "target"], &["mountpoint", "space", "options"]],
+        Systemd => [&["unit", "address", "port", "device", "size", "mountpoint"], &["space"]],
+        Script => [&["file", "address", "port", "device", "size", "mountpoint"], &["space"]],
         Vm => [&["xmlfile"], &[]],
     }
 }
@@ -61,7 +63,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
     let is_server = template.server().is_some();
     let required = match key {
         "unit" | "file" => !is_server,
-        "address" | "device" => template == ServiceTemplate::Nfs,
+        "address" => template == ServiceTemplate::Nfs,
         _ => false,
     };
     let mut field = match mapping::kind(kind).and_then(|kind| kind.attribute(key)) {
@@ -70,6 +72,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
             let (label, widget) = match key {
                 "cloud" => ("Cloud", Widget::Choice(CLOUDS)),
                 "interface" => ("Network interface", Widget::Text),
+                "size" => ("Size of the replicated folder", Widget::Text),
+                "space" => ("Space for the copies", Widget::Text),
                 "route_table" => ("Route table", Widget::Text),
                 "probe_port" => ("Probe port", Widget::Number),
                 _ => ("Port", Widget::Number),
@@ -82,6 +86,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
             field.label = "Shared disk".into();
             ("A blank disk, or one with a file system, that all nodes reach.", "/dev/disk/by-id/wwn-0x6001405a1")
         }
+        "size" => ("Instead of a shared disk: two nodes get a copy of the data.", "20G"),
+        "space" => (super::reviewed::SPACE_HELP, ""),
         "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
         "unit" if is_server => ("Default: the unit of the distribution.", ""),
         "port" => ("The TCP port that clients use. The client check connects to it.", ""),

@@ -19,7 +19,7 @@ fn line(template: ServiceTemplate) -> &'static str {
     match template {
         ServiceTemplate::Apache | ServiceTemplate::Nginx => "Web pages or a proxy behind one address",
         ServiceTemplate::Postgresql | ServiceTemplate::Mariadb | ServiceTemplate::Redis => "Where is the data?",
-        ServiceTemplate::Nfs => "Files on a shared disk, for Linux and Unix clients",
+        ServiceTemplate::Nfs => "Shared files for Linux and Unix clients",
         ServiceTemplate::Samba => "Shared folders for Windows and macOS clients",
         ServiceTemplate::Systemd => "Any program that systemd starts, on one node at a time",
         ServiceTemplate::Script => "A program with start, stop and status commands",

@@ -4,6 +4,7 @@
 //! Reads the configuration, edits it with the pure modules `edit` and `section`, validates the result and writes it
 //! back. Every change increments the version. Comments and unknown content are preserved.
 
+mod applications;
 mod backups;
 mod cluster;
 mod databases;

@@ -20,7 +20,7 @@ use super::options::{Options, take};
 use super::remote::Remote;
 use super::run::{admit, block_on, retry, start};
 use super::target::host_conf;
-use super::{backups, storage, take_over, witness, wording};
+use super::{applications, backups, storage, take_over, witness, wording};
 use crate::console::{complain, print};
 
 /// Returns the last lines of the output.
@@ -28,16 +28,20 @@ type Command = fn(&Options, Remote, &[String]) -> Result<String, Fault>;
 
 /// The option of each command, and whether it supports `--dry-run`.
 const COMMANDS: &[(&str, Command, bool)] = &[
+    ("addapp", applications::add, true),
     ("addcopy", add_copy, false),
     ("adddatabase", add_database, false),
+    ("addfolder", applications::add_folder, true),
     ("addfromtemplate", add_from_template, true),
     ("destroycluster", destroy, false),
+    ("growfolder", applications::grow_folder, true),
     ("hand-back", take_over::hand_back, false),
     ("lsbackups", backups::list, false),
     ("rehearse", rehearse, false),
     ("restartdatabase", restart_database, false),
     ("restoredatabase", backups::restore, true),
     ("retry", continue_task, false),
+    ("rmfolder", applications::remove_folder, true),
     ("rmwitness", witness::remove, false),
     ("rollingmaintenance", maintain, false),
     ("runbackup", backups::run, false),
@@ -47,6 +51,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("setwitness", witness::set, false),
     ("take-over", take_over::take_over, true),
     ("testrestore", backups::restore, true),
+    ("updateapp", applications::update, true),
 ];
 
 pub(super) fn is_known(command: &str) -> bool {
@@ -135,7 +140,7 @@ fn restart_database(options: &Options, host: Remote, words: &[String]) -> Result
 
 /// The options have the names of the API's fields.
 fn wanted(name: &str, words: &[String]) -> Result<Wanted, Fault> {
-    const NAMES: [&str; 16] = [
+    const NAMES: [&str; 18] = [
         "template",
         "domain",
         "address",
@@ -144,6 +149,8 @@ fn wanted(name: &str, words: &[String]) -> Result<Wanted, Fault> {
         "route_table",
         "probe_port",
         "device",
+        "size",
+        "space",
         "mountpoint",
         "source",
         "unit",

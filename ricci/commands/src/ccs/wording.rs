@@ -7,7 +7,7 @@ use management::judgement::checks::Severity;
 use management::wire::servers::{Account, Server};
 use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillService};
 use procedures::restore;
-use procedures::{Failure, Plan, StepRecord, database, leave, template, witness};
+use procedures::{Failure, Plan, StepRecord, database, folder, leave, template, witness};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
@@ -69,6 +69,9 @@ pub(super) fn aftermath(plan: &Plan, step: &StepRecord) -> Option<&'static str> 
         Plan::Database(_) | Plan::Copy(_) if step.name == database::Step::Copy.name() => {
             Some("The cluster keeps trying. To see the state, run: clustat --problems")
         }
+        Plan::AddFolder(_) | Plan::Application(_) if step.name != folder::add::Step::Start.name() => Some(
+            "No data is deleted. If you do not retry, free the space of a new folder with: ccs -h HOST --rmfolder NAME",
+        ),
         Plan::Restore(_) if step.name == restore::Step::Restore.name() => Some("The database keeps its present data."),
         Plan::Restore(_) if step.name == restore::Step::Replace.name() => {
             Some("No data is deleted. To see whether the database runs, use clustat.")

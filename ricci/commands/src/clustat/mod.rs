@@ -9,6 +9,7 @@ mod detection;
 mod diagnose;
 pub mod diagnosis;
 mod facts;
+mod folders;
 mod options;
 mod page;
 mod problems;

@@ -46,6 +46,7 @@ pub fn render_text(page: &Page<'_>) -> String {
         // Scripts read the last line of the short format for one service.
         if page.long || page.only_service.is_none() {
             super::databases::render(&mut out, page);
+            super::folders::render(&mut out, page);
         }
     }
     if page.shows_cluster() {

@@ -120,6 +120,8 @@ mod tests {
             ready: Vec::new(),
             next_attempt: None,
             database: None,
+            folders: Vec::new(),
+            applications: Vec::new(),
             checks: Vec::new(),
             copies: false,
             resources: vec![

@@ -1,12 +1,13 @@
 //! Moves services away from a node whose corosync cannot save its state. That corosync exits at the next change of the
-//! membership, which would take the services down just when another node is missing.
+//! membership, which would take the services down just when another node is missing. Also moves a service
+//! whose replicated folder has lost its disk here, so that it depends on one node instead of two.
 //!
 //! Uses the requests of operators, so all their rules apply. A service stays if no healthy node can run it.
 
 use std::collections::BTreeMap;
 
 use shared::ids::{NodeName, RequestId, ServiceName, Time};
-use shared::status::{AlarmKind, ClusterStatus, Command, Membership, NodeStatus, Request};
+use shared::status::{AlarmKind, ClusterStatus, Command, FolderState, Membership, NodeStatus, Request, ServiceStatus};
 use shared::text::ServiceState;
 use shared::why::{Explanation, Verdict};
 
@@ -23,6 +24,11 @@ fn is_failing(node: &NodeStatus) -> bool {
     node.alarms.iter().any(|alarm| alarm.kind == AlarmKind::CorosyncStateUnwritable)
 }
 
+fn has_lost_disk(service: &ServiceStatus, node: &NodeStatus) -> bool {
+    let mut copies = service.folders.iter().flat_map(|folder| &folder.copies);
+    copies.any(|copy| copy.node == node.name && copy.report.state == FolderState::DiskFailed)
+}
+
 impl Evacuation {
     /// The requests to send now.
     pub(crate) fn requests(
@@ -30,7 +36,10 @@ impl Evacuation {
         status: &ClusterStatus,
         explain: impl Fn(&ServiceName) -> Option<Explanation>,
     ) -> Vec<Request> {
-        let Some(local) = status.nodes.iter().find(|node| node.local && is_failing(node)) else {
+        let must_leave = |service: &ServiceStatus, node: &NodeStatus| is_failing(node) || has_lost_disk(service, node);
+        let has_work =
+            |node: &&NodeStatus| node.local && status.services.iter().any(|service| must_leave(service, node));
+        let Some(local) = status.nodes.iter().find(has_work) else {
             self.tried.clear();
             return Vec::new();
         };
@@ -39,7 +48,7 @@ impl Evacuation {
             return Vec::new();
         }
         self.tried.retain(|_, at| status.at.since_ms(*at) < RETRY_MS);
-        let here = status.services.iter().filter(|service| service.owner.as_ref() == Some(&local.name));
+        let here = status.services.iter().filter(|it| it.owner.as_ref() == Some(&local.name) && must_leave(it, local));
         let movable = here.filter(|it| it.state == ServiceState::Started && !it.frozen && it.request.is_none());
         let mut requests = Vec::new();
         for service in movable.map(|service| service.name.clone()) {

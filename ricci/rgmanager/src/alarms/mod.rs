@@ -37,6 +37,7 @@ const REPORTS_MAX: usize = 16;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
     Checks,
+    Containers,
     Disks,
     Duplicates,
     Links,
@@ -102,6 +103,11 @@ impl Alarms {
         self.tasks.spawn(disks::run(context.clone(), options.paths.clone()));
         self.tasks.spawn(exchange::run(self.sent.subscribe(), context.reports.clone()));
         self.tasks.spawn(self.duplicates.watch(options.places.systemctl.clone(), appeared, context.reports.clone()));
+    }
+
+    /// For an observer outside of this module: the configurations, and the way for its alarms.
+    pub(super) fn connect(&self) -> (watch::Receiver<Option<Arc<Conf>>>, mpsc::Sender<Report>) {
+        (self.conf.subscribe(), self.context.reports.clone())
     }
 
     /// Applies a newly activated configuration.

@@ -80,8 +80,14 @@ impl Driver {
                 let _ = before.await;
             }
             systemd::drop_ins::follow(&places.unit_drop_ins, &places.systemctl, &units).await;
-            for unit in systemd::unsuitable(&places.systemctl, &units).await.at_boot {
+            let unsuitable = systemd::unsuitable(&places.systemctl, &units).await;
+            for unit in unsuitable.at_boot {
                 tracing::warn!("{}", systemd::enabled_text(&unit));
+            }
+            for (unit, file) in unsuitable.quadlets {
+                tracing::warn!(
+                    "{unit} belongs to the cluster but also starts at boot. Remove the section [Install] from {file}"
+                );
             }
         }));
     }

@@ -54,6 +54,7 @@ use crate::hurry::{Heartbeats, Power};
 use crate::leaving::Leaving;
 use crate::notice::{self, Appeared, Notice, Noticed, Watched};
 use crate::options::{Options, StartError};
+use crate::prerequisites::Observer;
 use crate::publish::Feed;
 use crate::replicas::{Errand, Replicas};
 use crate::started::Started;
@@ -254,6 +255,8 @@ impl Driver {
             replace: signal(SignalKind::user_defined2())?,
         };
         let runs = Runs::new(options.places.clone(), options.cgroups.clone().ok(), run_ended);
+        let ((conf, found), mut tasks) = (alarms.connect(), JoinSet::new());
+        tasks.spawn(Observer { conf, feed: feed.clone(), errands: errand.clone(), alarms: found, clock }.run());
         let driver = Self {
             engine,
             clock,
@@ -279,7 +282,7 @@ impl Driver {
             evacuation: Evacuation::default(),
             events: VecDeque::new(),
             beside: done_beside,
-            tasks: JoinSet::new(),
+            tasks,
         };
         Ok((driver, reports))
     }

@@ -2,7 +2,7 @@
 //! the local data stays where it is.
 
 use std::fs;
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, chown};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Component, Path, PathBuf};
 
 use management::setup::storage::FileSystem;
@@ -11,16 +11,15 @@ use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::config::{entries, failed};
-use super::system::{failure, query, run};
+use super::system::{failure, is_on_shared_file_system, query, run};
 use crate::agent::problem::ApiError;
 use crate::agent::storage;
 
 /// Where the disk is mounted during the copy.
-const WORK: &str = "/run/cluster/new-disk";
+pub(in crate::agent) const WORK: &str = "/run/cluster/new-disk";
 /// The copy is made in one directory and renamed to the other, so that an interrupted copy never passes as data.
 const INCOMPLETE: &str = ".ricci-incomplete-copy";
 const COMPLETE: &str = ".ricci-complete-copy";
-const SHARED_FILE_SYSTEMS: [&str; 7] = ["nfs", "nfs4", "cifs", "gfs2", "ocfs2", "ceph", "fuse.glusterfs"];
 
 fn text(path: &Path) -> String {
     path.display().to_string()
@@ -37,12 +36,11 @@ pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u3
         Ok(ended) => ended.stdout.split('\t').next().and_then(|bytes| bytes.parse().ok()).unwrap_or(0),
         Err(_) => u64::from(u32::MAX) << 20,
     };
-    let kind = query("findmnt", &["-nfo", "FSTYPE", "--target", &directory]).await;
-    let is_shared = kind.is_ok_and(|ended| SHARED_FILE_SYSTEMS.contains(&ended.stdout.trim()));
+    let is_shared = is_on_shared_file_system(&directory).await;
     Data { directory, mountpoint, bytes, user_id, is_shared }
 }
 
-pub(super) fn is_mounted(directory: &Path) -> bool {
+pub(in crate::agent) fn is_mounted(directory: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).ok().map(|about| about.dev());
     device(directory).is_some_and(|own| Some(own) != device(&directory.join("..")))
 }
@@ -73,7 +71,7 @@ pub(super) async fn inspect(device: &str) -> Result<Option<SharedDisk>, ApiError
     Ok(Some(disk))
 }
 
-pub(super) async fn create_directory(directory: &Path) -> Result<(), ApiError> {
+pub(in crate::agent) async fn create_directory(directory: &Path) -> Result<(), ApiError> {
     let climbs = directory.components().any(|part| part == Component::ParentDir);
     if !directory.is_absolute() || directory.parent().is_none() || climbs {
         return Err(ApiError::bad_request("enter the full path, for example /srv/data"));
@@ -82,7 +80,7 @@ pub(super) async fn create_directory(directory: &Path) -> Result<(), ApiError> {
 }
 
 /// Whether a directory has no files of a server.
-pub(super) fn is_unused(directory: &Path) -> bool {
+pub(in crate::agent) fn is_unused(directory: &Path) -> bool {
     entries(directory).iter().all(|entry| entry.ends_with("lost+found"))
 }
 
@@ -96,7 +94,11 @@ pub(super) async fn hand_over(directory: &str, owner: &str, mode: &str) -> Resul
 }
 
 /// Copies the directory to the disk, unless that has files. Returns the path of the device, and what was done.
-pub(super) async fn fill(device: &str, directory: &Path, may_format: bool) -> Result<(String, Sentence), ApiError> {
+pub(in crate::agent) async fn fill(
+    device: &str,
+    directory: &Path,
+    may_format: bool,
+) -> Result<(String, Sentence), ApiError> {
     let missing = || ApiError::refused(sentence!("this node does not see the disk {id}", id = device));
     let path = find(device).await?.ok_or_else(missing)?;
     let (work, number) = (Path::new(WORK), fs::metadata(&path).map_err(failed("read", &path))?.rdev());
@@ -123,7 +125,7 @@ pub(super) async fn fill(device: &str, directory: &Path, may_format: bool) -> Re
     Ok((device, done))
 }
 
-pub(super) async fn while_mounted<T>(
+pub(in crate::agent) async fn while_mounted<T>(
     device: &str,
     directory: &Path,
     work: impl Future<Output = Result<T, ApiError>>,
@@ -152,9 +154,8 @@ async fn copy(source: &Path, target: &Path) -> Result<bool, ApiError> {
     for entry in entries(&complete) {
         fs::rename(&entry, target.join(entry.file_name().unwrap_or_default())).map_err(failed("write", &entry))?;
     }
-    let about = fs::metadata(&complete).map_err(failed("read", &complete))?;
-    chown(target, Some(about.uid()), Some(about.gid())).map_err(failed("write", target))?;
-    fs::set_permissions(target, about.permissions()).map_err(failed("write", target))?;
+    // The directory is empty by now, so this copies only its owner, mode, ACLs and other attributes.
+    run("cp", &["-aT", &text(&complete), &text(target)]).await?;
     // A kernel can have SELinux without a policy; files then have no label.
     let has_label = rustix::fs::getxattr(source, "security.selinux", &mut [0_u8; 0][..]).is_ok();
     if has_label && Path::new("/sys/fs/selinux/enforce").exists() {

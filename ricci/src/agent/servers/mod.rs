@@ -5,7 +5,7 @@
 mod backups;
 mod config;
 mod copies;
-mod disk;
+pub(super) mod disk;
 mod mariadb;
 mod postgresql;
 mod redis;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Extension, State};
+use management::setup::storage::drbd;
 use management::wire::api::StepDone;
 use management::wire::servers::{InspectServer, Program, Server, ServerFacts, ServerStep, Settings, Setup, Step};
 use shared::agents::programs::Platform;
@@ -30,6 +31,7 @@ use super::app::App;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 use super::routes::Manager;
+use super::storage;
 
 pub(super) use backups::{follow_backup_work, inspect_repository};
 pub use config::read_server_config;
@@ -110,9 +112,13 @@ pub(super) async fn inspect(JsonBody(asked): JsonBody<InspectServer>) -> Result<
         facts.is_mountpoint_taken = mountpoint.is_some_and(|path| disk::is_mounted(Path::new(path)));
     }
     if let Some(address) = asked.address {
-        facts.network = network_of(address, super::balancer::network().await?.attached);
+        facts.network = attached_network(address).await?;
     }
     Ok(Json(ServerFacts { program, ..facts }))
+}
+
+pub(super) async fn attached_network(address: IpAddr) -> Result<Option<String>, ApiError> {
+    Ok(network_of(address, super::balancer::network().await?.attached))
 }
 
 /// The smallest of these networks that contains the address.
@@ -139,7 +145,13 @@ pub(super) async fn step(
         let setup = &request.setup;
         let done = match request.step {
             Step::Stop => stop(setup).await,
-            Step::Data => Box::pin(prepare_data(setup, credentials.as_ref())).await,
+            Step::Data => {
+                let prepare = Box::pin(prepare_data(setup, credentials.as_ref()));
+                match setup.device.as_deref().filter(|_| setup.format).and_then(drbd::resource_of) {
+                    Some(folder) => Box::pin(storage::while_new_primary(&app, folder, prepare)).await,
+                    None => prepare.await,
+                }
+            }
             Step::Configure => Box::pin(configure(setup, credentials.as_ref())).await,
         };
         done.map(|text| Json(StepDone { text }))

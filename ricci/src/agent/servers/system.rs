@@ -1,5 +1,6 @@
 //! Units, init scripts and listening sockets of this node, and the programs that the steps run.
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,8 +13,10 @@ use node::process::{Ended, Run};
 
 /// For queries.
 const QUERY_WAIT: Duration = Duration::from_secs(10);
-/// Copying the data takes the longest.
+const COUNT_WAIT: Duration = Duration::from_secs(100);
 const STEP_WAIT: Duration = Duration::from_secs(3000);
+const COPY_WAIT: Duration = Duration::from_secs(calls::COPY_S);
+const SHARED_FILE_SYSTEMS: [&str; 7] = ["nfs", "nfs4", "cifs", "gfs2", "ocfs2", "ceph", "fuse.glusterfs"];
 
 /// Runs a program that changes nothing, and accepts any exit code.
 pub(in crate::agent) async fn query(program: &str, arguments: &[&str]) -> Result<Ended, ApiError> {
@@ -28,8 +31,8 @@ pub(in crate::agent) async fn output(program: &str, arguments: &[&str]) -> Resul
 
 /// Runs a program with this input, and accepts any exit code. `password` is masked in its errors.
 pub(super) async fn feed(program: &str, arguments: &[&str], input: &str, password: &str) -> Result<Ended, ApiError> {
-    let run =
-        Run { program: Path::new(program), arguments, environment: &[], stdin: input.as_bytes(), wait: STEP_WAIT };
+    let wait = if ["cp", "sync", "rm"].contains(&program) { COPY_WAIT } else { STEP_WAIT };
+    let run = Run { program: Path::new(program), arguments, environment: &[], stdin: input.as_bytes(), wait };
     let ended = run.end().await?;
     let mask = |text: &str| if password.is_empty() { text.to_owned() } else { text.replace(password, "***") };
     Ok(Ended { stdout: mask(&ended.stdout), stderr: mask(&ended.stderr), ..ended })
@@ -107,6 +110,36 @@ fn read_socket(line: &str) -> Vec<(Listener, Option<u32>)> {
     let program = line.split('"').nth(1).unwrap_or("kernel");
     let pid = line.split_once(",pid=").and_then(|(_, rest)| rest.split(',').next()?.parse().ok());
     config::addresses(address).into_iter().map(|address| (Listener { address, program: program.into() }, pid)).collect()
+}
+
+/// The TCP ports that are in use at an address, with their programs.
+pub(in crate::agent) async fn listeners(address: IpAddr) -> Result<Vec<(u16, String)>, ApiError> {
+    let of_line = |line: &str| {
+        let port = line.split_whitespace().nth(3)?.rsplit(':').next()?.parse().ok()?;
+        let (found, _) = read_socket(line).into_iter().find(|(it, _)| config::covers(&[it.address], address))?;
+        Some((port, found.program))
+    };
+    Ok(output("ss", &["-Hltnp"]).await?.lines().filter_map(of_line).collect())
+}
+
+pub(in crate::agent) async fn is_on_shared_file_system(path: &str) -> bool {
+    let kind = query("findmnt", &["-nfo", "FSTYPE", "--target", path]).await;
+    kind.is_ok_and(|ended| SHARED_FILE_SYSTEMS.contains(&ended.stdout.trim()))
+}
+
+/// The space that the files of a directory take. If they are too many to count in time, it is unknown: 0.
+pub(in crate::agent) async fn used_bytes(directory: &str) -> u64 {
+    let arguments = ["-sx", "--block-size=1", "--", directory];
+    let ended = Run { program: Path::new("du"), arguments: &arguments, environment: &[], stdin: b"", wait: COUNT_WAIT }
+        .end()
+        .await;
+    ended.ok().and_then(|ended| ended.stdout.split('\t').next()?.parse().ok()).unwrap_or_default()
+}
+
+/// On the file system that has this path, or would have it.
+pub(in crate::agent) fn free_bytes(path: &Path) -> u64 {
+    let found = path.ancestors().find_map(|path| rustix::fs::statvfs(path).ok());
+    found.map_or(0, |about| about.f_bavail.saturating_mul(about.f_frsize))
 }
 
 pub(super) async fn user_id(user: &str) -> Result<Option<u32>, ApiError> {

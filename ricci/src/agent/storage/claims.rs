@@ -29,7 +29,7 @@ pub(in crate::agent) async fn users(devices: &[PathBuf]) -> Vec<String> {
 
 fn users_of(device: &Path) -> Vec<String> {
     let Ok(path) = device.canonicalize() else { return Vec::new() };
-    let mut users = writers(&path);
+    let mut users = writers(&|file| file == path);
     users.extend(loop_devices(&path));
     if users.is_empty() && is_held(&path) {
         users.push(device.display().to_string());
@@ -53,11 +53,11 @@ pub(super) fn value(file: impl AsRef<Path>) -> Option<String> {
     fs::read_to_string(file).ok().map(|text| text.trim().to_owned())
 }
 
-/// Such as a virtual machine. Monitoring tools only read.
-fn writers(device: &Path) -> Vec<String> {
+/// The processes that have opened a wanted file for writing, such as a virtual machine. Monitoring tools only read.
+pub(in crate::agent) fn writers(is_wanted: &dyn Fn(&Path) -> bool) -> Vec<String> {
     // proc(5): the mode of the link shows how the file was opened.
     let writes = |link: PathBuf| {
-        fs::read_link(&link).is_ok_and(|file| file == device)
+        fs::read_link(&link).is_ok_and(|file| is_wanted(&file))
             && link.symlink_metadata().is_ok_and(|link| link.permissions().mode() & 0o200 != 0)
     };
     let writer = |process: PathBuf| {

@@ -2,16 +2,18 @@
 
 use std::path::Path;
 
+use management::setup::folders;
 use management::setup::storage::FileSystem;
 use management::setup::storage::drbd::{self, Condition, Definition, Resource};
 use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::{created, disk, end_of, facts, is_installed, refused, run};
+use crate::agent::app::App;
 use crate::agent::problem::ApiError;
 use node::files;
 
-const FOLDER: &str = "/etc/drbd.d";
+pub(super) const FOLDER: &str = "/etc/drbd.d";
 /// DRBD tries to connect every 10 s.
 const CONNECT_WAIT_S: u32 = 45;
 
@@ -74,17 +76,61 @@ pub(super) async fn create(definition: &Definition, id: &str, erase: bool) -> Re
 }
 
 pub(super) async fn format(name: &str, kind: FileSystem) -> Result<Sentence, ApiError> {
+    skip_first_copy(name).await?;
+    while_primary(name, format_if_empty(&drbd::device(name), kind)).await.map(|()| created(kind, name))
+}
+
+/// If neither disk has data, the initial synchronization is unnecessary.
+async fn skip_first_copy(name: &str) -> Result<(), ApiError> {
     wait_connected(&find(name).await?).await?;
     if run("drbdadm", &["dstate", name]).await?.stdout.trim() == "Inconsistent/Inconsistent" {
-        // Neither disk has data, so the initial synchronization is unnecessary.
         run("drbdadm", &["new-current-uuid", "--clear-bitmap", &format!("{name}/0")]).await?;
     }
+    Ok(())
+}
+
+/// Makes this node the primary for some work. DRBD refuses that while the other node is one.
+pub(in crate::agent) async fn while_primary<T>(
+    name: &str,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
     run("drbdadm", &["primary", name]).await?;
-    let formatted = format_if_empty(&drbd::device(name), kind).await;
     // udev opens the device after each change, which prevents the demotion.
     let _ = run("udevadm", &["settle"]).await;
-    run("drbdadm", &["secondary", name]).await?;
-    formatted.map(|()| created(kind, name))
+    let done = work.await;
+    let _ = run("udevadm", &["settle"]).await;
+    let demoted = run("drbdadm", &["secondary", name]).await;
+    done.and_then(|done| demoted.map(|_| done))
+}
+
+pub(in crate::agent) async fn require_unused(app: &App, name: &str) -> Result<(), ApiError> {
+    let conf = crate::agent::conf::read(app).await?.and_then(|(_, text)| shared::conf::load_view(&text));
+    match conf.as_ref().and_then(|conf| folders::find(conf, name)) {
+        Some((service, _)) => {
+            Err(refused(&sentence!("{what} is already used by {used_by}", what = name, used_by = service.name)))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Like `while_primary`, for a replicated folder that no service has used yet. What an earlier attempt has copied may
+/// be outdated, so the device is blank.
+pub(in crate::agent) async fn while_new_primary<T>(
+    app: &App,
+    name: &str,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    super::folder_space::find(name).await?;
+    require_unused(app, name).await?;
+    skip_first_copy(name).await?;
+    let blank = async {
+        let device = drbd::device(name);
+        // Left by a ricci that was killed.
+        let _ = end_of("umount", &["--all-targets", &device]).await;
+        run("wipefs", &["--all", &device]).await?;
+        work.await
+    };
+    while_primary(name, blank).await
 }
 
 async fn format_if_empty(device: &str, kind: FileSystem) -> Result<(), ApiError> {

@@ -7,6 +7,7 @@ mod devices_file;
 mod disk;
 mod drbd;
 mod facts;
+pub(super) mod folder_space;
 mod inspection;
 mod iscsi;
 mod locks;
@@ -29,8 +30,9 @@ use super::app::App;
 use super::problem::ApiError;
 use node::process::{Ended, Run};
 
-pub(super) use claims::users;
+pub(super) use claims::{users, writers};
 pub(super) use disk::{is_empty, make_local_file_system};
+pub(super) use drbd::{require_unused, while_new_primary, while_primary};
 pub(super) use inspection::inspect;
 pub(super) use iscsi::targets;
 pub(super) use sbd::remove as remove_sbd;

@@ -4,3 +4,4 @@ pub mod agent_differences;
 pub mod checks;
 pub mod diagnosis;
 pub mod health;
+mod prerequisites;

@@ -1,7 +1,9 @@
 //! Plans, checks and steps that set something up on the nodes.
 
+pub mod applications;
 pub mod balancer;
 pub mod databases;
 pub mod fencing;
+pub mod folders;
 pub mod storage;
 pub mod witness;

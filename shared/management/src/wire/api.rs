@@ -1,7 +1,7 @@
 //! The HTTP interface of ricci, `/v1`: paths, bodies and errors. The crate `calls` combines them with methods and
 //! time limits.
 //!
-//! TLS only. `ALIVE`, `PAIR`, `PEER_FACTS` and `PEER_BUNDLE` are open to all clients; everything else requires a
+//! TLS only. `ALIVE`, `PAIR` and the paths for peers are open to all clients; everything else requires a
 //! paired client certificate.
 
 pub mod schemas;
@@ -48,6 +48,20 @@ pub mod path {
     pub const SERVER_INSPECTION: &str = "/v1/servers/inspection";
     /// POST `ServerStep` → `StorageStepDone`: prepares a server for the cluster.
     pub const SERVER_STEP: &str = "/v1/servers/step";
+    /// POST `FolderQuery` → `FolderFacts`: the place and the space of a replicated folder on this node.
+    pub const FOLDER_INSPECTION: &str = "/v1/folders/inspection";
+    /// POST `FolderStep` → `StorageStepDone`: creates, fills, enlarges or removes a replicated folder.
+    pub const FOLDER_STEP: &str = "/v1/folders/step";
+    /// POST `ProjectQuery` → `ProjectFacts`: the project of Docker Compose in a directory.
+    pub const PROJECT: &str = "/v1/applications/project";
+    /// POST `HostNeeds` → `HostFacts`: whether this node can run a project.
+    pub const APPLICATION_INSPECTION: &str = "/v1/applications/inspection";
+    /// POST `ApplicationStep` → `ApplicationDone`: prepares a project for the cluster, or updates its images.
+    pub const APPLICATION_STEP: &str = "/v1/applications/step";
+    /// POST `ImagesQuestion`, open → the output of `docker save`, for a node with the same corosync key.
+    pub const PEER_IMAGES: &str = "/v1/applications/images";
+    /// GET → `[ContainerStatus]`: the containers of a service on this node. Query: `log`, the name of one.
+    pub const CONTAINERS: &str = "/v1/services/{service}/containers";
     /// POST `CopyQuery` → `CopyFacts`: whether this node can hold a copy of a replicated database.
     pub const COPY_INSPECTION: &str = "/v1/databases/inspection";
     /// POST `CopyQuery` → `StorageStepDone`: stops the server of the distribution, and renames its data folder.

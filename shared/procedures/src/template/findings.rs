@@ -84,7 +84,7 @@ pub(super) fn of_nodes(wanted: &Wanted, found: &Resolved, reports: &[Report]) ->
     findings.extend(network(wanted, found, &hosts));
     findings.extend(logins(wanted, found, &hosts));
     findings.extend(local_data(wanted, found, &hosts));
-    if let Some(device) = &wanted.device {
+    if let Some(device) = wanted.shared_device() {
         findings.extend(disk(device, &found.mountpoint, &hosts));
         findings.extend(disk_in_use(device, reports));
     }
@@ -238,7 +238,12 @@ fn local_data(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Option<
     );
     Some(match wanted.device {
         Some(_) => warning(text, sentence!("Leave the mount point empty, so that the disk holds the data.")),
-        None => warning(text, sentence!("Enter a shared disk, unless all nodes have the same read-only data.")),
+        None => warning(
+            text,
+            sentence!(
+                "Enter the size of a replicated folder or a shared disk, unless all nodes have the same read-only data."
+            ),
+        ),
     })
 }
 

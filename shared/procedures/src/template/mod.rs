@@ -3,25 +3,28 @@
 
 mod cloud;
 pub mod findings;
+mod replicated;
 mod review;
 mod wanted;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::judgement::checks::Severity;
+use management::setup::folders::{self, Layout};
 use management::wire::servers::{self, InspectServer, Server, ServerStep};
-use shared::conf::client_check;
 use shared::conf::edit::{Edit, ResourceSpec, ServiceSpec};
 use shared::conf::model::Conf;
+use shared::conf::{Document, client_check};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 use self::findings::Report;
-use crate::cluster::{Cluster, check_edits};
+use crate::cluster::{Cluster, check_edits, model};
 use crate::context::{Context, saved};
 use crate::entries::{FieldError, Sketch, nodes_of};
 use crate::failure::{Failure, Result, outdated};
+use crate::folder;
 use crate::procedure::{Procedure, Stage, Terms, called};
 use crate::service::{Start, generate_secrets, is_saved};
 
@@ -79,6 +82,7 @@ pub async fn inspect(cluster: &dyn Cluster, subject: &InspectServer, hosts: &[No
 
 /// Checks a new service against the nodes and the configuration `text`. Changes nothing.
 pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Result<Review> {
+    let (entered, wanted) = (wanted, &replicated::with_device(wanted)?);
     let assumed = wanted.service(&wanted.assumed());
     check_entries(wanted, &assumed)?;
     let hosts = nodes_of(&with_service(text, &assumed)?, std::slice::from_ref(&assumed.name));
@@ -91,7 +95,7 @@ pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Resul
         script: wanted.file.clone(),
         port: wanted.port,
         address: wanted.ip(),
-        device: wanted.device.clone(),
+        device: wanted.shared_device().cloned(),
         mountpoint: match wanted.template.server() {
             None | Some(Server::Nfs | Server::Samba) => Some(wanted.assumed().mountpoint),
             Some(_) => wanted.mountpoint.clone(),
@@ -102,9 +106,13 @@ pub async fn review(cluster: &dyn Cluster, wanted: &Wanted, text: &str) -> Resul
         _ => inspect(cluster, &subject, &hosts).await?,
     };
     let mut review = review::review(wanted, &reports, cluster.unique());
+    review.creation.accepted.iter_mut().for_each(|(accepted, _)| accepted.clone_from(entered));
+    if !review.has_errors() {
+        replicated::add_folder(cluster, wanted, (&model(text)?, &hosts), &mut review).await?;
+    }
     if !review.has_errors() {
         check_entries(wanted, &review.creation.service)?;
-        let conf = with_service(text, &review.creation.service)?;
+        let conf = check_edits(text, &review.creation.edits(text))?;
         review.add(findings::of_services(&conf, &assumed.name));
     }
     Ok(review)
@@ -118,9 +126,22 @@ fn refuse(findings: impl IntoIterator<Item = Finding>) -> Result<()> {
 }
 
 impl Creation {
+    fn edits(&self, text: &str) -> Vec<Edit> {
+        match &self.folder {
+            Some(layout) => {
+                folders::edits::add_service(&Document::parse(text).0, self.service.clone(), &layout.nodes())
+            }
+            None => vec![Edit::AddService { service: self.service.clone() }],
+        }
+    }
+
+    fn shared_device(&self) -> Option<&String> {
+        self.setup.device.as_ref().filter(|_| self.folder.is_none())
+    }
+
     /// A task can be retried long after its review, when another service has taken the unit or the disk.
     fn refuse_conflicts(&self, text: &str) -> Result<Conf> {
-        let conf = with_service(text, &self.service)?;
+        let conf = check_edits(text, &self.edits(text))?;
         refuse(findings::of_services(&conf, &self.service.name)).map(|()| conf)
     }
 
@@ -130,7 +151,7 @@ impl Creation {
 
     async fn prepare(&self, ctx: &Context<'_>, step: servers::Step) -> Result<Text> {
         self.refuse_conflicts(&ctx.cluster.conf().await?)?;
-        if let (servers::Step::Data, Some(device)) = (step, &self.setup.device) {
+        if let (servers::Step::Data, Some(device)) = (step, self.shared_device()) {
             let mut reports = inspect(ctx.cluster, &self.disk(), &[]).await?;
             // The node checks itself, after it has removed what an interrupted step has left.
             reports.retain(|report| Some(&report.node) != ctx.step.node.as_ref());
@@ -141,16 +162,17 @@ impl Creation {
 
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
         let (service, text) = (&self.service, ctx.cluster.conf().await?);
-        if is_saved(&text, service) {
+        let has_folder = |layout: &Layout| model(&text).is_ok_and(|conf| folders::find(&conf, layout.name()).is_some());
+        if is_saved(&text, service) || self.folder.as_ref().is_some_and(has_folder) {
             return Ok(saved(None));
         }
         let conf = self.refuse_conflicts(&text)?;
         // Blank disks cannot be told apart, so they are compared when one has its file system.
-        if let Some(device) = self.setup.device.as_ref().filter(|_| self.setup.format) {
+        if let Some(device) = self.shared_device().filter(|_| self.setup.format) {
             let hosts = nodes_of(&conf, std::slice::from_ref(&service.name));
             refuse(findings::unshared_disk(device, &inspect(ctx.cluster, &self.disk(), &hosts).await?))?;
         }
-        let add = |_: &str| Ok(vec![Edit::AddService { service: service.clone() }]);
+        let add = |text: &str| Ok(self.edits(text));
         ctx.change_conf(sentence!("{subject} added", subject = service.name), &add).await.map(saved)
     }
 }
@@ -182,7 +204,10 @@ impl Procedure for Creation {
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        let layout = || self.folder.as_ref().ok_or_else(|| Failure::refused("this task has no such step"));
         match step {
+            Step::FolderKey => folder::store_key(ctx, layout()?).await,
+            Step::Folder => folder::create(ctx, layout()?).await,
             Step::Passwords => {
                 let names = Vec::from_iter(self.setup.account.as_ref().map(|account| account.secret.clone()));
                 let mut nodes: Vec<NodeName> = self.stages.iter().filter_map(|it| it.nodes.clone()).flatten().collect();
@@ -194,7 +219,11 @@ impl Procedure for Creation {
             Step::Data => self.prepare(ctx, servers::Step::Data).await,
             Step::Configure => self.prepare(ctx, servers::Step::Configure).await,
             Step::Save => self.save(ctx).await,
-            Step::Start => Start { ctx, service: &self.service.name }.run().await,
+            Step::Start => {
+                let start = Start { ctx, service: &self.service.name };
+                let answer = start.run().await?;
+                folder::with_protection(&start, answer).await
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 //! Asks no node.
 
 use management::judgement::checks::Severity;
+use management::setup::folders::Layout;
 use management::wire::servers::{Account, Login, Settings, Setup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,8 @@ use crate::procedure::Stage;
 
 steps! {
     Passwords = "service-passwords": "Store the passwords",
+    FolderKey = "folder-key": "Store the key of the folder",
+    Folder = "folder-create": "Create the copy",
     /// Stops the server, and disables it at boot.
     Stop = "server-stop": "Stop the server",
     /// Copies its data to the shared disk, and creates its account.
@@ -31,6 +34,9 @@ pub struct Creation {
     pub service: ServiceSpec,
     pub setup: Setup,
     pub stages: Vec<Stage<Step>>,
+    /// The replicated folder that holds the data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<Layout>,
     /// The entries, and the corrections of their review. Earlier releases did not store them.
     pub accepted: Option<(Wanted, Vec<Text>)>,
 }
@@ -124,7 +130,8 @@ fn setup(wanted: &Wanted, found: &Resolved, hosts: &[Known<'_>]) -> Setup {
         share: is_samba.then(|| wanted.plain_name()),
         directory: (has_disk || is_samba).then(|| found.mountpoint.clone()),
         device: wanted.device.clone(),
-        format: has_disk && hosts.iter().all(|(_, facts)| facts.disk.as_ref().is_some_and(|it| it.content.is_none())),
+        format: wanted.size.is_some()
+            || (has_disk && hosts.iter().all(|(_, facts)| facts.disk.as_ref().is_some_and(|it| it.content.is_none()))),
     }
 }
 
@@ -135,7 +142,13 @@ fn corrections(wanted: &Wanted, setup: &Setup, hosts: &[Known<'_>], source: Opti
     all.extend(running.map(|nodes| sentence!("Stop {unit} on {nodes}", unit, nodes)));
     let enabled = those(hosts, |facts| facts.program.as_ref().is_some_and(|it| it.starts_at_boot));
     all.extend(enabled.map(|nodes| sentence!("Disable {unit} at boot on {nodes}", unit, nodes)));
-    if let (Some(device), Some(directory), Some(node)) = (&setup.device, &setup.directory, source) {
+    if let (Some(_), Some(directory), Some(node)) = (&wanted.size, &setup.directory, source) {
+        all.push(sentence!(
+            "Copy {directory} from {node} into the folder. The originals stay below the mount",
+            directory,
+            node
+        ));
+    } else if let (Some(device), Some(directory), Some(node)) = (&setup.device, &setup.directory, source) {
         if setup.format {
             all.push(sentence!("Create an ext4 file system on the blank disk {device}", device));
         }
@@ -207,7 +220,7 @@ pub(super) fn review(wanted: &Wanted, reports: &[Report], unique: u32) -> Review
         settings: hosts.iter().find_map(|(_, facts)| facts.settings.clone()),
         source,
         sources,
-        creation: Creation { service: wanted.service(&found), setup, stages, accepted },
+        creation: Creation { service: wanted.service(&found), setup, stages, folder: None, accepted },
     };
     review.add(findings::of_nodes(wanted, &found, reports));
     review

@@ -112,6 +112,10 @@ pub struct Wanted {
     pub probe_port: Option<u16>,
     /// A disk that all nodes reach: a block device, `LABEL=…` or `UUID=…`.
     pub device: Option<String>,
+    /// Instead of `device`: the size of a new replicated folder, for example `20G`.
+    pub size: Option<String>,
+    /// Where the two nodes store that folder: `NODE/GROUP`, `NODE/DISK` or `NODE/file`. Default: chosen by the review.
+    pub space: Option<String>,
     /// Default: where the server keeps its data, or /srv/NAME.
     pub mountpoint: Option<String>,
     /// The node whose data is copied to an empty disk. Default: the node with the most data.
@@ -163,25 +167,18 @@ impl Wanted {
     /// Without blanks around the values, and without empty ones.
     pub fn trimmed(mut self) -> Self {
         self.name = self.name.trim().to_owned();
-        let Self {
-            domain,
-            address,
-            device,
-            mountpoint,
-            unit,
-            file,
-            target,
-            options,
-            xmlfile,
-            interface,
-            route_table,
-            ..
-        } = &mut self;
-        for field in [domain, address, device, mountpoint, unit, file, target, options, xmlfile, interface, route_table]
-        {
+        let network = [&mut self.domain, &mut self.address, &mut self.interface, &mut self.route_table];
+        let data = [&mut self.device, &mut self.size, &mut self.space, &mut self.mountpoint];
+        let program = [&mut self.unit, &mut self.file, &mut self.target, &mut self.options, &mut self.xmlfile];
+        for field in network.into_iter().chain(data).chain(program) {
             *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         }
         self
+    }
+
+    /// The disk, unless the template creates it as a replicated folder.
+    pub(super) fn shared_device(&self) -> Option<&String> {
+        self.device.as_ref().filter(|_| self.size.is_none())
     }
 
     pub(super) fn ip(&self) -> Option<IpAddr> {

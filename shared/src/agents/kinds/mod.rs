@@ -138,6 +138,8 @@ pub enum Compose {
     DomainFile,
     /// `migrate="pause"` → one more option of `migrate_options`.
     PausedMigration,
+    /// Adds no parameter; refuses those that the agent of `<compose>` cannot read.
+    CheckedApplication,
     /// The resource's name → this parameter.
     NameAs(&'static str),
 }

@@ -636,6 +636,35 @@ pub const KINDS: &[Kind] = &[
         ..BASE
     },
     Kind {
+        name: "compose",
+        title: "Compose application",
+        runs: Runs::Ocf { provider: "ricci", agent: "compose" },
+        attributes: &[
+            NAME.required(),
+            same("directory")
+                .required()
+                .unique()
+                .path()
+                .effect("The folder with the Compose file.")
+                .example("/srv/shop"),
+            same("project").effect("Default: the name of the folder."),
+            same("files").effect("Separated by commas. Default: the files that Compose finds in the folder."),
+            same("env_files").effect("Separated by commas. Default: .env."),
+            same("profiles").effect("Separated by commas."),
+            same("images")
+                .effect("The images that every node must have. An update of the application sets them.")
+                .example("web=3f2a1b9c0d1e"),
+            known("former_images").effect("The images before the last update."),
+            same("updates").holds(COUNT).effect("Counts the updates. A change restarts the containers."),
+            same("max_repairs").holds(COUNT).reloads().effect(
+                "How often a container is started again within ten minutes before the service fails. Default: 5.",
+            ),
+        ],
+        compose: &[Compose::CheckedApplication],
+        max_instances: 1,
+        ..BASE
+    },
+    Kind {
         name: "vm",
         title: "Virtual machine",
         runs: ocf("VirtualDomain"),

@@ -1,6 +1,7 @@
 //! luci in Chromium, with a cluster on hosts in namespaces.
 
 mod agreement;
+mod compose;
 mod databases;
 mod everyday;
 mod fencing;

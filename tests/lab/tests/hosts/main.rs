@@ -8,6 +8,7 @@ mod backups;
 mod chaos;
 mod client_checks;
 mod commands;
+mod compose;
 mod copies;
 mod corosync;
 mod database_commands;

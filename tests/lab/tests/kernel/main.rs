@@ -3,9 +3,11 @@
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic and print durations")]
 
 mod balancer;
+mod compose;
 mod crashes;
 mod directors;
 mod drbd;
+mod folders;
 mod gfs2;
 mod nfs;
 mod pacemaker;
@@ -68,8 +70,12 @@ fn pair(rm: &str) -> ClusterOptions {
 
 /// Returns when both nodes are members and accept `ccs`.
 fn boot(options: ClusterOptions, equip: impl FnOnce(LabOptions) -> LabOptions) -> Cluster {
-    let cluster =
-        Cluster::boot_named(options, |hosts| equip(LabOptions::hosts(hosts)).with_kernels().unwrap()).unwrap();
+    boot_with(options, |lab| equip(lab).with_kernels().unwrap())
+}
+
+/// `equip` also gives the hosts their kernels.
+fn boot_with(options: ClusterOptions, equip: impl FnOnce(LabOptions) -> LabOptions) -> Cluster {
+    let cluster = Cluster::boot_named(options, |hosts| equip(LabOptions::hosts(hosts))).unwrap();
     for host in [1, 2] {
         sh(&cluster, host, "echo ricci:westos | chpasswd");
         cluster.wait_members(host, &[1, 2], SOON).unwrap();

@@ -25,17 +25,17 @@ const QUESTION: &str = "diagnosis question";
 const ANSWER: &str = "diagnosis answer";
 
 /// HKDF with SHA-256.
-pub(in crate::clustat) fn proof(key: &[u8], purpose: &str, certificate: &Fingerprint) -> Option<String> {
+pub fn proof(key: &[u8], purpose: &str, certificate: &Fingerprint) -> Option<String> {
     let expander = TLS13_AES_128_GCM_SHA256.tls13()?.hkdf_provider.extract_from_secret(None, key);
     Some(sha256_hex(expander.expand_block(&[purpose.as_bytes(), certificate.to_string().as_bytes()]).as_ref()))
 }
 
 /// Compares digests, so that the time reveals nothing about the right proof.
-pub(in crate::clustat) fn is_proof(given: &str, key: &[u8], purpose: &str, certificate: &Fingerprint) -> bool {
+pub fn is_proof(given: &str, key: &[u8], purpose: &str, certificate: &Fingerprint) -> bool {
     proof(key, purpose, certificate).is_some_and(|right| sha256_hex(right.as_bytes()) == sha256_hex(given.as_bytes()))
 }
 
-pub(in crate::clustat) async fn read_key(places: &Places) -> Option<Vec<u8>> {
+pub async fn read_key(places: &Places) -> Option<Vec<u8>> {
     let path = places.corosync_dir.join("authkey");
     within(move || std::fs::read(&path).ok().filter(|_| super::key_state(&path) != KeyFile::Missing)).await?
 }
@@ -91,7 +91,7 @@ async fn ask_any(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>, is_reached: b
 }
 
 /// The certificate of the ricci at this address.
-pub(in crate::clustat) async fn certificate_of(address: SocketAddr) -> Option<Fingerprint> {
+pub async fn certificate_of(address: SocketAddr) -> Option<Fingerprint> {
     let seen = Arc::default();
     let alive = client(Trust::Any(Arc::clone(&seen)))?.get(format!("https://{address}{}", path::ALIVE));
     read::<Alive>(alive.timeout(LIMIT)).await?;
@@ -124,7 +124,7 @@ pub(in crate::clustat) async fn body<T: serde::de::DeserializeOwned>(
     serde_json::from_slice(&bytes).ok()
 }
 
-pub(in crate::clustat) fn client(trust: Trust) -> Option<reqwest::Client> {
+pub fn client(trust: Trust) -> Option<reqwest::Client> {
     let mut config = pinning::client(trust).ok()?.with_no_client_auth();
     // With the legacy protocol enabled, ricci treats a client without ALPN as a legacy client.
     config.alpn_protocols = vec![b"http/1.1".to_vec()];

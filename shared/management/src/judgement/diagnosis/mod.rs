@@ -21,6 +21,7 @@ use shared::sentence::{Sentence, Text};
 use shared::status::{Alarm, AlarmKind};
 use shared::text::shell_word as word;
 
+use crate::judgement::prerequisites::{Lack, lacks};
 pub use facts::Facts;
 use facts::{NodeFacts, Peer};
 pub use links::waiting;
@@ -71,6 +72,7 @@ impl Cause {
             AlarmKind::OtherManager => "other-manager",
             AlarmKind::DuplicateAddress => "duplicate-address",
             AlarmKind::DuplicateUnit => "duplicate-unit",
+            AlarmKind::DuplicateContainer => "duplicate-container",
             AlarmKind::CorosyncStateUnwritable | AlarmKind::FilesUnwritable => "disk-unwritable",
             AlarmKind::ReleaseTooOld => "release-differs",
             AlarmKind::FenceMethod => "fence-method-doubted",
@@ -87,6 +89,12 @@ impl Cause {
             cause.run_on = advice.args.get("host").map(|host| NodeName(host.to_string()));
         }
         Self { service: alarm.service.clone(), ..cause }
+    }
+
+    fn of_lack(service: &ServiceName, Lack { code, node, summary, advice, command, .. }: Lack<'_>) -> Self {
+        let cause =
+            Self { service: Some(service.clone()), ..Self::of_node(code, node, sentence!("{^text}.", text = summary)) };
+        command.into_iter().fold(cause, |cause, command| cause.run_on(node, command)).advise(advice)
     }
 
     fn advise(self, advice: Sentence) -> Self {
@@ -145,6 +153,9 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
     match status {
         None => found.extend(of_nodes),
         Some(status) => {
+            for own in status.services.iter().filter(|it| service.is_none_or(|name| *name == it.name)) {
+                found.extend(lacks(own).into_iter().map(|lack| Cause::of_lack(&own.name, lack)));
+            }
             found.extend(services::causes(&cluster, status, service, &of_nodes, &latent));
             if service.is_none() {
                 found.extend(of_nodes);

@@ -8,6 +8,7 @@ mod client_checks;
 mod database_copies;
 mod databases;
 mod fence_failures;
+mod folders;
 mod latent;
 mod nodes;
 mod problem;
@@ -162,6 +163,7 @@ fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) ->
     services::add_problems(status, &mut problems);
     problems.extend(client_checks::problems(status));
     databases::add_problems(status, &mut problems);
+    folders::add_problems(status, &mut problems);
     for problem in &mut problems {
         problem.since = recorded_begin(problem, records).or(problem.since);
     }

@@ -59,7 +59,7 @@ pub enum Kind {
     ServiceDown,
     /// A service runs, but fails a client check.
     ClientCheck,
-    /// The commits of a replicated database are on one node only, or wait for a standby.
+    /// The writes to a replicated database or folder are on one node only, or wait for a standby.
     Replication,
     /// A service runs without some of its resources, or another node is not ready to take it over.
     ServiceDegraded,

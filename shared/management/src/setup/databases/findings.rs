@@ -20,11 +20,11 @@ pub(super) const RESERVE_BYTES: u64 = 512 << 20;
 /// A node with its installed server.
 pub(super) type Host<'a> = (&'a NodeName, &'a Installed);
 
-pub(super) fn error(text: Sentence, remedy: Sentence) -> Finding {
+pub(crate) fn error(text: Sentence, remedy: Sentence) -> Finding {
     Finding { node: None, severity: Severity::Error, text: text.into(), remedy: remedy.into() }
 }
 
-pub(super) fn warning(text: Sentence, remedy: Sentence) -> Finding {
+pub(crate) fn warning(text: Sentence, remedy: Sentence) -> Finding {
     Finding { severity: Severity::Warning, ..error(text, remedy) }
 }
 

@@ -4,10 +4,10 @@
 pub mod backups;
 pub mod edits;
 mod facts;
-mod findings;
+pub(super) mod findings;
 pub mod progress;
 mod review;
-mod wanted;
+pub(super) mod wanted;
 pub mod words;
 
 use shared::conf::client_check::CheckKind;

@@ -69,21 +69,21 @@ pub struct Wanted {
     pub replace: Vec<NodeName>,
 }
 
-pub(super) fn invalid(field: &'static str, text: Sentence) -> Invalid {
+pub(crate) fn invalid(field: &'static str, text: Sentence) -> Invalid {
     Invalid { field, text }
 }
 
 /// Without the blanks and quotes that come with pasted text.
-pub(super) fn bare(text: &str) -> &str {
+pub(crate) fn bare(text: &str) -> &str {
     text.trim_matches(|letter: char| letter.is_whitespace() || "\"'“”‘’".contains(letter))
 }
 
-fn items(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn items(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| letter == ',' || letter.is_whitespace()).map(bare).filter(|item| !item.is_empty())
 }
 
 /// An address with an optional prefix length.
-fn network(field: &'static str, text: &str) -> Result<String, Invalid> {
+pub(crate) fn network(field: &'static str, text: &str) -> Result<String, Invalid> {
     let (address, prefix) = text.split_once('/').map_or((text, None), |(address, prefix)| (address, Some(prefix)));
     let fits = |address: IpAddr| {
         prefix.is_none_or(|prefix| {
@@ -116,7 +116,7 @@ pub(super) fn mode(offer: &Offer, text: &str) -> Result<ReplicationMode, Invalid
 }
 
 /// The named nodes, in the order and spelling of cluster.conf.
-pub(super) fn nodes(conf: &Conf, field: &'static str, text: &str) -> Result<Vec<NodeName>, Invalid> {
+pub(crate) fn nodes(conf: &Conf, field: &'static str, text: &str) -> Result<Vec<NodeName>, Invalid> {
     let is = |node: &NodeName, name: &str| node.as_str().eq_ignore_ascii_case(name);
     if let Some(name) = items(text).find(|name| !conf.nodes.iter().any(|node| is(&node.name, name))) {
         return Err(invalid(field, sentence!("{name} is not a node of this cluster", name)));

@@ -83,29 +83,34 @@ fn add_sbd(new: &NewSbd, document: &Document, facts: &[NodeFacts]) -> Result<Vec
 
 fn add_drbd(new: &NewDrbd, document: &Document) -> Result<Vec<Edit>, EditError> {
     let NewDrbd { resource: name, service, mountpoint, file_system, .. } = new;
-    let (checks, mut present): (Vec<_>, Vec<_>) = read(document, service)?.resources.into_iter().partition(|one| {
-        matches!(one.kind.as_str(), shared::conf::client_check::ELEMENT | shared::conf::database::ELEMENT)
-    });
+    let present = read(document, service)?.resources;
     if present.iter().any(|one| one.kind == "drbd" && one.attributes.get("resource") == Some(name)) {
         return Ok(Vec::new());
     }
-    let mount = attributes(&[
-        ("name", name),
-        ("device", &drbd::device(name)),
-        ("mountpoint", mountpoint),
-        ("fstype", file_system.name()),
-        ("force_unmount", "1"),
-    ]);
-    // Addresses and scripts would start before a <drbd> beside them. Its children start in document order.
-    present.sort_by_key(|one| start_level("service", &one.kind));
-    present.insert(0, resource("fs", mount));
-    let drbd =
-        ResourceSpec { children: present, ..resource("drbd", attributes(&[("name", name), ("resource", name)])) };
-    Ok(vec![Edit::SetService {
-        name: service.clone(),
-        attributes: AttributeChanges::new(),
-        resources: Some([drbd].into_iter().chain(checks).collect()),
-    }])
+    let resources = [vec![mount_of_drbd(name, mountpoint, *file_system)], in_start_order(present)].concat();
+    let resources = Some(inside_drbd(name, resources));
+    Ok(vec![Edit::SetService { name: service.clone(), attributes: AttributeChanges::new(), resources }])
+}
+
+pub(crate) fn mount_of_drbd(name: &str, mountpoint: &str, file_system: FileSystem) -> ResourceSpec {
+    let device = drbd::device(name);
+    let own = [("name", name), ("device", &device), ("mountpoint", mountpoint), ("fstype", file_system.name())];
+    resource("fs", attributes(&[&own[..], &[("force_unmount", "1")]].concat()))
+}
+
+/// The children of `<drbd>` start in document order, and those of a service by their types.
+pub(crate) fn in_start_order(mut resources: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
+    resources.sort_by_key(|one| start_level("service", &one.kind));
+    resources
+}
+
+/// Addresses and scripts would start before a `<drbd>` beside them.
+pub(crate) fn inside_drbd(name: &str, resources: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
+    let (checks, children): (Vec<_>, Vec<_>) = resources.into_iter().partition(|one| {
+        matches!(one.kind.as_str(), shared::conf::client_check::ELEMENT | shared::conf::database::ELEMENT)
+    });
+    let drbd = ResourceSpec { children, ..resource("drbd", attributes(&[("name", name), ("resource", name)])) };
+    [drbd].into_iter().chain(checks).collect()
 }
 
 fn add_volume(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> {
@@ -147,11 +152,11 @@ fn add_volume(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> 
     }
 }
 
-fn attributes(pairs: &[(&str, &str)]) -> Attributes {
+pub(crate) fn attributes(pairs: &[(&str, &str)]) -> Attributes {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-fn resource(kind: &str, attributes: Attributes) -> ResourceSpec {
+pub(crate) fn resource(kind: &str, attributes: Attributes) -> ResourceSpec {
     ResourceSpec { kind: kind.to_owned(), reference: None, attributes, actions: Vec::new(), children: Vec::new() }
 }
 

@@ -22,7 +22,10 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 
 pub use checks::{Finding, check, check_edits, check_inspections, check_sbd, compare};
+pub(super) use checks::{check_drbd_node, check_hostnames, check_mount_point};
+pub(super) use edits::{attributes, in_start_order, inside_drbd, mount_of_drbd, resource};
 pub use edits::{edits, nodes_without_mount};
+pub(super) use facts::Known;
 pub use facts::{Disk, LockManagers, Lockspace, NodeFacts, NodeStorage, Session, Volume, VolumeGroup};
 pub use inspection::{Inspect, Inspected, Inspection, MountPoint};
 pub use paths::{multipath_advice, split_portal};

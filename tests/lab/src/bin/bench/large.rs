@@ -146,6 +146,8 @@ fn status() -> ClusterStatus {
         ready: Vec::new(),
         next_attempt: None,
         database: None,
+        folders: Vec::new(),
+        applications: Vec::new(),
         checks: Vec::new(),
         copies: false,
         resources: vec![

@@ -6,6 +6,7 @@
 
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
+mod application;
 mod commands;
 mod database;
 mod detect;
@@ -49,6 +50,16 @@ enum What {
     Detect(Runs),
     /// Write gaps of a replicated PostgreSQL, beside those of Patroni.
     Database(database::Wanted),
+    /// Failover of a Compose application, beside its start by hand.
+    Application(Count),
+    /// Synced writes to a replicated folder, beside those to DRBD that was set up by hand.
+    Folder(Count),
+}
+
+#[derive(Args)]
+struct Count {
+    #[arg(long, default_value_t = 10)]
+    runs: usize,
 }
 
 /// Options of `detect` and `relocate`.
@@ -116,6 +127,8 @@ fn main() -> Result<()> {
             println!("{}", load());
             Ok(())
         }
+        What::Application(Count { runs }) => application::failover(runs),
+        What::Folder(Count { runs }) => application::writes(runs),
         What::Time(series) => commands::time(&series),
     }
 }

@@ -8,7 +8,7 @@ use crate::setup::storage::drbd::{Condition, is_name};
 use crate::setup::storage::facts::Known;
 use crate::setup::storage::{FileSystem, NewDrbd, NodeStorage};
 use shared::conf::model::Conf;
-use shared::ids::NodeName;
+use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 
 pub(super) fn check_new(new: &NewDrbd, known: &Known<'_>, conf: &Conf) -> Vec<Finding> {
@@ -27,9 +27,15 @@ pub(super) fn check_new(new: &NewDrbd, known: &Known<'_>, conf: &Conf) -> Vec<Fi
         }
     }
     findings.extend(check_service(&new.service, conf).or_else(|| check_domain(new, conf)));
-    findings.extend(check_fencing(conf));
-    findings.extend(check_nesting(conf, &new.mountpoint, Some(&new.service)));
-    findings.extend(check_unused(conf, "mountpoint", &new.mountpoint));
+    findings.extend(check_mount_point(conf, &new.mountpoint, &new.service));
+    findings
+}
+
+/// Whether the service can mount a new file system there.
+pub(crate) fn check_mount_point(conf: &Conf, mountpoint: &str, service: &ServiceName) -> Vec<Finding> {
+    let mut findings = check_fencing(conf);
+    findings.extend(check_nesting(conf, mountpoint, Some(service)));
+    findings.extend(check_unused(conf, "mountpoint", mountpoint));
     findings
 }
 
@@ -55,12 +61,30 @@ fn check_settings(new: &NewDrbd, conf: &Conf) -> Vec<Finding> {
 }
 
 fn check_node(new: &NewDrbd, node: &NodeName, storage: &NodeStorage, id: &String) -> Vec<Finding> {
-    let mut findings = check_software(node, storage, new.file_system);
-    findings.extend(missing(node, storage, "drbdadm"));
-    findings.extend(missing_module(node, storage, "drbd"));
-    findings.extend(check_fstab(node, storage, &new.mountpoint));
+    let mut findings = check_drbd_node((node, storage), &new.resource, &new.mountpoint, new.file_system);
     findings.extend(check_disk(node, storage, id));
     findings.extend(storage.disk(id).and_then(|disk| check_content(id, &disk.content, new.erase.contains(id))));
+    if !storage.addresses.is_empty() && storage.disk(id).is_some_and(|disk| disk.link.is_none()) {
+        findings.push(error(
+            Some(node),
+            sentence!("The disk {id} has no name in /dev/disk/by-id on {node}", id, node),
+            sentence!("Create it on {node} with: udevadm trigger", node),
+        ));
+    }
+    findings
+}
+
+/// Whether the node can run a new DRBD resource with this name.
+pub(crate) fn check_drbd_node(
+    (node, storage): (&NodeName, &NodeStorage),
+    name: &str,
+    mountpoint: &str,
+    file_system: FileSystem,
+) -> Vec<Finding> {
+    let mut findings = check_software(node, storage, file_system);
+    findings.extend(missing(node, storage, "drbdadm"));
+    findings.extend(missing_module(node, storage, "drbd"));
+    findings.extend(check_fstab(node, storage, mountpoint));
     let mut refuse = |text, remedy| findings.push(error(Some(node), text, remedy));
     if let Some(why) = &storage.drbd_problem {
         refuse(
@@ -68,9 +92,9 @@ fn check_node(new: &NewDrbd, node: &NodeName, storage: &NodeStorage, id: &String
             sentence!("Check the configuration on {node} with: drbdadm dump", node),
         );
     }
-    if storage.drbd(&new.resource).is_some() {
+    if storage.drbd(name).is_some() {
         refuse(
-            sentence!("{node} already has a DRBD resource named {name}", node, name = new.resource),
+            sentence!("{node} already has a DRBD resource named {name}", node, name),
             sentence!("Choose another name, or remove the resource from /etc/drbd.d."),
         );
     }
@@ -78,11 +102,6 @@ fn check_node(new: &NewDrbd, node: &NodeName, storage: &NodeStorage, id: &String
         refuse(
             sentence!("The cluster address of {node} is unknown", node),
             sentence!("Start the cluster on {node}. If it is running, upgrade ricci there.", node),
-        );
-    } else if storage.disk(id).is_some_and(|disk| disk.link.is_none()) {
-        refuse(
-            sentence!("The disk {id} has no name in /dev/disk/by-id on {node}", id, node),
-            sentence!("Create it on {node} with: udevadm trigger", node),
         );
     }
     findings

@@ -20,6 +20,7 @@ use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
+pub(crate) use drbd::{check_drbd_node, check_mount_point};
 pub use inspections::check_inspections;
 pub use sbd::check_sbd;
 
@@ -155,7 +156,7 @@ fn missing_module(node: &NodeName, storage: &NodeStorage, module: &str) -> Optio
 }
 
 /// LVM and DRBD identify a node by its host name. Two nodes with one name would both own a volume group.
-fn check_hostnames(known: &Known<'_>) -> Vec<Finding> {
+pub(crate) fn check_hostnames(known: &Known<'_>) -> Vec<Finding> {
     let is_unique = |name: &str| known.iter().filter(|(_, storage)| storage.hostname == name).count() == 1;
     let named = known.iter().map(|(node, storage)| (*node, &storage.hostname)).filter(|(_, name)| !name.is_empty());
     named

@@ -287,7 +287,15 @@ fn nodes_with_local_disks() -> Vec<NodeFacts> {
 }
 
 fn copy(name: &str, condition: Condition, primary: bool) -> Vec<Resource> {
-    vec![Resource { name: name.into(), minors: vec![0], port: Some(7788), primary, condition, out_of_sync_bytes: 0 }]
+    vec![Resource {
+        name: name.into(),
+        minors: vec![0],
+        port: Some(7788),
+        primary,
+        condition,
+        is_ahead: false,
+        out_of_sync_bytes: 0,
+    }]
 }
 
 fn with_third_node(text: &str) -> String {

@@ -6,8 +6,9 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::setup::storage::NewDrbd;
 use crate::setup::storage::facts::Known;
+use crate::setup::storage::{NewDrbd, NodeStorage};
+use shared::ids::NodeName;
 
 /// By convention, DRBD uses TCP ports from this one upwards.
 const FIRST_PORT: u16 = 7788;
@@ -38,6 +39,11 @@ pub fn device(resource: &str) -> String {
     format!("/dev/drbd/by-res/{resource}/0")
 }
 
+/// The resource that has this `device`.
+pub fn resource_of(device: &str) -> Option<&str> {
+    device.strip_prefix("/dev/drbd/by-res/")?.strip_suffix("/0").filter(|name| is_name(name))
+}
+
 /// Whether a new resource can have this name. systemd reads a dash in `drbd@NAME` as a slash, and drbdadm reads `all`
 /// as every resource.
 pub fn is_name(name: &str) -> bool {
@@ -51,14 +57,25 @@ impl Definition {
     /// Chooses a device number and a port that no node uses. Replication uses the last cluster link, because the first
     /// one usually carries the clients. `None` if facts are missing, which the checks report.
     pub(in crate::setup::storage) fn new(new: &NewDrbd, known: &Known<'_>) -> Option<Self> {
-        let hosts = new.disks.iter().map(|(node, disk)| {
+        let link = |node: &NodeName, storage: &NodeStorage| storage.disk(new.disks.get(node)?)?.link.clone();
+        Self::on(&new.resource, new.disks.keys(), known, link)
+    }
+
+    /// Like `new`. `disk` gives the path of a node's disk.
+    pub(crate) fn on<'a>(
+        resource: &str,
+        nodes: impl Iterator<Item = &'a NodeName>,
+        known: &Known<'_>,
+        disk: impl Fn(&NodeName, &NodeStorage) -> Option<String>,
+    ) -> Option<Self> {
+        let hosts = nodes.map(|node| {
             let (_, storage) = known.iter().find(|(name, _)| *name == node)?;
             let address = storage.addresses.last()?.parse().ok()?;
-            Some(Host { hostname: storage.hostname.clone(), address, disk: storage.disk(disk)?.link.clone()? })
+            Some(Host { hostname: storage.hostname.clone(), address, disk: disk(node, storage)? })
         });
         let existing = || known.iter().flat_map(|(_, storage)| &storage.drbd);
         Some(Self {
-            resource: new.resource.clone(),
+            resource: resource.to_owned(),
             minor: (0..u32::MAX).find(|minor| existing().all(|one| !one.minors.contains(minor)))?,
             port: (FIRST_PORT..u16::MAX).find(|port| existing().all(|one| one.port != Some(*port)))?,
             hosts: hosts.collect::<Option<Vec<_>>>()?.try_into().ok()?,
@@ -67,6 +84,11 @@ impl Definition {
 
     /// The text of the file; `None` if the file cannot hold one of the values.
     pub fn render(&self) -> Option<String> {
+        self.render_with("", "")
+    }
+
+    /// Like `render`, with further settings in the sections `disk` and `net`.
+    pub(crate) fn render_with(&self, disk: &str, net: &str) -> Option<String> {
         let Self { resource, minor, port, hosts } = self;
         let is_plain =
             |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '"' | '\\'));
@@ -74,10 +96,10 @@ impl Definition {
             return None;
         }
         let mut text = format!("resource \"{resource}\" {{\n");
-        text += "    disk { fencing resource-and-stonith; }\n";
+        text += &format!("    disk {{ fencing resource-and-stonith; {disk}}}\n");
         text += "    handlers { fence-peer \"/usr/libexec/ricci/fence_drbd\"; }\n";
         // Defaults of DRBD, repeated because the section "common" may change them.
-        text += "    net { protocol C; after-sb-0pri disconnect; after-sb-1pri disconnect; }\n";
+        text += &format!("    net {{ protocol C; after-sb-0pri disconnect; after-sb-1pri disconnect; {net}}}\n");
         for Host { hostname, address, disk } in hosts {
             let address = if address.is_ipv6() { format!("ipv6 [{address}]") } else { address.to_string() };
             let volume = format!("volume 0 {{ device minor {minor}; disk \"{disk}\"; meta-disk internal; }}");

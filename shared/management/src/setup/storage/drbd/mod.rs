@@ -3,5 +3,5 @@
 mod definition;
 mod state;
 
-pub use definition::{Definition, Host, device, is_name};
+pub use definition::{Definition, Host, device, is_name, resource_of};
 pub use state::{Condition, Resource, read};

@@ -24,6 +24,9 @@ pub struct Resource {
     pub condition: Condition,
     /// The amount of data that differs between the nodes, as far as this node has recorded it.
     pub out_of_sync_bytes: u64,
+    /// Its data is current, and that of the other node is known not to be.
+    #[serde(default)]
+    pub is_ahead: bool,
 }
 
 /// The state of the replication, from good to bad.
@@ -82,6 +85,9 @@ pub fn read(dump: &str, proc_drbd: &str, hostname: &str) -> Option<Vec<Resource>
             primary: states().any(|state| state.roles.starts_with("Primary")),
             condition: states().map(VolumeState::condition).max()?,
             out_of_sync_bytes: states().map(|state| state.out_of_sync_kb << 10).fold(0, u64::saturating_add),
+            is_ahead: states().all(|state| {
+                matches!(state.disks, "UpToDate/Outdated" | "UpToDate/Inconsistent" | "UpToDate/Diskless")
+            }),
             minors,
         })
     };

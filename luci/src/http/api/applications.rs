@@ -1,0 +1,179 @@
+//! Replicated folders and Compose applications in the API. The state of a folder is part of its service's status.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use management::setup::applications::{ContainerStatus, ImageSource, NewApplication};
+use management::setup::databases::Review;
+use management::setup::folders::NewFolder;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+
+use super::databases::{accepted, refusal};
+use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
+use crate::app::applications::Reviewed;
+use crate::app::databases::Accepted;
+use crate::app::{App, AppError, Who};
+use crate::http::auth::{Route, Rule, get, post};
+use crate::repo::clusters::Cluster;
+use crate::repo::users::Role;
+
+type Named = Path<(String, String)>;
+type Started = Answer<(StatusCode, Json<ReviewedTask>)>;
+
+pub(super) fn routes() -> Vec<Route> {
+    let starts = |summary| says(summary, 202).gives::<ReviewedTask>();
+    let reviews = |summary| says(summary, 200).gives::<Review>();
+    vec![
+        post("/api/v1/clusters/{cluster}/application-review", ADMINISTRATOR, review_application)
+            .doc(reviews("Check a Compose project on the nodes; nothing is changed").takes::<NewApplication>()),
+        post("/api/v1/clusters/{cluster}/applications", ADMINISTRATOR, add_application)
+            .doc(starts("Make a Compose project a service; the response names the task").takes::<NewApplication>()),
+        post("/api/v1/clusters/{cluster}/services/{service}/application/update", ADMINISTRATOR, update)
+            .doc(starts("Give a Compose application new images, or its former ones").takes::<ApplicationUpdate>()),
+        get("/api/v1/clusters/{cluster}/services/{service}/containers", VIEWER, containers)
+            .doc(says("List the containers on the owner of a service", 200).gives::<Containers>()),
+        get("/api/v1/clusters/{cluster}/services/{service}/containers/{container}", Rule::Service(Role::Operator), log)
+            .doc(says("Get a container with the end of its log", 200).gives::<ContainerStatus>()),
+        post("/api/v1/clusters/{cluster}/folder-review", ADMINISTRATOR, review_folder)
+            .doc(reviews("Check the nodes for a replicated folder; nothing is changed").takes::<NewFolder>()),
+        post("/api/v1/clusters/{cluster}/folders", ADMINISTRATOR, add_folder)
+            .doc(starts("Add a replicated folder to a service; the response names the task").takes::<NewFolder>()),
+        post("/api/v1/clusters/{cluster}/folders/{folder}/grow", ADMINISTRATOR, grow_folder)
+            .doc(starts("Enlarge a replicated folder while it is in use").takes::<FolderGrowth>()),
+        post("/api/v1/clusters/{cluster}/folders/{folder}/remove", ADMINISTRATOR, remove_folder)
+            .doc(starts("End the replication of a folder; one node keeps the files").takes::<FolderRemoval>()),
+    ]
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ReviewedTask {
+    task: String,
+    review: Review,
+}
+
+async fn review(app: &App, who: &Who, cluster: &Cluster, change: Reviewed) -> Answer<Json<Review>> {
+    Ok(Json(Box::pin(app.start_reviewed(who, cluster, &change, Accepted::Nothing)).await?.0))
+}
+
+async fn start(app: &App, who: &Who, cluster: &Cluster, change: Reviewed, accept: bool) -> Started {
+    match Box::pin(app.start_reviewed(who, cluster, &change, accepted(accept))).await? {
+        (review, Some(task)) => Ok((StatusCode::ACCEPTED, Json(ReviewedTask { task, review }))),
+        (review, None) => Err(refusal(&review).into()),
+    }
+}
+
+async fn review_application(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Body(new): Body<NewApplication>,
+) -> Answer<Json<Review>> {
+    review(&app, &who, &cluster, Reviewed::AddApplication(new)).await
+}
+
+async fn add_application(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Body(new): Body<NewApplication>,
+) -> Started {
+    let accept = new.accept;
+    start(&app, &who, &cluster, Reviewed::AddApplication(new), accept).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ApplicationUpdate {
+    #[serde(default)]
+    images: ImageSource,
+}
+
+async fn update(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, service)): Named,
+    Body(body): Body<ApplicationUpdate>,
+) -> Started {
+    start(&app, &who, &cluster, Reviewed::UpdateApplication(ServiceName::parse(&service), body.images), true).await
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Containers {
+    /// `null`: the service has no owner.
+    node: Option<NodeName>,
+    containers: Vec<ContainerStatus>,
+}
+
+async fn containers(State(app): State<App>, cluster: Cluster, Path((_, service)): Named) -> Answer<Json<Containers>> {
+    let name = ServiceName::parse(&service);
+    if app.known_conf(cluster.id).await?.is_none_or(|conf| conf.service(&name).is_none()) {
+        return Err(AppError::NoSuch { what: "service", name: service }.into());
+    }
+    let (node, containers) = app.containers(&cluster, &name, None, Duration::from_secs(20)).await?.unzip();
+    Ok(Json(Containers { node, containers: containers.unwrap_or_default() }))
+}
+
+async fn log(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, service, container)): Path<(String, String, String)>,
+) -> Answer<Json<ContainerStatus>> {
+    Ok(Json(app.container_log(&cluster, &ServiceName::parse(&service), &container).await?.1))
+}
+
+async fn review_folder(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Body(new): Body<NewFolder>,
+) -> Answer<Json<Review>> {
+    review(&app, &who, &cluster, Reviewed::AddFolder(new)).await
+}
+
+async fn add_folder(State(app): State<App>, who: Who, cluster: Cluster, Body(new): Body<NewFolder>) -> Started {
+    let accept = new.accept;
+    start(&app, &who, &cluster, Reviewed::AddFolder(new), accept).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct FolderGrowth {
+    /// The new total, for example `40G`.
+    size: String,
+}
+
+async fn grow_folder(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, name)): Named,
+    Body(body): Body<FolderGrowth>,
+) -> Started {
+    start(&app, &who, &cluster, Reviewed::GrowFolder { name, size: body.size }, true).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct FolderRemoval {
+    /// The name of the folder again.
+    confirm: String,
+}
+
+async fn remove_folder(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path((_, name)): Named,
+    Body(body): Body<FolderRemoval>,
+) -> Started {
+    if body.confirm != name {
+        return Err(AppError::field("confirm", sentence!("type the name {name} to confirm", name)).into());
+    }
+    start(&app, &who, &cluster, Reviewed::RemoveFolder { name }, true).await
+}

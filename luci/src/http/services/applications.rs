@@ -1,0 +1,191 @@
+//! The forms of Compose applications and replicated folders, and the log of a container. Each form shows a review, and
+//! starts its task when that review is accepted.
+
+use axum::extract::{Path, Query, State};
+use axum::http::Uri;
+use axum::response::{IntoResponse, Redirect};
+use management::setup::applications::{ImageSource, NewApplication};
+use management::setup::folders::NewFolder;
+use serde::Deserialize;
+use shared::ids::ServiceName;
+use shared::sentence;
+
+use crate::app::applications::Reviewed;
+use crate::app::databases::Accepted;
+use crate::app::{App, AppError, Who};
+use crate::http::auth::{Route, Rule, get, post};
+use crate::http::conf::{frame, known};
+use crate::http::error::PageError;
+use crate::http::forms::Fields;
+use crate::http::pages::{Page, at, form_errors, render, render_refused};
+use crate::http::parts::services::service_address;
+use crate::http::resources::form::at_fields;
+use crate::http::session::Posted;
+use crate::repo::clusters::Cluster;
+use crate::repo::users::Role;
+use crate::views::form_errors::FormErrors;
+use crate::views::services::containers::ContainerLogPage;
+use crate::views::services::databases::ReviewPart;
+use crate::views::services::reviewed::{Form, ReviewedPage, Subject};
+
+pub(in crate::http) fn routes() -> Vec<Route> {
+    const ADMIN: Rule = Rule::Cluster(Role::Administrator);
+    vec![
+        get("/clusters/{cluster}/add-application", ADMIN, show),
+        post("/clusters/{cluster}/add-application", ADMIN, submit),
+        get("/clusters/{cluster}/services/{service}/update-application", ADMIN, show),
+        post("/clusters/{cluster}/services/{service}/update-application", ADMIN, submit),
+        get("/clusters/{cluster}/services/{service}/add-folder", ADMIN, show),
+        post("/clusters/{cluster}/services/{service}/add-folder", ADMIN, submit),
+        get("/clusters/{cluster}/services/{service}/grow-folder", ADMIN, show),
+        post("/clusters/{cluster}/services/{service}/grow-folder", ADMIN, submit),
+        get("/clusters/{cluster}/services/{service}/remove-folder", ADMIN, show),
+        post("/clusters/{cluster}/services/{service}/remove-folder", ADMIN, submit),
+        get("/clusters/{cluster}/services/{service}/container-log", Rule::Service(Role::Operator), log),
+    ]
+}
+
+/// The parts of a path, or of a query.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Names {
+    service: String,
+    folder: String,
+    container: String,
+}
+
+fn subject(uri: &Uri, service: &str, folder: &str) -> Result<Subject, AppError> {
+    let name = uri.path().rsplit('/').next().unwrap_or_default();
+    let form = Form::parse(name).ok_or_else(|| AppError::NoSuch { what: "request", name: name.to_owned() })?;
+    Ok(Subject { form, service: ServiceName::parse(service), folder: folder.to_owned() })
+}
+
+fn change(Subject { form, service, folder }: &Subject, fields: &Fields) -> Result<Reviewed, AppError> {
+    let text = |name: &str| fields.text(&format!("a-{name}")).to_owned();
+    let [name, size, source, space, erase] = ["name", "size", "source", "space", "erase"].map(text);
+    let nodes = fields.all("node").join(",");
+    Ok(match form {
+        Form::AddApplication => {
+            let [directory, address, data, port, local] = ["directory", "address", "data", "port", "local"].map(text);
+            let entries = NewApplication {
+                name,
+                directory,
+                address,
+                data,
+                size,
+                nodes,
+                source,
+                port,
+                local,
+                space,
+                erase,
+                accept: false,
+            };
+            Reviewed::AddApplication(entries)
+        }
+        Form::UpdateApplication => Reviewed::UpdateApplication(service.clone(), ImageSource::parse(&text("images"))?),
+        Form::AddFolder => {
+            let (mountpoint, service) = (text("mountpoint"), service.to_string());
+            Reviewed::AddFolder(NewFolder {
+                name,
+                mountpoint,
+                size,
+                service,
+                nodes,
+                source,
+                space,
+                erase,
+                accept: false,
+            })
+        }
+        Form::GrowFolder => Reviewed::GrowFolder { name: folder.clone(), size },
+        Form::RemoveFolder => Reviewed::RemoveFolder { name: folder.clone() },
+    })
+}
+
+async fn page(
+    app: &App,
+    who: Who,
+    cluster: &Cluster,
+    subject: Subject,
+    sent: Option<&Fields>,
+) -> Result<ReviewedPage, PageError> {
+    let conf = known(app, &who, &cluster.name).await?.conf;
+    let (root, back) = match subject.form {
+        Form::AddApplication => (at(cluster, ""), at(cluster, "/add-service")),
+        _ if conf.service(&subject.service).is_none() => {
+            return Err(AppError::NoSuch { what: "service", name: subject.service.bare().to_owned() }.into());
+        }
+        _ => (service_address(cluster, subject.service.as_str()), service_address(cluster, subject.service.as_str())),
+    };
+    let (shell, head) = frame(app, who, cluster, "services").await?;
+    let [fields, more] = subject.fields(&conf, |name| Some(sent?.text(&format!("a-{name}")).to_owned()));
+    let chosen = sent.map(|fields| fields.all("node")).unwrap_or_default();
+    let nodes = subject.nodes(&conf).into_iter().map(|node| (chosen.iter().any(|name| name == node.as_str()), node));
+    Ok(ReviewedPage {
+        shell,
+        head,
+        action: format!("{root}/{}", subject.form.name()),
+        back,
+        fields,
+        more,
+        nodes: nodes.collect(),
+        subject,
+        review: None,
+        errors: FormErrors::default(),
+    })
+}
+
+/// Reviews the entries, and starts the task if that review was accepted.
+async fn check(app: &App, who: Who, cluster: &Cluster, subject: Subject, fields: &Fields) -> Page {
+    let is_accepted = !fields.text("accept").is_empty();
+    let unconfirmed = fields.name_error(&subject.folder).filter(|_| is_accepted && subject.form == Form::RemoveFolder);
+    let accepted = if unconfirmed.is_some() { Accepted::Nothing } else { Accepted::Shown(fields.text("accept")) };
+    let started = async { Box::pin(app.start_reviewed(&who, cluster, &change(&subject, fields)?, accepted)).await };
+    let (review, refused) = match started.await {
+        Ok((_, Some(task))) => return Ok(Redirect::to(&format!("/tasks/{task}")).into_response()),
+        Ok((review, None)) => (Some(review), unconfirmed.map(|text| AppError::field("form", text))),
+        Err(error) => (None, Some(error)),
+    };
+    let is_usable = refused.is_none() && review.as_ref().is_some_and(|review| !review.has_errors());
+    let errors = refused.map(form_errors).transpose()?.map(at_fields).unwrap_or_default();
+    let review = review.map(|review| ReviewPart { all_clear: "The nodes are ready.", ..ReviewPart::new(&review, "") });
+    let page = ReviewedPage { review, errors, ..page(app, who, cluster, subject, Some(fields)).await? };
+    if is_usable { render(&page) } else { render_refused(&page) }
+}
+
+async fn show(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    uri: Uri,
+    Path(path): Path<Names>,
+    Query(query): Query<Names>,
+) -> Page {
+    render(&page(&app, who, &cluster, subject(&uri, &path.service, &query.folder)?, None).await?)
+}
+
+async fn submit(
+    State(app): State<App>,
+    cluster: Cluster,
+    uri: Uri,
+    Path(path): Path<Names>,
+    Posted { who, fields }: Posted,
+) -> Page {
+    Box::pin(check(&app, who, &cluster, subject(&uri, &path.service, fields.text("folder"))?, &fields)).await
+}
+
+async fn log(
+    State(app): State<App>,
+    who: Who,
+    cluster: Cluster,
+    Path(path): Path<Names>,
+    Query(query): Query<Names>,
+) -> Page {
+    let service = ServiceName::parse(&path.service);
+    let (node, container) = app.container_log(&cluster, &service, &query.container).await?;
+    let (shell, head) = frame(&app, who, &cluster, "services").await?;
+    let heading = sentence!("Log of {name} on {node}", name = container.name, node).into();
+    let back = service_address(&cluster, service.as_str());
+    render(&ContainerLogPage { shell, head, heading, log: container.log.unwrap_or_default(), back })
+}

@@ -1,0 +1,111 @@
+//! The commands of `ccs` for replicated folders and Compose applications. Each shows its review, and runs a procedure.
+
+use management::setup::applications::{ImageSource, NewApplication};
+use management::setup::databases::Review;
+use management::setup::folders::NewFolder;
+use procedures::Plan;
+use procedures::application::adopt::AddApplication;
+use procedures::application::update::UpdateApplication;
+use procedures::folder::add::AddFolder;
+use procedures::folder::grow::GrowFolder;
+use procedures::folder::remove::RemoveFolder;
+use shared::ids::ServiceName;
+
+use super::cluster::Nodes;
+use super::fault::Fault;
+use super::options::{Options, take};
+use super::remote::Remote;
+use super::run::{block_on, start};
+use super::wording;
+use crate::console::print;
+
+fn carry_out(
+    options: &Options,
+    nodes: &Nodes,
+    (review, plan): (Review, Option<impl Into<Plan>>),
+) -> Result<String, Fault> {
+    wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
+    print(&wording::changes(&review.changes));
+    match plan {
+        Some(plan) if !options.dry_run => start(options, nodes, plan, None),
+        _ => Ok("Nothing was changed.\n".to_owned()),
+    }
+}
+
+fn require(entries: &[(&str, &String)]) -> Result<(), Fault> {
+    let missing = entries.iter().find(|(_, value)| value.is_empty());
+    missing.map_or(Ok(()), |(name, _)| Err(Fault::usage(format!("{name}= is missing"))))
+}
+
+/// The stop of a service ends the programs that use its folder, and that could be this one.
+fn nodes(options: &Options, host: Remote) -> Result<Nodes, Fault> {
+    let nodes = Nodes::of_host(options, host)?.without_draft()?;
+    std::env::set_current_dir("/").map_err(|error| Fault::new(format!("cannot change to /: {error}")))?;
+    Ok(nodes)
+}
+
+pub(super) fn add_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let names = ["mountpoint", "size", "service", "nodes", "source", "space", "erase"];
+    let [mountpoint, size, service, chosen, source, space, erase] =
+        take("addfolder", rest, names)?.map(Option::unwrap_or_default);
+    require(&[("mountpoint", &mountpoint), ("size", &size)])?;
+    let entries =
+        NewFolder { name: name.clone(), mountpoint, size, service, nodes: chosen, source, space, erase, accept: true };
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(AddFolder::plan(&nodes, &entries))?)
+}
+
+pub(super) fn grow_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, size] = words else { return Err(options.misused()) };
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(GrowFolder::plan(&nodes, name, size.strip_prefix("size=").unwrap_or(size)))?)
+}
+
+pub(super) fn remove_folder(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name] = words else { return Err(options.misused()) };
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(RemoveFolder::plan(&nodes, name))?)
+}
+
+pub(super) fn add(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let names = ["directory", "address", "size", "data", "nodes", "source", "port", "local", "space", "erase"];
+    let [directory, address, size, data, chosen, source, port, local, space, erase] =
+        take("addapp", rest, names)?.map(Option::unwrap_or_default);
+    require(&[
+        ("directory", &directory),
+        ("address", &address),
+        ("size", if data.is_empty() { &size } else { &data }),
+    ])?;
+    let entries = NewApplication {
+        name: name.clone(),
+        directory,
+        address,
+        data,
+        size,
+        nodes: chosen,
+        source,
+        port,
+        local,
+        space,
+        erase,
+        accept: true,
+    };
+    let nodes = nodes(options, host)?;
+    let done = carry_out(options, &nodes, block_on(AddApplication::plan(&nodes, &entries))?)?;
+    let host = options.host.as_deref().unwrap_or_default();
+    Ok(if options.dry_run {
+        done
+    } else {
+        format!("{done}To try it on each node, run: ccs -h {host} --rehearse {name}\n")
+    })
+}
+
+pub(super) fn update(options: &Options, host: Remote, words: &[String]) -> Result<String, Fault> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let [images] = take("updateapp", rest, ["images"])?.map(Option::unwrap_or_default);
+    let (source, nodes) = (ImageSource::parse(&images)?, nodes(options, host)?);
+    let (review, update) = block_on(UpdateApplication::plan(&nodes, &ServiceName::parse(name), source))?;
+    carry_out(options, &nodes, (review, Some(update)))
+}

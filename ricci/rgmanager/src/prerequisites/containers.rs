@@ -1,0 +1,153 @@
+//! Keeps Docker from running an application by itself, and checks that this node has its images.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use node::compose::{self, Record};
+use node::docker::{self, Container, DockerError};
+use shared::attributes::Values;
+use shared::conf::compose::Application;
+use shared::conf::model::Conf;
+use shared::conf::prerequisite::application_attribute;
+use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
+use shared::placement::is_allowed;
+use shared::sentence;
+use shared::status::{Alarm, AlarmKind, ApplicationFault, ClusterStatus, Phase};
+use shared::text::ServiceState;
+
+use crate::publish::Feed;
+
+/// As for a removed address: long enough for operators and monitoring.
+const REMOVED_SHOWN_MS: u64 = 60_000;
+const IMAGES_EVERY_MS: u64 = 10_000;
+/// Docker restarts for an upgrade, and is slow on a busy node.
+const DOWN_AFTER_MS: u64 = 15_000;
+const ROUND_WAIT: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub(super) struct Docker {
+    /// Those of this configuration.
+    applications: Option<(ConfVersion, Vec<Watched>)>,
+    /// Containers that Docker will not restart.
+    tamed: BTreeSet<String>,
+    removed: BTreeMap<String, Alarm>,
+    down_since: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Watched {
+    service: ServiceName,
+    application: Application,
+    /// When this node last had all images.
+    complete_at: Option<Time>,
+    lacks_image: bool,
+}
+
+fn watched(conf: &Conf, local: NodeId) -> Vec<Watched> {
+    let services =
+        conf.services.iter().filter(|service| !service.prerequisites.is_empty() && is_allowed(conf, service, local));
+    let all = services
+        .flat_map(|service| Application::all_of(service).map(|application| (service.name.clone(), application)));
+    all.map(|(service, application)| Watched { service, application, complete_at: None, lacks_image: false }).collect()
+}
+
+impl Docker {
+    pub(super) fn alarms(&mut self, now: Time) -> Vec<Alarm> {
+        self.removed.retain(|_, alarm| now.since_ms(alarm.since) < REMOVED_SHOWN_MS);
+        self.removed.values().cloned().collect()
+    }
+
+    pub(super) async fn observe(&mut self, conf: Option<&Conf>, feed: &Feed, now: Time) -> Values {
+        let status = feed.status();
+        let Some((conf, local)) = conf.zip(super::local(&status)) else { return Values::new() };
+        let known = self.applications.take().filter(|(version, _)| *version == conf.version);
+        let mut all = known.map_or_else(|| watched(conf, local.id), |(_, all)| all);
+        let is_installed = !all.is_empty() && docker::is_installed();
+        let responds = is_installed
+            && docker::is_running()
+            && matches!(tokio::time::timeout(ROUND_WAIT, self.ask(&mut all, feed, now)).await, Ok(Ok(())));
+        self.down_since = if responds { None } else { self.down_since.or(Some(now)) };
+        let is_down = self.down_since.is_some_and(|since| now.since_ms(since) >= DOWN_AFTER_MS);
+        let value = |Watched { application, lacks_image, .. }: &Watched| {
+            let name = application_attribute(&application.project);
+            let mut others =
+                status.nodes.iter().filter(|node| !node.local).filter_map(|node| node.attributes.get(&name));
+            let faults = [
+                (!is_installed, ApplicationFault::NoDocker),
+                (compose::has_other_images(application), ApplicationFault::OtherImages),
+                (
+                    others.any(|value| ApplicationFault::read(value) == ApplicationFault::OtherImages),
+                    ApplicationFault::NotCopied,
+                ),
+                (*lacks_image && responds, ApplicationFault::NoImage),
+                (is_down, ApplicationFault::DockerDown),
+            ];
+            faults.into_iter().find(|(applies, _)| *applies).map(|(_, fault)| (name, fault.name().to_owned()))
+        };
+        let values = all.iter().filter_map(value).collect();
+        self.applications = Some((conf.version, all));
+        values
+    }
+
+    async fn ask(&mut self, all: &mut [Watched], feed: &Feed, now: Time) -> Result<(), DockerError> {
+        let containers = docker::containers().await?;
+        self.tamed.retain(|id| containers.iter().any(|container| container.id == *id));
+        for one in all {
+            for container in containers.iter().filter(|it| compose::belongs_to(it, &one.application)) {
+                // Another round follows, and a container can vanish meanwhile.
+                if let Err(error) = self.correct(one, container, &feed.status(), now).await {
+                    tracing::debug!("cannot correct the container {}: {error}", container.name());
+                }
+            }
+            if one.complete_at.is_none_or(|at| now.since_ms(at) >= IMAGES_EVERY_MS) {
+                let mut is_complete = true;
+                for tag in one.application.tags() {
+                    is_complete &= docker::image(&tag).await?.is_some();
+                }
+                (one.lacks_image, one.complete_at) = (!is_complete, is_complete.then_some(now));
+            }
+        }
+        Ok(())
+    }
+
+    /// The agent writes its record before it creates a container, so this never races with a start here.
+    async fn correct(
+        &mut self,
+        one: &Watched,
+        container: &Container,
+        status: &ClusterStatus,
+        now: Time,
+    ) -> Result<(), DockerError> {
+        if compose::is_by_hand(container) && !self.tamed.contains(&container.id) {
+            docker::forbid_restart(&container.id).await?;
+            self.tamed.insert(container.id.clone());
+        }
+        let service = status.service(&one.service).filter(|_| status.phase == Phase::Member && status.quorum.quorate);
+        let runs =
+            service.filter(|it| matches!(it.state, ServiceState::Starting | ServiceState::Started) && !it.frozen);
+        let Some((owner, node)) = runs.and_then(|it| it.owner.as_ref()).zip(super::local(status).map(|it| &it.name))
+        else {
+            return Ok(());
+        };
+        // What the cluster has left behind in a power cut does not run, and the next start removes it.
+        let is_stray = container.runs() || (compose::is_by_hand(container) && container.state != "created");
+        if owner == node || !is_stray || Record::read(&one.application).is_some() {
+            return Ok(());
+        }
+        docker::remove(&container.id).await?;
+        let name = one.service.bare();
+        let cause = sentence!(
+            "Containers of {name} were removed from {node}, because the service runs on {owner}",
+            name,
+            node,
+            owner
+        );
+        let remedy = sentence!("Find out what started them. Use docker compose only on the node that runs the service");
+        let alarm = Alarm {
+            service: Some(one.service.clone()),
+            ..Alarm::new(AlarmKind::DuplicateContainer, cause, remedy, now)
+        };
+        self.removed.insert(one.application.project.clone(), alarm);
+        Ok(())
+    }
+}

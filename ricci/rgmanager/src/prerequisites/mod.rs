@@ -1,0 +1,98 @@
+//! Observes what this node has of the folders and applications in cluster.conf, and reports it as attributes of the
+//! node. Placement and health read them. `folders` reads DRBD; `containers` asks Docker, and removes the containers of
+//! services that run elsewhere.
+
+mod containers;
+mod folders;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use shared::attributes::{Change, Scope, Values};
+use shared::conf::model::Conf;
+use shared::conf::prerequisite::{application_attribute, folder_attribute};
+use shared::status::{ClusterStatus, Membership, NodeStatus};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::alarms::{Report, Source};
+use crate::clock::Clock;
+use crate::publish::Feed;
+use crate::replicas::Errand;
+
+const EVERY: Duration = Duration::from_secs(1);
+/// A change of the membership can drop an attribute on its way. The next round repeats it.
+const DELIVERY_WAIT: Duration = Duration::from_secs(5);
+/// After a refusal, for example because a member is too old.
+const REFUSED_PAUSE: Duration = Duration::from_secs(60);
+
+/// The ways to the driver.
+#[derive(Clone)]
+pub(crate) struct Observer {
+    pub(crate) conf: watch::Receiver<Option<Arc<Conf>>>,
+    pub(crate) feed: Feed,
+    pub(crate) errands: mpsc::Sender<Errand>,
+    pub(crate) alarms: mpsc::Sender<Report>,
+    pub(crate) clock: Clock,
+}
+
+fn local(status: &ClusterStatus) -> Option<&NodeStatus> {
+    status.nodes.iter().find(|node| node.local && matches!(node.member, Membership::Member | Membership::Joining))
+}
+
+impl Observer {
+    /// Runs until the driver ends. A hanging Docker does not delay the state of DRBD.
+    pub(crate) async fn run(self) {
+        tokio::join!(self.clone().observe_folders(), self.observe_containers());
+    }
+
+    async fn observe_folders(mut self) -> Option<()> {
+        let mut drbd = folders::Drbd::default();
+        loop {
+            let conf = self.conf.borrow_and_update().clone();
+            let values = drbd.observe(conf.as_deref(), &self.feed.status()).await;
+            let is_idle = conf.iter().flat_map(|conf| &conf.services).all(|service| service.prerequisites.is_empty());
+            self.report(values, &folder_attribute(""), is_idle).await?;
+        }
+    }
+
+    async fn observe_containers(mut self) -> Option<()> {
+        let (mut docker, mut sent) = (containers::Docker::default(), Vec::new());
+        loop {
+            let conf = self.conf.borrow_and_update().clone();
+            let values = docker.observe(conf.as_deref(), &self.feed, self.clock.now()).await;
+            let alarms = docker.alarms(self.clock.now());
+            let is_idle =
+                alarms.is_empty() && conf.iter().flat_map(|conf| &conf.services).all(|it| it.prerequisites.is_empty());
+            if alarms != sent {
+                sent.clone_from(&alarms);
+                self.alarms.send(Report::Found(Source::Containers, alarms)).await.ok()?;
+            }
+            self.report(values, &application_attribute(""), is_idle).await?;
+        }
+    }
+
+    /// Makes the node's attributes with this prefix equal to `values`, and waits for the next round. `is_idle`: only a
+    /// new configuration can bring work. `None`: the driver has ended.
+    async fn report(&mut self, values: Values, prefix: &str, is_idle: bool) -> Option<()> {
+        let (status, mut pause) = (self.feed.status(), Some(EVERY).filter(|_| !is_idle));
+        if let Some(own) = local(&status) {
+            let ended = own.attributes.keys().filter(|name| name.starts_with(prefix) && !values.contains_key(*name));
+            let changed = values.iter().filter(|(name, value)| own.attributes.get(*name) != Some(value));
+            for (name, value) in
+                changed.map(|(name, value)| (name, Some(value.clone()))).chain(ended.map(|name| (name, None)))
+            {
+                let (change, (reply, result)) =
+                    (Change { scope: Scope::Boot(own.name.clone()), name: name.clone(), value }, oneshot::channel());
+                if change.check().is_ok() {
+                    self.errands.send(Errand::Set(change, reply)).await.ok()?;
+                    let is_refused = matches!(tokio::time::timeout(DELIVERY_WAIT, result).await, Ok(Ok(Err(_))));
+                    pause = pause.max(Some(if is_refused { REFUSED_PAUSE } else { EVERY }));
+                }
+            }
+        }
+        match pause {
+            Some(pause) => tokio::time::timeout(pause, self.conf.changed()).await.unwrap_or(Ok(())).ok(),
+            None => self.conf.changed().await.ok(),
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! Reads a project as its user has started it, and checks whether this node could run it. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Result;
+use management::setup::applications::project::{Place, Project};
+use management::setup::applications::{Found, HostFacts, HostNeeds, ProjectFacts, ProjectQuery};
+use node::compose::{self, DIRECTORY, PROJECT, SERVICE};
+use node::docker::{self, Container};
+use shared::conf::compose::{Application, short_id};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::refused;
+use crate::agent::problem::ApiError;
+use crate::agent::servers::{self, system};
+use crate::compose::tool::{self, FILES, QUERY_WAIT, Resolved};
+use crate::compose::volumes;
+
+const OVERRIDES: [&str; 4] =
+    ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
+/// Less than this is usually caches and PID files.
+const OWN_WRITES_BYTES: u64 = 4 << 20;
+const WEB_WAIT: Duration = Duration::from_secs(5);
+const WEB_PORTS_MAX: usize = 16;
+
+pub(super) async fn project(query: &ProjectQuery) -> ProjectFacts {
+    let mut facts = ProjectFacts { platform: node::distribution::platform(), ..ProjectFacts::default() };
+    if docker::is_installed() {
+        facts.architecture = Some(std::env::consts::ARCH.to_owned());
+        match read(query, &mut facts.runs).await {
+            Ok(found) => facts.found = found,
+            Err(error) => facts.failure = Some(format!("{error:#}").into()),
+        }
+    }
+    facts
+}
+
+/// How the containers were started: the options of `docker compose` are in their labels.
+fn as_started(directory: &str, first: Option<&Container>) -> Application {
+    let (root, label) = (Path::new(directory), |name: &str| first.map_or("", |container| container.label(name)));
+    let list = |name: &str| -> Vec<String> {
+        let paths = label(name)
+            .split(',')
+            .filter(|path| !path.is_empty() && first.is_some_and(compose::is_by_hand))
+            .map(Path::new);
+        paths.map(|path| path.strip_prefix(root).unwrap_or(path).display().to_string()).collect()
+    };
+    let found = |names: [&'static str; 4]| names.into_iter().find(|name| root.join(name).exists());
+    let mut files = list("com.docker.compose.project.config_files");
+    // Otherwise an override file that is added later would be ignored.
+    if files.iter().eq(found(FILES).into_iter().chain(found(OVERRIDES))) {
+        files.clear();
+    }
+    let mut env_files = list("com.docker.compose.project.environment_file");
+    if env_files == [".env"] {
+        env_files.clear();
+    }
+    Application {
+        directory: directory.to_owned(),
+        project: label(PROJECT).to_owned(),
+        files,
+        env_files,
+        ..Application::default()
+    }
+}
+
+/// Adds the profiles of the containers that exist.
+async fn resolve(application: &mut Application, containers: &[Container]) -> Result<Resolved> {
+    let resolved = tool::resolve(application, &[]).await?;
+    let is_default = |name: &str| resolved.project.parts.iter().any(|part| part.name == name);
+    if containers.iter().all(|container| is_default(container.label(SERVICE))) {
+        return Ok(resolved);
+    }
+    let all = tool::resolve(&Application { profiles: vec!["*".into()], ..application.clone() }, &[]).await?.project;
+    for part in all
+        .parts
+        .iter()
+        .filter(|part| is_default(&part.name) || containers.iter().any(|it| it.label(SERVICE) == part.name))
+    {
+        if !part.profiles.iter().any(|profile| application.profiles.contains(profile)) {
+            application.profiles.extend(part.profiles.first().cloned());
+        }
+    }
+    tool::resolve(application, &[]).await
+}
+
+async fn read(query: &ProjectQuery, runs: &mut bool) -> Result<Option<Found>> {
+    let directory = query.directory.as_str();
+    tool::start_docker(QUERY_WAIT).await?;
+    let all = docker::containers().await?;
+    let here = || all.iter().filter(|it| it.label(DIRECTORY) == directory && !compose::is_one_off(it));
+    let first = here().max_by_key(|container| container.runs());
+    *runs = first.is_some_and(Container::runs);
+    let mut application = as_started(directory, first);
+    if application.files.is_empty() && !tool::has_default_file(Path::new(directory)) {
+        return Ok(None);
+    }
+    let own: Vec<Container> =
+        here().filter(|container| container.label(PROJECT) == application.project).cloned().collect();
+    let Resolved { mut project, warnings, .. } = resolve(&mut application, &own).await?;
+    application.project.clone_from(&project.name);
+    // Only this form names the files of environments.
+    let raw = tool::resolve(&application, &["--no-interpolate"]).await.map(|raw| raw.project.files).unwrap_or_default();
+    project.files.extend(raw.into_iter().filter(|file| !file.contains('$')));
+    for part in &mut project.parts {
+        let running = own.iter().filter(|it| it.label(SERVICE) == part.name).max_by_key(|it| it.runs());
+        if let Some(image) = docker::image(running.map_or(&part.image, |container| &container.image_id)).await? {
+            application.images.insert(part.name.clone(), short_id(&image.id));
+            part.image_volumes = image.volumes;
+        }
+    }
+    let unset: BTreeSet<&str> =
+        warnings.lines().filter(|line| line.contains("variable is not set")).filter_map(variable).collect();
+    let mut found =
+        Found { unset: unset.into_iter().map(str::to_owned).collect(), application, project, ..Found::default() };
+    add_storage(&mut found, &own, &all).await?;
+    found.web_ports = web_ports(&found.project, query).await;
+    Ok(Some(found))
+}
+
+/// `… msg="The \"NAME\" variable is not set. …`
+fn variable(warning: &str) -> Option<&str> {
+    warning.split(" variable is not set").next()?.rsplit(' ').next().map(|name| name.trim_matches(['"', '\\']))
+}
+
+fn real(path: &str) -> PathBuf {
+    Path::new(path).canonicalize().unwrap_or_else(|_| path.into())
+}
+
+async fn add_storage(found: &mut Found, own: &[Container], all: &[Container]) -> Result<()> {
+    let (application, project) = (&found.application, &found.project);
+    let binds = project.parts.iter().flat_map(|part| &part.mounts).filter(|it| it.kind == "bind").map(|it| &it.source);
+    let bound =
+        project.volumes.iter().filter_map(|it| if let Place::Bind(path) = &it.place { Some(path) } else { None });
+    let paths: Vec<&String> = binds.chain(bound).chain(&project.files).collect();
+    let links = paths.iter().map(|path| ((*path).clone(), real(path).display().to_string()));
+    found.links = links.filter(|(path, real)| path != real).collect();
+    let (kept, is_part) = (project.kept(), |name: &str| project.parts.iter().any(|part| part.name == name));
+    let uses_data = |mount: &docker::Mount| {
+        real(&mount.source).starts_with(&application.directory) || kept.iter().any(|it| it.name == mount.name)
+    };
+    let is_stranger = |it: &&Container| match own.iter().any(|own| own.id == it.id) {
+        true => !is_part(it.label(SERVICE)),
+        false if compose::is_one_off(it) && compose::belongs_to(it, application) => false,
+        false => compose::belongs_to(it, application) || it.mounts().iter().any(uses_data),
+    };
+    found.strangers = all.iter().filter(is_stranger).map(|container| container.name().to_owned()).collect();
+    let is_other = |mount: &&docker::Mount| match mount.kind.as_str() {
+        "bind" => paths.iter().all(|path| real(path) != real(&mount.source)),
+        // A volume without a name has 64 digits.
+        "volume" => {
+            mount.name.len() != 64
+                && project.volumes.iter().all(|it| it.name != mount.name)
+                && kept.iter().all(|it| it.name != mount.name)
+        }
+        _ => false,
+    };
+    for container in own.iter().filter(|container| is_part(container.label(SERVICE))) {
+        let other =
+            container.mounts().iter().find(is_other).map(|it| if it.name.is_empty() { &it.source } else { &it.name });
+        found.other_mounts.extend(other.map(|path| (container.name().to_owned(), path.clone())));
+        let bytes = docker::own_bytes(&container.id).await?;
+        found.own_writes.extend((bytes >= OWN_WRITES_BYTES).then(|| (container.name().to_owned(), bytes)));
+    }
+    for volume in &kept {
+        if let Some(folder) = volumes::own_folder(volume, own).await? {
+            found.volume_bytes += system::used_bytes(&folder).await;
+        }
+    }
+    found.free_bytes = system::free_bytes(Path::new(&application.directory));
+    Ok(())
+}
+
+async fn web_ports(project: &Project, query: &ProjectQuery) -> Vec<u16> {
+    let published =
+        project.parts.iter().flat_map(|part| &part.ports).filter(|port| port.is_tcp).filter_map(|port| port.number);
+    let asked = query.port.into_iter().chain(published).take(WEB_PORTS_MAX);
+    let answers = asked
+        .map(|port| async move { tokio::time::timeout(WEB_WAIT, ask_web(query.address, port)).await.ok().flatten() });
+    futures_util::future::join_all(answers).await.into_iter().flatten().collect()
+}
+
+/// The port, if it answers as a client check of the service's address needs it.
+async fn ask_web(address: IpAddr, port: u16) -> Option<u16> {
+    let mut stream = tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.ok()?;
+    let request = format!("GET / HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", SocketAddr::new(address, port));
+    stream.write_all(request.as_bytes()).await.ok()?;
+    let mut start = [0; 10];
+    stream.read_exact(&mut start).await.ok()?;
+    (start.starts_with(b"HTTP/1.") && matches!(start[9], b'2' | b'3')).then_some(port)
+}
+
+pub(super) async fn host(needs: &HostNeeds) -> Result<HostFacts, ApiError> {
+    let application = super::checked(&needs.application)?;
+    let containers = tool::containers(&application).await.map_err(refused)?;
+    let mut facts = HostFacts {
+        containers: containers.iter().map(|container| container.name().to_owned()).collect(),
+        is_attached: servers::attached_network(needs.address).await?.is_some(),
+        ..HostFacts::default()
+    };
+    for path in &needs.paths {
+        if !Path::new(path).exists() {
+            facts.missing_paths.push(path.clone());
+        } else if system::is_on_shared_file_system(path).await {
+            facts.shared_paths.push(path.clone());
+        }
+    }
+    for name in &needs.networks {
+        facts.missing_networks.extend((!docker::has_network(name).await.map_err(refused)?).then(|| name.clone()));
+    }
+    for name in &needs.volumes {
+        let volume = docker::volume(name).await.map_err(refused)?;
+        facts.own_volumes.extend(volume.and_then(|volume| volume.own_folder).map(|_| name.clone()));
+    }
+    facts.listeners = system::listeners(needs.address)
+        .await?
+        .into_iter()
+        .filter(|(port, _)| needs.tcp_ports.contains(port))
+        .collect();
+    Ok(facts)
+}

@@ -1,0 +1,112 @@
+//! The routes of Compose applications: `inspection` reads a project and checks this node, `steps` adopts and updates
+//! one, and `transfer` carries images between nodes. `procedures::application` decides which node does what.
+
+mod inspection;
+mod steps;
+mod transfer;
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Extension, Path, Query, State};
+use management::setup::applications::{
+    ApplicationDone, ApplicationStep, ContainerStatus, HostFacts, HostNeeds, ProjectFacts, ProjectQuery,
+};
+use management::wire::api::ProblemCode;
+use node::compose::{Record, SERVICE};
+use node::docker;
+use serde::Deserialize;
+use shared::conf::compose::{Application, short_id};
+use shared::conf::model::Conf;
+use shared::ids::ServiceName;
+use shared::sentence;
+
+use super::app::App;
+use super::problem::ApiError;
+use super::request_body::JsonBody;
+use super::routes::Manager;
+use crate::compose::resource::{REPAIRS_WINDOW_S, uptime_s};
+use crate::compose::states::{Seen, observe};
+
+pub(super) use transfer::send_images;
+
+/// The end of a long log is what matters.
+const LOG_MAX_BYTES: usize = 256 * 1024;
+
+fn refused(error: impl Into<anyhow::Error>) -> ApiError {
+    ApiError::refused(sentence!(
+        "{program} ended with an error: {output}",
+        program = "docker",
+        output = format!("{:#}", error.into())
+    ))
+}
+
+async fn conf(app: &App) -> Result<Option<Conf>, ApiError> {
+    Ok(super::conf::read(app).await?.and_then(|(_, text)| shared::conf::load_view(&text)))
+}
+
+/// A request names a directory and a project, which become paths.
+fn checked(application: &Application) -> Result<Application, ApiError> {
+    let attributes = application.attributes();
+    let read = Application::read(|name| attributes.get(name).cloned());
+    read.map_err(|(attribute, why)| ApiError::bad_request(format!("{attribute}: {why}")))
+}
+
+pub(super) async fn project(JsonBody(query): JsonBody<ProjectQuery>) -> Json<ProjectFacts> {
+    Json(Box::pin(inspection::project(&query)).await)
+}
+
+pub(super) async fn inspect(JsonBody(needs): JsonBody<HostNeeds>) -> Result<Json<HostFacts>, ApiError> {
+    Box::pin(inspection::host(&needs)).await.map(Json)
+}
+
+pub(super) async fn step(
+    State(app): State<Arc<App>>,
+    Extension(manager): Extension<Manager>,
+    JsonBody(step): JsonBody<ApplicationStep>,
+) -> Result<Json<ApplicationDone>, ApiError> {
+    tracing::info!(who = %manager, ?step, "application step");
+    // A lost connection must not end a copy half-way.
+    let work = tokio::spawn(async move {
+        let _one_at_a_time = app.storage.lock().await;
+        Box::pin(steps::perform(&app, step)).await
+    });
+    work.await.map_err(|error| ApiError::internal(&error))?.map(Json)
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Wanted {
+    log: Option<String>,
+}
+
+pub(super) async fn containers(
+    State(app): State<Arc<App>>,
+    Path(service): Path<String>,
+    wanted: Result<Query<Wanted>, QueryRejection>,
+) -> Result<Json<Vec<ContainerStatus>>, ApiError> {
+    let Query(wanted) = wanted.map_err(|error| ApiError::bad_request(error.body_text()))?;
+    let (conf, name, mut all) = (conf(&app).await?, ServiceName::parse(&service), Vec::new());
+    let service = conf.as_ref().and_then(|conf| conf.service(&name));
+    let service = service.ok_or_else(|| ApiError::new(ProblemCode::NotFound, format!("{name} does not exist")))?;
+    for application in Application::all_of(service).filter(|_| docker::is_running()).collect::<Vec<_>>() {
+        let record = Record::read(&application).unwrap_or_default();
+        for Seen { container, state, .. } in observe(&application, &record).await.map_err(refused)? {
+            let (name, service) = (container.name().to_owned(), container.label(SERVICE).to_owned());
+            let is_recent = |at_s: u64| uptime_s().saturating_sub(at_s) < REPAIRS_WINDOW_S;
+            let repairs =
+                record.repairs.iter().filter(|(of, at_s)| (*of == name || *of == service) && is_recent(*at_s)).count();
+            let mut log = if wanted.log.as_ref() == Some(&name) {
+                Some(docker::log(&container.id).await.map_err(refused)?)
+            } else {
+                None
+            };
+            log.iter_mut()
+                .for_each(|log| drop(log.drain(..log.ceil_char_boundary(log.len().saturating_sub(LOG_MAX_BYTES)))));
+            let (state, image) = (state.name().to_owned(), short_id(&container.image_id));
+            all.push(ContainerStatus { name, service, state, detail: container.status, image, repairs, log });
+        }
+    }
+    all.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(Json(all))
+}

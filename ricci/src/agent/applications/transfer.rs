@@ -1,0 +1,115 @@
+//! Carries images from one node to another: `docker save` there, `docker load` here. Nodes are not paired with each
+//! other, so both prove that they have the corosync key, as for the diagnosis.
+
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use commands::clustat::diagnosis::peers::{certificate_of, client, is_proof, proof, read_key};
+use management::setup::applications::ImagesQuestion;
+use management::wire::api::{ProblemCode, path};
+use node::addresses::Addresses;
+use node::docker;
+use pinning::Trust;
+use shared::conf::compose::REPOSITORY;
+use shared::ids::NodeName;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+use crate::agent::app::App;
+use crate::agent::diagnosis::{own_certificate, places};
+use crate::agent::problem::ApiError;
+use crate::agent::request_body::JsonBody;
+
+const QUESTION: &str = "images question";
+const ANSWER: &str = "images answer";
+const PROOF_HEADER: &str = "x-cluster-proof";
+
+/// Docker writes the whole archive to its disk before it sends the first byte, and unpacks it after the last one.
+const SILENCE_MAX: Duration = Duration::from_secs(1800);
+const LOOKUP_WAIT: Duration = Duration::from_secs(10);
+const PIECE_BYTES: usize = 256 * 1024;
+
+fn docker(words: &[String]) -> std::io::Result<Child> {
+    let mut command = Command::new("docker");
+    command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()
+}
+
+pub(in crate::agent) async fn send_images(
+    State(app): State<Arc<App>>,
+    JsonBody(question): JsonBody<ImagesQuestion>,
+) -> Result<Response, ApiError> {
+    let certificate = own_certificate(&app).await?;
+    let key = read_key(&places(&app)).await.filter(|key| is_proof(&question.proof, key, QUESTION, &certificate));
+    let Some(own_proof) = key.and_then(|key| proof(&key, ANSWER, &certificate)) else {
+        return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
+    };
+    let present = docker::tags(REPOSITORY).await.map_err(super::refused)?;
+    if let Some(tag) = question.tags.iter().find(|tag| !present.contains(tag)) {
+        return Err(ApiError::new(ProblemCode::NotFound, format!("this node does not have the image {tag}")));
+    }
+    let child =
+        docker(&[vec!["save".to_owned()], question.tags].concat()).map_err(|error| ApiError::internal(&error))?;
+    let pieces = futures_util::stream::try_unfold(child, |mut child| async move {
+        let mut piece = Vec::with_capacity(PIECE_BYTES);
+        let output = child.stdout.as_mut().ok_or(std::io::ErrorKind::BrokenPipe)?;
+        let length = timeout(SILENCE_MAX, output.read_buf(&mut piece)).await??;
+        Ok::<_, std::io::Error>((length > 0).then_some((piece, child)))
+    });
+    Ok(([(PROOF_HEADER, own_proof)], Body::from_stream(pieces)).into_response())
+}
+
+/// Loads the images from the first of these nodes that has them.
+pub(super) async fn fetch(app: &App, from: &[NodeName], tags: &[String]) -> Result<()> {
+    let places = places(app);
+    let key = read_key(&places).await.context("this node has no corosync key to identify itself with")?;
+    let mut result = Err(anyhow!("no other node can send the images"));
+    for node in from {
+        let known = Addresses::read(&places.corosync_dir).of(node.as_str()).map(|it| SocketAddr::new(it, places.port));
+        let looked_up = async {
+            timeout(LOOKUP_WAIT, tokio::net::lookup_host((node.as_str(), places.port))).await.ok()?.ok()?.next()
+        };
+        let address = if known.is_some() { known } else { looked_up.await };
+        result = load(address, &key, tags).await.with_context(|| format!("cannot copy the images from {node}"));
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
+async fn load(address: Option<SocketAddr>, key: &[u8], tags: &[String]) -> Result<()> {
+    let address = address.context("its address is unknown")?;
+    let certificate = certificate_of(address).await.with_context(|| format!("ricci does not respond at {address}"))?;
+    let question =
+        ImagesQuestion { proof: proof(key, QUESTION, &certificate).unwrap_or_default(), tags: tags.to_vec() };
+    let client = client(Trust::Pinned(certificate.clone())).context("cannot set up TLS")?;
+    let mut response =
+        timeout(SILENCE_MAX, client.post(format!("https://{address}{}", path::PEER_IMAGES)).json(&question).send())
+            .await??;
+    ensure!(response.status() != reqwest::StatusCode::NOT_FOUND, "it does not have all of them");
+    let given = response.headers().get(PROOF_HEADER).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    ensure!(
+        is_proof(given, key, ANSWER, &certificate),
+        "it has refused them ({}), or has another corosync key",
+        response.status()
+    );
+    let mut child = docker(&["load".to_owned(), "--quiet".to_owned()])?;
+    let mut input = child.stdin.take().context("docker load has no input")?;
+    while let Some(piece) = timeout(SILENCE_MAX, response.chunk()).await?? {
+        // It has failed, and says why.
+        if timeout(SILENCE_MAX, input.write_all(&piece)).await?.is_err() {
+            break;
+        }
+    }
+    drop(input);
+    let ended = timeout(SILENCE_MAX, child.wait_with_output()).await??;
+    ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr).trim());
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! Runs `docker compose` and other programs, and finds the containers of an application.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use management::setup::applications::project::Project;
+use node::compose::belongs_to;
+use node::docker::{self, Container};
+use node::process::{Ended, Run};
+use serde_json::Value;
+use shared::conf::compose::Application;
+
+/// For programs that only read.
+pub(crate) const QUERY_WAIT: Duration = Duration::from_secs(90);
+pub(crate) const COPY_WAIT: Duration = Duration::from_secs(calls::COPY_S);
+
+/// Where Compose looks. If a directory has none of them, it would go on to the parents.
+pub(crate) const FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+
+/// Runs a program that must succeed.
+pub(crate) async fn run(program: &str, arguments: &[&str], wait: Duration) -> Result<Ended> {
+    // Docker finds the logins for registries there.
+    let environment = [("HOME", "/root".into()), ("COMPOSE_ANSI", "never".into())];
+    let ended =
+        Run { program: Path::new(program), arguments, environment: &environment, stdin: b"", wait }.end().await?;
+    ensure!(ended.code == Some(0), "{}", last_words(program, &ended));
+    Ok(ended)
+}
+
+/// Compose prints its progress first, and the cause last.
+fn last_words(program: &str, ended: &Ended) -> String {
+    let is_cause = |line: &&str| !line.trim().is_empty() && !line.starts_with(' ') && !line.contains("level=warning");
+    let lines: Vec<&str> = ended.stderr.lines().filter(is_cause).collect();
+    match lines[lines.len().saturating_sub(3)..].join("; ") {
+        words if words.is_empty() => format!("{program} has failed without a message"),
+        words => words,
+    }
+}
+
+pub(crate) fn has_default_file(directory: &Path) -> bool {
+    let names_files =
+        || std::fs::read(directory.join(".env")).is_ok_and(|it| String::from_utf8_lossy(&it).contains("COMPOSE_FILE"));
+    FILES.iter().any(|name| directory.join(name).exists()) || names_files()
+}
+
+/// Runs Compose on the user's files, as if in their directory. With an empty project, Compose chooses the name.
+pub(crate) async fn on_files(application: &Application, words: &[&str], wait: Duration) -> Result<Ended> {
+    let Application { directory, project, files, env_files, profiles, .. } = application;
+    if files.is_empty() && !has_default_file(Path::new(directory)) {
+        bail!("there is no Compose file in {directory}");
+    }
+    let pwd = format!("PWD={directory}");
+    let mut arguments = vec!["--chdir", directory, &pwd, "docker", "compose", "--project-directory", directory];
+    arguments.extend(["--project-name", project].into_iter().filter(|_| !project.is_empty()));
+    for (option, values) in [("--file", files), ("--env-file", env_files), ("--profile", profiles)] {
+        arguments.extend(values.iter().flat_map(|value| [option, value]));
+    }
+    run("env", &[&arguments, words].concat(), wait).await
+}
+
+/// Runs Compose on the containers of a project, which needs no file.
+pub(crate) async fn on_containers(application: &Application, words: &[&str], wait: Duration) -> Result<()> {
+    run("docker", &[&["compose", "--project-name", &application.project], words].concat(), wait).await.map(drop)
+}
+
+/// The project as Compose resolves it.
+pub(crate) struct Resolved {
+    /// Contains the environment.
+    pub(crate) config: Value,
+    pub(crate) project: Project,
+    pub(crate) warnings: String,
+}
+
+/// `options`: of `docker compose config`.
+pub(crate) async fn resolve(application: &Application, options: &[&str]) -> Result<Resolved> {
+    let ended = on_files(application, &[&["config", "--format", "json"], options].concat(), QUERY_WAIT).await?;
+    let config =
+        serde_json::from_str(&ended.stdout).context("the resolved project is no JSON, or larger than 512 KiB")?;
+    Ok(Resolved { project: Project::read(&config), config, warnings: ended.stderr })
+}
+
+pub(crate) async fn start_docker(wait: Duration) -> Result<()> {
+    if docker::is_running() {
+        return Ok(());
+    }
+    run("systemctl", &["start", "docker.service"], wait).await.map(drop).context("cannot start Docker")
+}
+
+/// The oldest first, so that a container comes after those that it depends on.
+pub(crate) async fn containers(application: &Application) -> Result<Vec<Container>> {
+    Ok(docker::containers().await?.into_iter().filter(|container| belongs_to(container, application)).collect())
+}
+
+/// Stops the containers in the reverse order of their dependencies, and removes them with their networks. What is left
+/// after `wait` is killed.
+pub(crate) async fn remove_containers(application: &Application, wait: Duration) -> Result<()> {
+    if containers(application).await?.iter().any(Container::runs) {
+        drop(on_containers(application, &["down", "--remove-orphans"], wait).await);
+    }
+    let mut last = Ok(());
+    for container in containers(application).await? {
+        last = docker::remove(&container.id).await.and(last);
+    }
+    match containers(application).await?.iter().find(|container| container.runs()) {
+        Some(left) => {
+            last.map_err(anyhow::Error::from).and_then(|()| bail!("the container {} still runs", left.name()))
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,18 @@
+//! Compose applications: a project that runs on one node becomes a service.
+//!
+//! Pure. Compose reads the user's files; `project` reads what Compose has resolved, and makes from it the file that the
+//! agent runs. `wanted` reads the entries, `review` names what cannot follow the service, and `edits` changes
+//! cluster.conf. ricci runs the steps of `wire`, in the order that `procedures::application` gives them.
+
+pub mod edits;
+pub mod project;
+mod review;
+mod wanted;
+mod wire;
+
+pub use review::{Hosts, needs, review_project};
+pub use wanted::{Data, ImageSource, NewApplication, Wanted};
+pub use wire::{
+    ApplicationDone, ApplicationStep, ContainerStatus, Found, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts,
+    ProjectQuery, Tags,
+};

@@ -1,0 +1,279 @@
+//! Reads the output of `docker compose config --format json`, in which variables, paths, anchors, includes and
+//! override files are resolved. A `Project` has no environment, so it can leave the node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+/// The label of the containers that the cluster has created.
+pub const MANAGED: &str = "cluster.managed";
+
+/// Where the volumes are stored, below the directory of the application.
+pub const VOLUMES: &str = ".cluster/volumes";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ComposeProject")]
+pub struct Project {
+    pub name: String,
+    /// What Compose calls services.
+    pub parts: Vec<Part>,
+    pub volumes: Vec<Volume>,
+    pub external_networks: Vec<String>,
+    /// The files of secrets, configs and environments.
+    pub files: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Part {
+    pub name: String,
+    pub image: String,
+    /// It does a job and ends. Exit code 0 is then no failure.
+    pub may_end: bool,
+    pub replicas: u64,
+    pub profiles: Vec<String>,
+    pub mounts: Vec<Mount>,
+    /// The paths that the image declares as volumes. The node adds them.
+    pub image_volumes: Vec<String>,
+    pub volumes_from: Vec<String>,
+    pub devices: Vec<String>,
+    pub ports: Vec<Port>,
+    pub uses_host_network: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Mount {
+    /// `bind`, `volume`, `tmpfs`.
+    pub kind: String,
+    /// A path, or the key of a volume. Empty for an anonymous volume.
+    pub source: String,
+    pub target: String,
+    pub read_only: bool,
+}
+
+/// A published port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Port {
+    /// `None`: all addresses.
+    pub address: Option<IpAddr>,
+    /// `None`: Docker chooses another one at each start.
+    pub number: Option<u16>,
+    pub is_tcp: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Volume {
+    /// In the Compose file.
+    pub key: String,
+    /// In Docker.
+    pub name: String,
+    pub place: Place,
+}
+
+/// Where the data of a volume is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Place {
+    /// In Docker's own folder.
+    Local,
+    External,
+    /// In this folder of the node.
+    Bind(String),
+    /// On this device of the node.
+    Device(String),
+    /// On a server, or in memory.
+    Anywhere,
+    /// With this plugin.
+    Driver(String),
+}
+
+/// A volume that the cluster stores in the directory of the application.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Kept {
+    pub key: String,
+    pub name: String,
+    /// Service and path of a volume without a name.
+    pub anonymous: Option<(String, String)>,
+}
+
+/// Compose doubles the dollar signs in its output.
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().replace("$$", "$")
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+fn is_external(value: &Value) -> bool {
+    value["external"] == true || value["external"].is_object()
+}
+
+fn read_port(port: &Value) -> Port {
+    let published = &port["published"];
+    Port {
+        address: text(&port["host_ip"]).parse().ok().filter(|address: &IpAddr| !address.is_unspecified()),
+        number: published
+            .as_u64()
+            .and_then(|it| it.try_into().ok())
+            .or_else(|| text(published).parse().ok())
+            .filter(|it| *it != 0),
+        is_tcp: port["protocol"].as_str().is_none_or(|protocol| protocol.eq_ignore_ascii_case("tcp")),
+    }
+}
+
+fn read_place(volume: &Value) -> Place {
+    let [driver, kind, device] =
+        [&volume["driver"], &volume["driver_opts"]["type"], &volume["driver_opts"]["device"]].map(text);
+    match driver.as_str() {
+        _ if is_external(volume) => Place::External,
+        "" | "local" if device.is_empty() && kind.is_empty() => Place::Local,
+        "" | "local" if text(&volume["driver_opts"]["o"]).split(',').any(|it| it.trim().ends_with("bind")) => {
+            Place::Bind(device)
+        }
+        "" | "local" if device.starts_with("/dev/") => Place::Device(device),
+        "" | "local" => Place::Anywhere,
+        _ => Place::Driver(driver),
+    }
+}
+
+fn read_part(project: &str, (name, service): (&String, &Value), is_awaited: bool) -> Part {
+    let mount = |it: &Value| Mount {
+        kind: text(&it["type"]),
+        source: text(&it["source"]),
+        target: text(&it["target"]),
+        read_only: it["read_only"] == true,
+    };
+    let device = |it: &Value| text(it.get("source").unwrap_or(it)).split(':').next().unwrap_or_default().to_owned();
+    let restarts = matches!(service["restart"].as_str(), Some("always" | "unless-stopped"))
+        || service["deploy"]["restart_policy"]["condition"] == "any";
+    let ports: Vec<Port> = list(&service["ports"]).map(read_port).collect();
+    Part {
+        name: name.clone(),
+        image: Some(text(&service["image"])).filter(|it| !it.is_empty()).unwrap_or_else(|| format!("{project}-{name}")),
+        may_end: is_awaited || (!restarts && ports.is_empty()),
+        replicas: service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()).unwrap_or(1),
+        profiles: list(&service["profiles"]).map(text).collect(),
+        mounts: list(&service["volumes"]).map(mount).collect(),
+        image_volumes: Vec::new(),
+        volumes_from: list(&service["volumes_from"]).map(text).collect(),
+        devices: list(&service["devices"]).map(device).collect(),
+        uses_host_network: service["network_mode"] == "host",
+        ports,
+    }
+}
+
+impl Project {
+    /// Ignores what it does not know.
+    pub fn read(config: &Value) -> Self {
+        let (name, services) = (text(&config["name"]), || entries(&config["services"]));
+        let dependencies = services().flat_map(|(_, service)| entries(&service["depends_on"]));
+        let awaited = dependencies.filter(|(_, it)| it["condition"] == "service_completed_successfully");
+        let awaited: BTreeSet<&String> = awaited.map(|(name, _)| name).collect();
+        let named = |key: &String, it: &Value| it.get("name").map_or_else(|| key.clone(), text);
+        let volume =
+            |(key, it): (&String, &Value)| Volume { key: key.clone(), name: named(key, it), place: read_place(it) };
+        let networks = entries(&config["networks"]).filter(|(_, it)| is_external(it));
+        let files = entries(&config["secrets"]).chain(entries(&config["configs"])).map(|(_, it)| text(&it["file"]));
+        let environments = services().flat_map(|(_, service)| list(&service["env_file"]));
+        let environments =
+            environments.filter(|it| it["required"] != false).map(|it| text(it.get("path").unwrap_or(it)));
+        Self {
+            parts: services().map(|service| read_part(&name, service, awaited.contains(service.0))).collect(),
+            volumes: entries(&config["volumes"]).map(volume).collect(),
+            external_networks: networks.map(|(key, it)| named(key, it)).collect(),
+            files: files.chain(environments).filter(|file| !file.is_empty()).collect(),
+            name,
+        }
+    }
+
+    /// The paths at which Docker would give a part a volume without a name.
+    pub fn anonymous_paths<'a>(&'a self, part: &'a Part) -> BTreeSet<&'a str> {
+        let is_lender = |other: &&Part| part.volumes_from.iter().any(|it| it.split(':').next() == Some(&other.name));
+        let lenders: Vec<&Part> =
+            if part.volumes_from.is_empty() { Vec::new() } else { self.parts.iter().filter(is_lender).collect() };
+        let lent = lenders.into_iter().flat_map(|it| it.mounts.iter().map(|it| &it.target).chain(&it.image_volumes));
+        let taken: BTreeSet<&str> =
+            part.mounts.iter().map(|it| &it.target).chain(lent).map(|it| it.trim_end_matches('/')).collect();
+        let of_image = part.image_volumes.iter().filter(|path| !taken.contains(path.trim_end_matches('/')));
+        let own = part.mounts.iter().filter(|it| it.kind == "volume" && it.source.is_empty()).map(|it| &it.target);
+        own.chain(of_image).map(|path| path.trim_end_matches('/')).collect()
+    }
+
+    /// The volumes that would otherwise stay on one node. Several containers of one service keep their anonymous ones.
+    pub fn kept(&self) -> Vec<Kept> {
+        let local = self.volumes.iter().filter(|volume| volume.place == Place::Local);
+        let mut all: Vec<Kept> =
+            local.map(|it| Kept { key: it.key.clone(), name: it.name.clone(), anonymous: None }).collect();
+        for part in self.parts.iter().filter(|part| part.replicas == 1) {
+            for path in self.anonymous_paths(part) {
+                // The digest keeps /a-b and /a/b apart.
+                let plain: String =
+                    path.chars().map(|it| if it.is_ascii_alphanumeric() { it } else { '-' }).take(60).collect();
+                let key = format!(
+                    "{}{plain}-{}",
+                    part.name,
+                    shared::conf::digest(path).0.chars().take(6).collect::<String>()
+                );
+                all.push(Kept {
+                    name: format!("{}_{key}", self.name),
+                    key,
+                    anonymous: Some((part.name.clone(), path.to_owned())),
+                });
+            }
+        }
+        all
+    }
+}
+
+fn object<'a>(parent: &'a mut Value, key: &str) -> Option<&'a mut Map<String, Value>> {
+    let own = parent.as_object_mut()?.entry(key).or_insert(Value::Null);
+    if !own.is_object() {
+        *own = json!({});
+    }
+    own.as_object_mut()
+}
+
+/// The project as the cluster runs it: Docker restarts nothing, and nothing is pulled or built. `images`: by service.
+/// `volumes` exist already, under their `name`.
+pub fn managed(mut config: Value, images: &BTreeMap<String, String>, volumes: &[Kept]) -> Value {
+    for (name, service) in object(&mut config, "services").into_iter().flatten() {
+        object(service, "labels").into_iter().for_each(|labels| drop(labels.insert(MANAGED.into(), "1".into())));
+        let Some(service) = service.as_object_mut() else { continue };
+        service.retain(|key, _| !["build", "develop", "profiles", "pull_policy"].contains(&key.as_str()));
+        service.get_mut("deploy").and_then(Value::as_object_mut).and_then(|deploy| deploy.remove("restart_policy"));
+        // `on-failure` is not enough: Docker restarts such a container after a power cut.
+        service.insert("restart".into(), "no".into());
+        service.extend(images.get(name).map(|image| ("image".into(), image.as_str().into())));
+    }
+    for Kept { key, name, anonymous } in volumes {
+        object(&mut config, "volumes")
+            .into_iter()
+            .for_each(|all| drop(all.insert(key.clone(), json!({"name": name, "external": true}))));
+        let Some((part, path)) = anonymous else { continue };
+        let service = config.get_mut("services").and_then(|it| it.get_mut(part)).and_then(Value::as_object_mut);
+        let Some(mounts) = service.and_then(|it| it.entry("volumes").or_insert(json!([])).as_array_mut()) else {
+            continue;
+        };
+        match mounts
+            .iter_mut()
+            .find(|it| text(&it["target"]).trim_end_matches('/') == path)
+            .and_then(Value::as_object_mut)
+        {
+            Some(mount) => drop(mount.insert("source".into(), key.as_str().into())),
+            None => mounts.push(json!({"type": "volume", "source": key, "target": path.replace('$', "$$")})),
+        }
+    }
+    config
+}

@@ -1,0 +1,380 @@
+//! Names everything of a project that cannot follow its service to another node. Asks no node.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use shared::agents::programs::Platform;
+use shared::conf::compose::Application;
+use shared::conf::model::Conf;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::project::{Part, Place, Port};
+use super::{Data, Found, HostFacts, HostNeeds, ProjectFacts, Wanted};
+use crate::setup::databases::Review;
+use crate::setup::databases::findings::{error, warning};
+use crate::setup::folders::sorted;
+use crate::setup::storage::{Finding, size_text};
+
+/// What containers mount to learn about their node, or to control it. None of it is data of the application.
+const OF_THE_NODE: [&str; 14] = [
+    "/dev",
+    "/etc/group",
+    "/etc/localtime",
+    "/etc/machine-id",
+    "/etc/os-release",
+    "/etc/passwd",
+    "/etc/ssl/certs",
+    "/etc/timezone",
+    "/lib/modules",
+    "/proc",
+    "/run",
+    "/sys",
+    "/tmp",
+    "/var/run",
+];
+
+/// What the nodes have reported about the directory.
+pub struct Hosts(pub Vec<(NodeName, Result<ProjectFacts, Text>)>);
+
+impl Hosts {
+    fn answers(&self) -> impl Iterator<Item = (&NodeName, &ProjectFacts)> {
+        self.0.iter().filter_map(|(node, facts)| Some((node, facts.as_ref().ok()?)))
+    }
+
+    /// The node to adopt the project from. `Err`: a review with errors.
+    pub fn source(&self, wanted: &Wanted) -> Result<(&NodeName, &Found), Review> {
+        let mut findings: Vec<Finding> = self.0.iter().filter_map(|(node, facts)| of_docker(node, facts)).collect();
+        let mut kinds: Vec<&str> = self.answers().filter_map(|(_, facts)| facts.architecture.as_deref()).collect();
+        kinds.dedup();
+        if kinds.len() > 1 {
+            let text = sentence!("The nodes have different processor types: {values}", values = kinds.join(", "));
+            findings.push(error(text, sentence!("An image runs on only one of them. Choose nodes of the same type.")));
+        }
+        let is_named = |node: &NodeName| wanted.source.as_ref().is_none_or(|source| source == node);
+        let mut all = Vec::from_iter(
+            self.answers().filter(|(node, it)| is_named(node) && (it.found.is_some() || it.failure.is_some())),
+        );
+        if all.iter().any(|(_, facts)| facts.runs) {
+            all.retain(|(_, facts)| facts.runs);
+        }
+        let directory = &wanted.query.directory;
+        findings.extend(match all.as_slice() {
+            [] if !findings.is_empty() => None,
+            [] => Some(error(
+                sentence!("There is no Compose file in {directory}", directory),
+                sentence!(
+                    "Enter the folder with compose.yaml or docker-compose.yml, and run docker compose up -d there."
+                ),
+            )),
+            [(node, ProjectFacts { failure: Some(why), .. })] => Some(error(
+                sentence!("Compose cannot read the project on {node}: {why}", node, why),
+                sentence!("Correct it until this works in {directory}: docker compose up -d", directory),
+            )),
+            [_] => None,
+            _ => Some(error(
+                sentence!("Several nodes have a project in {directory}", directory),
+                sentence!("Choose as the source the node whose data counts."),
+            )),
+        });
+        let found = all.first().and_then(|(node, facts)| Some((*node, facts.found.as_ref()?)));
+        found.filter(|_| findings.is_empty()).ok_or_else(|| sorted(findings, Vec::new()))
+    }
+}
+
+fn of_docker(node: &NodeName, facts: &Result<ProjectFacts, Text>) -> Option<Finding> {
+    let facts = match facts {
+        Ok(facts) => facts,
+        Err(why) => {
+            let remedy = sentence!("Start or update ricci on {node}, then try again.", node);
+            return Some(error(sentence!("Cannot check {node}: {why}", node, why), remedy));
+        }
+    };
+    let remedy = match facts.platform {
+        Platform::Debian => sentence!(
+            "On Debian 13, install docker.io and docker-compose. Debian 12 has only Compose 1; there, use the packages from docker.com."
+        ),
+        _ => sentence!("Install Docker Engine and its Compose plugin."),
+    };
+    facts.architecture.is_none().then(|| error(sentence!("{node} has no Docker with Compose 2", node), remedy))
+}
+
+/// A path of the node that the project uses.
+struct Use<'a> {
+    path: &'a str,
+    by: &'a str,
+    is_written: bool,
+    is_device: bool,
+}
+
+/// Those outside of the directory, each once.
+fn outside(found: &Found) -> Vec<Use<'_>> {
+    let (project, directory) = (&found.project, &found.application.directory);
+    let mut all = Vec::new();
+    for Part { name: by, mounts, devices, .. } in &project.parts {
+        all.extend(devices.iter().filter(|it| it.starts_with('/')).map(|path| Use {
+            path,
+            by,
+            is_written: false,
+            is_device: true,
+        }));
+        for mount in mounts {
+            let place =
+                project.volumes.iter().find(|it| mount.kind == "volume" && it.key == mount.source).map(|it| &it.place);
+            let path = match place {
+                Some(Place::Bind(path) | Place::Device(path)) => path,
+                _ if mount.kind == "bind" => &mount.source,
+                _ => continue,
+            };
+            all.push(Use { path, by, is_written: !mount.read_only, is_device: false });
+        }
+    }
+    let files = project.files.iter().chain(&found.application.files).chain(&found.application.env_files);
+    all.extend(files.filter(|it| it.starts_with('/')).map(|path| Use {
+        path,
+        by: &project.name,
+        is_written: false,
+        is_device: false,
+    }));
+    for one in all.iter_mut().filter(|it| Path::new(it.path).starts_with(directory)) {
+        one.path = found.links.get(one.path).map_or(one.path, String::as_str);
+    }
+    all.retain(|it| !Path::new(it.path).starts_with(directory));
+    all.sort_by_key(|it| (it.path, !it.is_written));
+    all.dedup_by_key(|it| it.path);
+    all
+}
+
+fn ports(found: &Found) -> impl Iterator<Item = (&Part, &Port)> {
+    found.project.parts.iter().flat_map(|part| part.ports.iter().map(move |port| (part, port)))
+}
+
+/// What to ask every node.
+pub fn needs(wanted: &Wanted, found: &Found) -> HostNeeds {
+    let published = ports(found).filter(|(_, port)| port.is_tcp).filter_map(|(_, port)| port.number);
+    let paths = outside(found).into_iter().map(|it| it.path).chain([wanted.query.directory.as_str()]);
+    HostNeeds {
+        application: found.application.clone(),
+        address: wanted.query.address,
+        paths: paths.map(str::to_owned).collect(),
+        networks: found.project.external_networks.clone(),
+        volumes: found.project.kept().into_iter().map(|volume| volume.name).collect(),
+        tcp_ports: published.chain(wanted.query.port).collect(),
+    }
+}
+
+/// The findings, and the port of the client check.
+pub fn review_project(
+    wanted: &Wanted,
+    conf: &Conf,
+    (source, found): (&NodeName, &Found),
+    hosts: &BTreeMap<NodeName, HostFacts>,
+) -> (Vec<Finding>, Option<u16>) {
+    let mut findings = of_project(wanted, found, source);
+    findings.extend(outside(found).iter().filter_map(|one| of_path(wanted, one, hosts)));
+    findings.extend(of_volumes(wanted, found));
+    findings.extend(ports(found).filter_map(|(part, port)| of_port(wanted, part, port)));
+    findings.extend(hosts.iter().flat_map(|(node, facts)| of_host(wanted, node, facts, node == source)));
+    let is_same = |it: Application| it.project == found.application.project || it.directory == wanted.query.directory;
+    findings.extend(conf.services.iter().find(|it| Application::all_of(it).any(is_same)).map(|service| {
+        let text = sentence!(
+            "The service {service} already uses {thing}",
+            service = service.name.bare(),
+            thing = found.application.project
+        );
+        error(text, sentence!("Each application needs its own folder and project name."))
+    }));
+    let reached = ports(found)
+        .map(|(_, port)| port)
+        .filter(|it| it.is_tcp && it.address.is_none_or(|it| it == wanted.query.address));
+    let reached: Vec<u16> = reached.filter_map(|port| port.number).collect();
+    let port =
+        wanted.query.port.or(reached.iter().find(|it| found.web_ports.contains(it)).or(reached.first()).copied());
+    if port.is_none() {
+        findings.push(warning(
+            sentence!("The project publishes no TCP port on the address, so the service gets no client check"),
+            sentence!("If clients use a port of the node, as with network_mode: host, enter that port."),
+        ));
+    }
+    (findings, port)
+}
+
+fn of_project(wanted: &Wanted, found: &Found, node: &NodeName) -> Vec<Finding> {
+    let directory = &wanted.query.directory;
+    let imageless = found.project.parts.iter().filter(|part| !found.application.images.contains_key(&part.name));
+    let mut findings = Vec::from_iter(imageless.map(|part| {
+        error(
+            sentence!("{node} does not have the image {image}", node, image = part.image),
+            sentence!("Correct it until this works in {directory}: docker compose up -d", directory),
+        )
+    }));
+    if !found.strangers.is_empty() {
+        findings.push(error(
+            sentence!(
+                "Containers that are not in the Compose file belong to the project or use its data: {names}",
+                names = found.strangers.join(", ")
+            ),
+            sentence!("Add them to the file, or remove them."),
+        ));
+    }
+    findings.extend(found.other_mounts.iter().map(|(name, path)| {
+        error(
+            sentence!("The container {name} mounts {path}, but the Compose file does not say so", name, path),
+            sentence!(
+                "If a variable of your shell chose it, set that in {directory}/.env. Else run: docker compose up -d",
+                directory
+            ),
+        )
+    }));
+    if !found.unset.is_empty() {
+        findings.push(warning(
+            sentence!("The Compose file uses variables that will be empty: {names}", names = found.unset.join(", ")),
+            sentence!("If they came from your shell, set them in {directory}/.env.", directory),
+        ));
+    }
+    findings.extend(found.own_writes.iter().map(|(name, bytes)| {
+        warning(
+            sentence!(
+                "The container {name} has written {size} outside of its volumes, which every stop discards",
+                name,
+                size = size_text(*bytes)
+            ),
+            sentence!("If that is data, give it a volume first. To list the files: docker diff {name}", name),
+        )
+    }));
+    if found.volume_bytes > found.free_bytes {
+        let (free, size) = (size_text(found.free_bytes), size_text(found.volume_bytes));
+        findings.push(error(
+            sentence!("{node} has {free} free, but a copy needs {size}", node, free, size),
+            sentence!("Free or add space for {directory}.", directory),
+        ));
+    }
+    findings
+}
+
+fn of_path(
+    wanted: &Wanted,
+    &Use { path, by, is_written, is_device }: &Use<'_>,
+    hosts: &BTreeMap<NodeName, HostFacts>,
+) -> Option<Finding> {
+    let (directory, has) = (&wanted.query.directory, |list: &[String]| list.iter().any(|it| it == path));
+    let is_local = wanted.local.iter().any(|local| Path::new(path).starts_with(local));
+    let is_system = OF_THE_NODE.iter().any(|tree| Path::new(path).starts_with(tree));
+    let is_shared = hosts.values().all(|facts| has(&facts.shared_paths));
+    let missing =
+        Vec::from_iter(hosts.iter().filter(|(_, facts)| has(&facts.missing_paths)).map(|(node, _)| node.as_str()));
+    Some(if is_written && !is_local && !is_system && !is_shared {
+        error(
+            sentence!(
+                "{by} can write to {path}, which is outside of {directory} and stays on its node",
+                by,
+                path,
+                directory
+            ),
+            sentence!("Move it into the directory, mount it read-only, or enter it as a local path."),
+        )
+    } else if !missing.is_empty() && (is_device || missing.len() < hosts.len()) {
+        let text = sentence!("{by} needs {path}, which {nodes} does not have", by, path, nodes = missing.join(", "));
+        error(text, sentence!("Provide it on every node, or remove it from the Compose file."))
+    } else if is_device {
+        let text = sentence!("{by} uses the device {path}, which does not follow the service", by, path);
+        warning(text, sentence!("Make sure that it does the same on every node."))
+    } else if path.ends_with("/docker.sock") {
+        let text = sentence!("{by} controls Docker, so it is root on its node", by);
+        warning(text, sentence!("Containers that it starts do not follow the service."))
+    } else if !is_local && !is_system && !is_shared {
+        let text =
+            sentence!("{by} reads {path}, which is outside of {directory} and is not copied", by, path, directory);
+        warning(text, sentence!("Keep it the same on every node."))
+    } else {
+        return None;
+    })
+}
+
+fn of_volumes(wanted: &Wanted, found: &Found) -> Vec<Finding> {
+    let unlisted = found.project.volumes.iter().filter(|volume| !wanted.local.contains(&volume.name));
+    let mut findings = Vec::from_iter(unlisted.filter_map(|volume| match &volume.place {
+        Place::External => Some(error(
+            sentence!("The external volume {name} stays on its node", name = volume.name),
+            sentence!(
+                "Replace “external: true” with “name: {name}” to take it along, or enter it as a local path.",
+                name = volume.name
+            ),
+        )),
+        Place::Driver(driver) => Some(warning(
+            sentence!("The volume {name} is left to the driver {driver}", name = volume.name, driver),
+            sentence!("Make sure that it does the same on every node."),
+        )),
+        _ => None,
+    }));
+    for part in &found.project.parts {
+        let borrows = part.volumes_from.iter().filter_map(|from| from.strip_prefix("container:"));
+        findings.extend(borrows.map(|name| {
+            let text = sentence!(
+                "{by} uses the volumes of the container {name}, which stays on its node",
+                by = part.name,
+                name
+            );
+            error(text, sentence!("Add them to the file, or remove them."))
+        }));
+        findings.extend(found.project.anonymous_paths(part).first().filter(|_| part.replicas > 1).map(|path| {
+            let text = sentence!(
+                "Each container of {by} has its own volume for {path}, which every stop discards",
+                by = part.name,
+                path
+            );
+            warning(text, sentence!("If that is data, give the volume a name."))
+        }));
+    }
+    findings
+}
+
+fn of_port(wanted: &Wanted, part: &Part, port: &Port) -> Option<Finding> {
+    let (by, service) = (&part.name, wanted.query.address);
+    let address = port.address.filter(|address| !address.is_loopback() && *address != service)?;
+    Some(error(
+        sentence!("{by} publishes a port only on {address}, which does not follow the service", by, address),
+        sentence!(
+            "Remove that address from the Compose file, or replace it with {service}. No restart is needed.",
+            service
+        ),
+    ))
+}
+
+fn of_host(wanted: &Wanted, node: &NodeName, facts: &HostFacts, is_source: bool) -> Vec<Finding> {
+    let (address, directory) = (wanted.query.address, &wanted.query.directory);
+    let mut findings = Vec::from_iter(facts.missing_networks.iter().map(|name| {
+        error(
+            sentence!("{node} does not have the network {name}", node, name),
+            sentence!("Create it there with: docker network create {name}", name),
+        )
+    }));
+    if !facts.is_attached {
+        let text = sentence!("{address} is in no network of {nodes}", address, nodes = node);
+        findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
+    }
+    if is_source {
+        return findings;
+    }
+    if !facts.containers.is_empty() {
+        let text =
+            sentence!("{node} has containers of the same project: {names}", node, names = facts.containers.join(", "));
+        findings.push(error(text, sentence!("Remove them there with: docker compose down")));
+    }
+    if !facts.own_volumes.is_empty() {
+        let names = facts.own_volumes.join(" ");
+        let text = sentence!("{node} has volumes with the same names: {names}", node, names);
+        findings
+            .push(error(text, sentence!("If you do not need their data, run there: docker volume rm {names}", names)));
+    }
+    findings.extend(facts.listeners.iter().filter(|_| facts.containers.is_empty()).map(|(port, program)| {
+        let text = sentence!("Port {port} is in use by {program} on {nodes}", port, program, nodes = node);
+        error(text, sentence!("Stop and disable that program."))
+    }));
+    if wanted.data == Data::Shared && facts.missing_paths.contains(directory) {
+        let text = sentence!("{node} does not have {directory}", node, directory);
+        findings.push(error(text, sentence!("Mount it on every node, or let the cluster replicate it.")));
+    }
+    findings
+}

@@ -1,0 +1,230 @@
+//! Checks the nodes before a folder is added, grown or removed, and lists the changes. Asks no node.
+
+use std::collections::BTreeMap;
+
+use shared::conf::model::Conf;
+use shared::ids::NodeName;
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+
+use super::space::{Chooser, RESERVE_BYTES};
+use super::{Backing, FolderFacts, Layout, Space, Wanted};
+use crate::setup::databases::Review;
+use crate::setup::databases::findings::{error, warning};
+use crate::setup::storage::drbd::{Condition, Definition};
+use crate::setup::storage::{
+    FileSystem, Finding, NodeFacts, NodeStorage, check_drbd_node, check_hostnames, check_mount_point, size_text,
+};
+
+/// DRBD and ext4 keep this much, and a tenth of the rest, for themselves.
+const OVERHEAD_BYTES: u64 = 16 << 20;
+
+/// What the nodes have reported.
+#[derive(Debug, Default)]
+pub struct Survey {
+    pub storage: Vec<NodeFacts>,
+    pub folders: BTreeMap<NodeName, Result<FolderFacts, Text>>,
+}
+
+/// The nodes of an existing folder. The first one has current data, and is its primary if there is one.
+pub type Nodes = Vec<NodeName>;
+
+impl Survey {
+    fn of(&self, node: &NodeName) -> Result<(&NodeStorage, &FolderFacts), Box<Finding>> {
+        let unknown = |why: Text| {
+            let remedy = sentence!("Start or update ricci on {node}, then try again.", node);
+            Box::new(error(sentence!("Cannot check {node}: {why}", node, why), remedy))
+        };
+        let facts = self
+            .folders
+            .get(node)
+            .map_or(Err(Text::default()), |it| it.as_ref().map_err(Text::clone))
+            .map_err(unknown)?;
+        let storage = self.storage.iter().find(|it| it.name == *node).map(|it| it.storage.as_ref());
+        Ok((storage.map_or(Err(Text::default()), |it| it.map_err(Text::from)).map_err(unknown)?, facts))
+    }
+
+    /// The nodes that have the folder, in the order of `Nodes`.
+    fn copies(&self, name: &str) -> Vec<(&NodeName, &Backing, Option<Condition>)> {
+        let mut copies = Vec::from_iter(self.folders.keys().filter_map(|node| {
+            let (storage, facts) = self.of(node).ok()?;
+            Some((node, facts.backing.as_ref()?, storage.drbd(name)))
+        }));
+        copies.sort_by_key(|(.., drbd)| drbd.map_or((true, true), |it| (!is_current(Some(it.condition)), !it.primary)));
+        copies.into_iter().map(|(node, backing, drbd)| (node, backing, drbd.map(|it| it.condition))).collect()
+    }
+}
+
+fn is_current(condition: Option<Condition>) -> bool {
+    matches!(condition, Some(Condition::InSync | Condition::Sending | Condition::Alone))
+}
+
+pub(crate) fn sorted(mut findings: Vec<Finding>, changes: Vec<Sentence>) -> Review {
+    findings.sort_by_key(|finding| finding.severity != crate::wire::severity::Severity::Error);
+    findings.dedup();
+    Review { findings, changes: changes.into_iter().map(Text::from).collect(), other_data: Vec::new() }
+}
+
+/// `owner`: of the service. `more_bytes`: what will be put into the directory before it is copied. The changes end
+/// before the copy, which its procedure describes.
+pub fn review_folder(
+    wanted: &Wanted,
+    conf: &Conf,
+    survey: &Survey,
+    owner: Option<&NodeName>,
+    more_bytes: u64,
+) -> (Review, Option<Layout>) {
+    let Wanted { name, mountpoint, size_mb, .. } = wanted;
+    let known: Vec<_> = survey.storage.iter().filter_map(NodeFacts::known).collect();
+    let mut findings = [check_hostnames(&known), check_mount_point(conf, mountpoint, &wanted.service)].concat();
+    let bytes = |node: &NodeName| survey.of(node).map_or(0, |(_, facts)| facts.bytes);
+    let largest = if bytes(&wanted.nodes[1]) > bytes(&wanted.nodes[0]) { &wanted.nodes[1] } else { &wanted.nodes[0] };
+    let source =
+        wanted.source.as_ref().or(owner.filter(|it| wanted.nodes.contains(it) && bytes(it) > 0)).unwrap_or(largest);
+    let (mut spaces, mut changes) = (BTreeMap::new(), Vec::new());
+    for node in &wanted.nodes {
+        let chosen = survey.of(node).and_then(|(storage, facts)| {
+            findings.extend(check_drbd_node((node, storage), name, mountpoint, FileSystem::Ext4));
+            findings.extend(of_place(mountpoint, (node, facts), source));
+            Chooser { wanted, conf, known: &known, node, storage, facts }.choose()
+        });
+        match chosen {
+            Ok(space) => {
+                findings.extend((space == Space::File).then(|| on_file(node)));
+                changes.push(space.describe(name, node, *size_mb));
+                spaces.insert(node.clone(), space);
+            }
+            Err(finding) => findings.push(*finding),
+        }
+    }
+    let files = bytes(source).saturating_add(more_bytes);
+    let needed = (files / 9).saturating_mul(10).saturating_add(OVERHEAD_BYTES);
+    if needed > size_mb << 20 {
+        let text =
+            sentence!("The files on {node} need a folder of at least {size}", node = source, size = size_text(needed));
+        findings.push(error(text, sentence!("Choose a larger size.")));
+    }
+    let definition = Definition::on(name, wanted.nodes.iter(), &known, |node, _| Some(spaces.get(node)?.device(name)));
+    changes.extend(definition.as_ref().map(|Definition { hosts: [one, other], port, .. }| {
+        let (first, second) = (one.address, other.address);
+        sentence!("Replicate between {first} and {second} on TCP port {port}. If only that connection fails, the standby is fenced", first, second, port)
+    }));
+    let review = sorted(findings, changes);
+    let layout = |definition| Layout {
+        mountpoint: mountpoint.clone(),
+        size_mb: *size_mb,
+        source: source.clone(),
+        spaces,
+        definition,
+    };
+    let layout = definition.filter(|_| !review.has_errors()).map(layout);
+    (review, layout)
+}
+
+fn on_file(node: &NodeName) -> Finding {
+    warning(
+        sentence!("The copy on {node} is a file on its system disk", node),
+        sentence!("That works, but a volume group or a disk is faster, and the makers of DRBD advise one."),
+    )
+}
+
+fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: &NodeName) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    findings.extend(facts.real_path.as_ref().map(|path| {
+        error(
+            sentence!("{mountpoint} on {node} leads through a symbolic link", mountpoint, node),
+            sentence!("Enter {path} instead.", path),
+        )
+    }));
+    findings.extend(facts.mounts.first().map(|mountpoint| {
+        error(
+            sentence!("Another file system is mounted at {mountpoint} on {nodes}", mountpoint, nodes = node),
+            sentence!("Unmount it, and remove it from /etc/fstab."),
+        )
+    }));
+    if node != source && facts.bytes > 0 {
+        findings.push(warning(
+            sentence!("{mountpoint} on {node} has files of its own, which the folder will hide", mountpoint, node),
+            sentence!(
+                "They are not deleted. To use them instead of those on {source}, choose {node} as the source.",
+                source,
+                node
+            ),
+        ));
+    }
+    findings
+}
+
+fn not_a_folder(name: &str) -> Review {
+    let text = sentence!("No node that responds has a replicated folder {name}", name);
+    sorted(vec![error(text, sentence!("Other DRBD resources are changed with drbdadm."))], Vec::new())
+}
+
+/// `size_mb`: afterwards.
+pub fn review_growth(name: &str, size_mb: u64, survey: &Survey) -> (Review, Nodes) {
+    let (copies, mut findings) = (survey.copies(name), Vec::new());
+    if copies.is_empty() {
+        return (not_a_folder(name), Vec::new());
+    }
+    if copies.len() != 2 || copies.iter().any(|(.., condition)| *condition != Some(Condition::InSync)) {
+        let text = sentence!("The folder {name} is not on two nodes at the moment", name);
+        findings.push(error(text, sentence!("Try again when both nodes have every write.")));
+    }
+    for (node, Backing { path, size_bytes, room_bytes, .. }, _) in &copies {
+        let room_bytes = room_bytes.saturating_sub(if path.starts_with(super::FILES) { RESERVE_BYTES } else { 0 });
+        // LVM rounds up to its extents.
+        if (size_mb + 4) << 20 <= *size_bytes {
+            let text = sentence!("The folder {name} already has {size}", name, size = size_text(*size_bytes));
+            findings.push(error(text, sentence!("Enter the new total size. A folder cannot shrink.")));
+        } else if size_mb << 20 > size_bytes.saturating_add(room_bytes) {
+            let free = size_text(size_bytes.saturating_add(room_bytes));
+            let text = sentence!("{name} on {node} has room for only {free}", name = path, node, free);
+            findings.push(error(text, sentence!("Add space on {node}, or choose a smaller size.", node)));
+        }
+    }
+    let change =
+        sentence!("Grow the folder {name} to {size} while it is in use", name, size = size_text(size_mb << 20));
+    (sorted(findings, vec![change]), copies.into_iter().map(|(node, ..)| node.clone()).collect())
+}
+
+pub fn review_removal(name: &str, conf: &Conf, survey: &Survey) -> (Review, Nodes) {
+    let copies = survey.copies(name);
+    let Some(&(node, Backing { mountpoint, size_bytes, .. }, condition)) = copies.first() else {
+        return (not_a_folder(name), Vec::new());
+    };
+    let (service, mut findings, mut changes) =
+        (super::find(conf, name).map(|(it, _)| it.name.bare()), Vec::new(), Vec::new());
+    if !is_current(condition) && service.is_some() {
+        let text = sentence!("No available node has an up-to-date copy of the folder {name}", name);
+        findings.push(error(text, sentence!("Solve the problem of that node; see: clustat --problems")));
+    }
+    if let Ok((_, facts)) = survey.of(node) {
+        // The files of a folder that is not mounted cannot be measured.
+        let needed = if facts.mounts.is_empty() { *size_bytes } else { facts.bytes };
+        if facts.free_bytes < needed {
+            let (free, size) = (size_text(facts.free_bytes), size_text(needed));
+            let text = sentence!("{node} has {free} free, but a copy needs {size}", node, free, size);
+            let remedy = sentence!("Free or add space for {directory}.", directory = mountpoint);
+            findings.push(if facts.mounts.is_empty() { warning(text, remedy) } else { error(text, remedy) });
+        }
+    }
+    if copies.len() < 2 {
+        let text = sentence!("Only {node} reports the folder {name}", node, name);
+        findings.push(warning(
+            text,
+            sentence!("If the other node returns, remove the folder once more to free its space."),
+        ));
+    }
+    match service {
+        Some(service) => changes.extend([
+            sentence!("Stop {service} during the copy", service),
+            sentence!("Copy the files to the plain folder {mountpoint} on {node}", mountpoint, node),
+            sentence!("Let {service} run only on {node}", service, node),
+        ]),
+        None => {
+            changes.push(sentence!("Copy any files to a new folder beside {mountpoint} on {node}", mountpoint, node))
+        }
+    }
+    changes.extend(copies.iter().map(|(node, it, _)| sentence!("Delete {path} on {node}", path = it.path, node)));
+    (sorted(findings, changes), copies.into_iter().map(|(node, ..)| node.clone()).collect())
+}

@@ -1,0 +1,220 @@
+//! Updates a Compose application: every node gets the images before the containers restart. It never returns to the
+//! former images unasked, because the new ones may have migrated the data.
+
+use std::time::Duration;
+
+use calls::claims::Claim;
+use management::formats::commands;
+use management::setup::applications::{ApplicationDone, ApplicationStep, ImageSource, edits};
+use management::setup::databases::Review;
+use serde::{Deserialize, Serialize};
+use shared::conf::Document;
+use shared::conf::compose::{Application, ELEMENT, Images, write_images};
+use shared::ids::{NodeName, ServiceName, Time};
+use shared::sentence;
+use shared::sentence::{Sentence, Text};
+use shared::status::{ProbeStatus, ResourceState, ServiceStatus};
+use shared::text::ServiceState;
+
+use super::adopt::run;
+use crate::cluster::{Cluster, is_changing, model};
+use crate::context::{Context, saved};
+use crate::database::require_in_service;
+use crate::entries::nodes_of;
+use crate::failure::{Failure, Result, outdated};
+use crate::procedure::{Procedure, Stage, Terms, called};
+use crate::service::Start;
+use crate::task::Note;
+
+/// For the stop and the start of all containers.
+const RESTART_WAIT: Duration = Duration::from_secs(900);
+/// The longest usual interval of a client check, with room for a slow server.
+const ANSWER_WAIT: Duration = Duration::from_secs(60);
+
+steps! {
+    Renew = "images-renew": "Get the images",
+    Fetch = "images-copy": "Copy the images",
+    Save = "images-save": "Switch to the images",
+    Start = "service-start": "Start and test the service",
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpdateApplication {
+    pub service: ServiceName,
+    pub source: ImageSource,
+    /// With the images to use, unless the owner gets new ones.
+    application: Application,
+    owner: Option<NodeName>,
+    nodes: Vec<NodeName>,
+}
+
+const RENEWED: Note<'static> = Note::OfStep(Step::Renew.name(), None);
+/// When the containers last changed their state before the update.
+const BEFORE: Note<'static> = Note::OfStep(Step::Save.name(), None);
+
+/// When the containers started, if they run.
+fn started_at(own: &ServiceStatus) -> Option<Time> {
+    let resource = own.resources.iter().find(|it| it.name.as_str().split(':').next() == Some(ELEMENT))?;
+    (resource.state == ResourceState::Started).then_some(resource.at)
+}
+
+impl UpdateApplication {
+    pub async fn plan(cluster: &dyn Cluster, service: &ServiceName, source: ImageSource) -> Result<(Review, Self)> {
+        let (conf, view, name) = (model(&cluster.conf().await?)?, cluster.view().await, service.bare());
+        let missing = || Failure::NoSuch { what: "application", name: name.to_owned() };
+        let (mut application, former) = edits::find(&conf, service).ok_or_else(missing)?;
+        let nodes = nodes_of(&conf, std::slice::from_ref(service));
+        require_in_service(cluster, &nodes).await?;
+        let own = view.require_live()?.service(service).ok_or_else(missing)?;
+        if own.frozen && source != ImageSource::Same {
+            return Err(Failure::refused(sentence!("unfreeze the service first (clusvcadm -U)")));
+        }
+        let owner = own.owner.clone().filter(|_| own.state == ServiceState::Started);
+        let first = match (source, &owner) {
+            (ImageSource::Pull, Some(node)) => Some(sentence!("Pull and build the images on {node}", node)),
+            (ImageSource::Local, Some(node)) => Some(sentence!("Use the images that {node} has now", node)),
+            (ImageSource::Pull | ImageSource::Local, None) => {
+                return Err(Failure::refused(sentence!(
+                    "{name} must run for this; start it, or return to the former images",
+                    name
+                )));
+            }
+            (ImageSource::Former, _) if former.is_empty() => {
+                return Err(Failure::refused(sentence!("{name} has no former images", name)));
+            }
+            (ImageSource::Former, _) => {
+                application.images = former;
+                Some(sentence!(
+                    "Return to the images {images}. The data stays as it is now",
+                    images = write_images(&application.images)
+                ))
+            }
+            (ImageSource::Same, _) => None,
+        };
+        let restart = (source != ImageSource::Same).then(|| sentence!("Restart the containers of {name}", name));
+        let changes = [first, Some(sentence!("Copy the images to the nodes that lack them")), restart];
+        let review = Review { changes: changes.into_iter().flatten().map(Text::from).collect(), ..Review::default() };
+        Ok((review, Self { service: service.clone(), source, application, owner, nodes }))
+    }
+
+    fn renews(&self) -> bool {
+        matches!(self.source, ImageSource::Pull | ImageSource::Local)
+    }
+
+    async fn chosen(&self, ctx: &Context<'_>) -> Result<ApplicationDone> {
+        let kept = || ApplicationDone { images: self.application.images.clone(), ..ApplicationDone::default() };
+        Ok(ctx.recall(RENEWED).await?.unwrap_or_else(kept))
+    }
+
+    async fn renew(&self, ctx: &Context<'_>) -> Result<Text> {
+        let step =
+            ApplicationStep::Renew { application: self.application.clone(), pulls: self.source == ImageSource::Pull };
+        let done = ctx.call(calls::APPLICATION_STEP, &step).await?;
+        ctx.keep(RENEWED, &done).await?;
+        Ok(done.text)
+    }
+
+    async fn fetch(&self, ctx: &Context<'_>) -> Result<Text> {
+        let (ApplicationDone { images, tags, .. }, own) = (self.chosen(ctx).await?, ctx.node()?);
+        let mut from: Vec<NodeName> = self.nodes.iter().filter(|node| *node != own).cloned().collect();
+        from.sort_by_key(|node| Some(node) != self.owner.as_ref());
+        run(
+            ctx,
+            ApplicationStep::Fetch {
+                application: Application { images, ..self.application.clone() },
+                from,
+                tags,
+                mark: None,
+            },
+        )
+        .await
+    }
+
+    async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
+        let (images, service): (Images, _) = (self.chosen(ctx).await?.images, &self.service);
+        let before = ctx.cluster.view().await.live().and_then(|status| started_at(status.service(service)?));
+        ctx.keep(BEFORE, &before).await?;
+        let update = |text: &str| Ok(edits::update(&Document::parse(text).0, service, &images)?);
+        ctx.change_conf(sentence!("images of {name} updated", name = service.bare()), &update).await.map(saved)
+    }
+
+    /// The status still has the answers of the former containers at first.
+    async fn answer(&self, ctx: &Context<'_>) -> Result<Text> {
+        let (start, before) =
+            (Start { ctx, service: &self.service }, ctx.recall::<Option<Time>>(BEFORE).await?.flatten());
+        let has_restarted = |own: &ServiceStatus| match own.state {
+            ServiceState::Started => started_at(own).is_some_and(|at| Some(at) != before),
+            _ => !is_changing(own) && own.state != ServiceState::Recovering,
+        };
+        let own = start.until(RESTART_WAIT, &has_restarted).await?;
+        if let Some(failure) =
+            own.as_ref().filter(|own| before.is_some() && own.owner.is_none()).and_then(|own| own.failure.as_ref())
+        {
+            return Err(Failure::refused(sentence!(
+                "{name} did not start: {cause}",
+                name = self.service.bare(),
+                cause = failure.sentence()
+            )));
+        }
+        // A check counts as passed until several of its requests have failed.
+        let is_asked = |own: &ServiceStatus| {
+            own.checks.iter().all(|check| {
+                let is_new = |it: &&ProbeStatus| Some(&it.node) == own.owner.as_ref() && Some(it.at) > started_at(own);
+                check.probes.iter().filter(is_new).any(|it| it.failure.is_none() || check.cause.is_some())
+            })
+        };
+        start.until(ANSWER_WAIT, &|own| own.owner.is_none() || is_asked(own)).await?;
+        start.run().await
+    }
+
+    /// Adds the way back to a failure.
+    async fn offer_former(&self, ctx: &Context<'_>, failure: Failure) -> Result<Text> {
+        let has_changed = self.renews()
+            && !self.application.images.is_empty()
+            && self.chosen(ctx).await?.images != self.application.images;
+        let (Failure::Refused(_), Some(node), true) = (&failure, self.nodes.first(), has_changed) else {
+            return Err(failure);
+        };
+        let command = commands::line(["ccs", "-h", node.as_str(), "--updateapp", self.service.bare(), "images=former"]);
+        let advice = sentence!(
+            "If the new images have not migrated the data, you can return to the former ones: {command}",
+            command
+        );
+        Err(Failure::refused(Text::sentences([failure.text(), advice.into()])))
+    }
+}
+
+impl Procedure for UpdateApplication {
+    type Step = Step;
+
+    fn title(&self, cluster: Option<&str>) -> Sentence {
+        sentence!("Updating {name} in {cluster}", name = self.service.bare(), cluster = called(cluster))
+    }
+
+    fn stages(&self) -> Vec<Stage<Step>> {
+        let renew = self.owner.as_ref().filter(|_| self.renews()).map(|owner| Stage::at(Step::Renew, owner));
+        let restart =
+            [Step::Save, Step::Start].into_iter().filter(|_| self.source != ImageSource::Same).map(Stage::once);
+        renew.into_iter().chain([Stage::on(Step::Fetch, &self.nodes)]).chain(restart).collect()
+    }
+
+    fn terms(&self, _: Step, _: Option<&NodeName>) -> Terms {
+        Terms::of(Claim::Configuration)
+    }
+
+    async fn review(&self, cluster: &dyn Cluster) -> Result<()> {
+        if Self::plan(cluster, &self.service, self.source).await?.1 == *self { Ok(()) } else { Err(outdated()) }
+    }
+
+    async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
+        match step {
+            Step::Renew => self.renew(ctx).await,
+            Step::Fetch => self.fetch(ctx).await,
+            Step::Save => self.save(ctx).await,
+            Step::Start => match self.answer(ctx).await {
+                Err(failure) => self.offer_former(ctx, failure).await,
+                answer => answer,
+            },
+        }
+    }
+}

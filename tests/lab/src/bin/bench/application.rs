@@ -1,0 +1,89 @@
+//! What the cluster adds to the start of a Compose application, and to synced writes on DRBD.
+
+use std::net::SocketAddrV4;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use lab::cluster::{Cluster, ClusterOptions};
+use lab::shop::{ADDRESS, DIRECTORY, Shop};
+use lab::{LabOptions, Place};
+
+use crate::phases::spread;
+
+const LIMIT: Duration = Duration::from_secs(300);
+const CCS: &str = "HOME=/root ccs -h node1 -p westos";
+
+fn boot(options: ClusterOptions, hosts: LabOptions) -> Result<Cluster> {
+    let cluster = Cluster::boot_named(options, |_| hosts)?;
+    for host in [1, 2] {
+        cluster.lab.sh_ok(Place::Host(host), "echo ricci:westos | chpasswd")?;
+        cluster.wait_members(host, &[1, 2], LIMIT)?;
+    }
+    Ok(cluster)
+}
+
+fn seconds(shop: Shop<'_>, script: &str) -> Result<f64> {
+    let begun = Instant::now();
+    shop.sh(1, script)?;
+    Ok(begun.elapsed().as_secs_f64())
+}
+
+/// From power off to the first answer. The hosts share the directory.
+pub(crate) fn failover(runs: usize) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let hosts = LabOptions::hosts(2).with_docker()?.share(directory.path(), DIRECTORY);
+    let cluster = boot(ClusterOptions { rm: String::new(), ..ClusterOptions::web(2) }, hosts)?;
+    let (lab, shop) = (&cluster.lab, Shop { lab: &cluster.lab, limit: LIMIT });
+    shop.start_by_hand(1)?;
+    let by_hand = |_| {
+        shop.sh(1, &format!("cd {DIRECTORY}; docker compose down"))?;
+        seconds(shop, &format!("cd {DIRECTORY}; docker compose up --wait"))
+    };
+    let own = (0..runs).map(by_hand).collect::<Result<Vec<_>>>()?;
+    shop.sh(1, &format!("{CCS} --addapp shop directory={DIRECTORY} address={ADDRESS}/24 data=shared"))?;
+    let cut = |_| {
+        let (owner, poller) = (shop.owner()?, lab.poll_http(SocketAddrV4::new(ADDRESS.parse()?, 8080), "/")?);
+        let since = lab.power_off(owner)?;
+        let took = poller.wait_page(since, LIMIT, |_| true)?.ended.duration_since(since)?;
+        cluster.wait_members(3 - owner, &[1, 2], LIMIT)?;
+        shop.shows(owner, "systemctl is-system-running --wait; docker ps && echo ready", "ready")?;
+        Ok(took.as_secs_f64())
+    };
+    let cuts = (0..runs).map(cut).collect::<Result<Vec<_>>>()?;
+    println!("docker compose up --wait       {}\npower off to the first answer  {}", spread(own), spread(cuts));
+    Ok(())
+}
+
+/// Synced writes to a replicated folder, in turn with those to the DRBD of docs/operating/storage.md.
+pub(crate) fn writes(runs: usize) -> Result<()> {
+    let rm = "<service name='files' autostart='0'/>".to_owned();
+    let options =
+        ClusterOptions { rm, token_ms: 10_000, fence_daemon: "post_join_delay='200'".into(), ..ClusterOptions::web(2) };
+    let cluster = boot(options, LabOptions::hosts(2).local_disks(300).with_kernels()?)?;
+    let shop = Shop { lab: &cluster.lab, limit: LIMIT };
+    let on = |host| format!("on node{host} {{ address {}:7790; }}", Place::Host(host).address());
+    let resource =
+        format!("resource r0 {{ device /dev/drbd9; disk /dev/vg/r0; meta-disk internal; {} {} }}", on(1), on(2));
+    for host in [1, 2] {
+        let volume = format!("vgcreate vg /dev/disk/by-id/virtio-local{host}; lvcreate -L 100M -n r0 vg");
+        shop.sh(
+            host,
+            &format!("{volume}; echo '{resource}' >/etc/drbd.d/r0.res; drbdadm create-md r0; drbdadm up r0"),
+        )?;
+    }
+    shop.shows(1, "drbdadm cstate r0", "Connected")?;
+    shop.sh(1, "drbdadm new-current-uuid --clear-bitmap r0/0; drbdadm primary r0; mkfs.ext4 -q /dev/drbd9; mount /dev/drbd9 /mnt")?;
+    shop.sh(1, &format!("clusvcadm -e files -m node1; {CCS} --addfolder files mountpoint=/srv/files size=100M"))?;
+    shop.shows(1, "drbdadm dstate files", "UpToDate/UpToDate")?;
+    let write = |folder: &str| seconds(shop, &format!("dd if=/dev/zero of={folder}/file bs=4k count=300 oflag=dsync"));
+    let pairs = (0..runs).map(|_| Ok((write("/mnt")?, write("/srv/files")?))).collect::<Result<Vec<_>>>()?;
+    let ratios = pairs.iter().map(|(by_hand, folder)| folder / by_hand).collect();
+    let (by_hand, folder) = pairs.into_iter().unzip();
+    println!(
+        "300 synced writes\nby hand  {}\nfolder   {}\nratio    {}",
+        spread(by_hand),
+        spread(folder),
+        spread(ratios)
+    );
+    Ok(())
+}

@@ -1,0 +1,253 @@
+//! Compose applications with the Docker of Debian 13. These hosts have no DRBD, so they share the directory.
+
+use anyhow::{Result, ensure};
+use lab::cluster::{Cluster, ClusterOptions};
+use lab::shop::{ADDRESS, COMPOSE_FILE, DIRECTORY, Shop};
+use lab::{LabOptions, Place, wait_for};
+
+use crate::advice::SOON;
+
+const CCS: &str = "HOME=/root ccs -h node1 -p westos";
+const RUNNING: &str = "echo running: $(docker ps --format '{{.Names}}' | sort).";
+const BOTH: &str = "running: shop-web-1 shop-worker-1.";
+const NONE: &str = "running: .";
+
+/// Runs a story on two hosts without a service.
+fn tell(story: impl FnOnce(&Cluster, Shop<'_>) -> Result<()>) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let hosts = LabOptions::hosts(2).with_docker()?.share(directory.path(), DIRECTORY);
+    let cluster = Cluster::boot_named(ClusterOptions { rm: String::new(), ..ClusterOptions::web(2) }, |_| hosts)?;
+    let shop = Shop { lab: &cluster.lab, limit: SOON };
+    for host in [1, 2] {
+        shop.sh(host, "echo ricci:westos | chpasswd")?;
+        cluster.wait_members(host, &[1, 2], SOON)?;
+    }
+    shop.explained(story(&cluster, shop))
+}
+
+fn add_app(words: &str) -> String {
+    format!("{CCS} --addapp shop directory={DIRECTORY} address={ADDRESS}/24 data=shared {words}")
+}
+
+fn adopt(shop: Shop<'_>) -> Result<()> {
+    let said = shop.sh(1, &add_app(""))?;
+    ensure!(said.contains(&format!("A client got an answer from {ADDRESS}:8080 on node1")), "{said}");
+    Ok(())
+}
+
+fn compose(shop: Shop<'_>, host: usize, words: &str) -> Result<String> {
+    shop.sh(host, &format!("cd {DIRECTORY}; docker compose {words}"))
+}
+
+fn wait_no_restart_policy(shop: Shop<'_>, host: usize) -> Result<()> {
+    let of = "{{.HostConfig.RestartPolicy.Name}}{{index .Config.Labels \"cluster.managed\"}}";
+    shop.shows(host, &format!("echo $(docker inspect -f '{of}' $(docker ps -q))."), "no1 no1.")
+}
+
+#[test]
+fn application_fails_over_and_never_runs_twice() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        ensure!(shop.sh(2, &format!("cat {DIRECTORY}/compose.yaml"))? == COMPOSE_FILE, "the user's file was edited");
+        let customer = shop.customer()?;
+        shop.sh(1, &format!("{CCS} --rehearse shop"))?;
+        customer.verify()?;
+
+        // Without the cluster, Docker boots on the fenced node and must start nothing.
+        let (old, new) = (shop.owner()?, 3 - shop.owner()?);
+        shop.sh(old, "systemctl disable rgmanager")?;
+        cluster.lab.power_off(old)?;
+        customer.verify()?;
+        shop.shows(old, &format!("systemctl is-active docker && {RUNNING}"), NONE)?;
+        shop.shows(old, &format!("systemctl restart docker && {RUNNING}"), NONE)?;
+        customer.verify()?;
+        shop.sh(old, "systemctl enable --now rgmanager")?;
+        cluster.wait_members(new, &[1, 2], SOON)?;
+
+        // The owner's containers return after a restart of Docker, and after the user's own command.
+        shop.sh(new, "systemctl restart docker")?;
+        customer.verify()?;
+        compose(shop, new, "up -d --force-recreate")?;
+        wait_no_restart_policy(shop, new)?;
+        customer.verify()?;
+        ensure!(shop.owner()? == new, "the service moved");
+        drop(customer);
+
+        // On the other node, containers are found by their project, wherever their file is.
+        shop.sh(old, &format!("mkdir /root/shop; cd /root/shop; cp {DIRECTORY}/{{compose.yaml,.env}} .; docker compose up -d || true; rm compose.yaml"))?;
+        shop.shows(old, RUNNING, NONE)?;
+        shop.shows(new, "clustat --problems", &format!("Containers of shop were removed from node{old}"))?;
+        shop.shows(new, RUNNING, BOTH)
+    })
+}
+
+#[test]
+fn containers_are_repaired_a_few_times_and_then_the_service_moves() -> Result<()> {
+    tell(|cluster, shop| {
+        let check =
+            "services: {web: {healthcheck: {test: [CMD, test, '!', -e, /dev/shm/sick], interval: 1s, retries: 2}}}";
+        shop.sh(1, &format!("echo \"{check}\" >{DIRECTORY}/compose.override.yaml"))?;
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        let started = |name: &str| {
+            shop.sh(1, &format!("docker inspect -f '{{{{.State.Running}}}} {{{{.State.StartedAt}}}}' {name}"))
+        };
+        let break_container = |name: &str, command: &str| {
+            let before = started(name)?;
+            shop.sh(1, command)?;
+            wait_for(command, SOON, || started(name).ok().filter(|now| now.starts_with("true") && *now != before))
+        };
+        let web = break_container("shop-web-1", "docker exec shop-web-1 touch /dev/shm/sick")?;
+
+        // A busy node: Docker takes longer than the ten seconds of the usual agent.
+        shop.sh(
+            1,
+            "systemctl kill --kill-whom=main -s STOP docker; sleep 17; systemctl kill --kill-whom=main -s CONT docker",
+        )?;
+        for _ in 0..5 {
+            break_container("shop-worker-1", "docker kill shop-worker-1")?;
+        }
+        ensure!(started("shop-web-1")? == web, "the other container was restarted too");
+        shop.sh(1, "docker kill shop-worker-1")?;
+        cluster.wait_owner(2, "shop", 2, SOON)?;
+        shop.shows(2, RUNNING, BOTH)?;
+        shop.shows(1, RUNNING, NONE)?;
+        shop.wait_page("first")
+    })
+}
+
+#[test]
+fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        let survival = "clustat --survival";
+        shop.sh(2, "docker image prune --all --force")?;
+        shop.shows(1, "clustat --problems", "node2 lacks an image of shop")?;
+        shop.shows(1, survival, "image")?;
+        let web = shop.sh(1, "docker ps -q")?;
+        ensure!(
+            shop.sh(1, "clusvcadm -r shop -m node2").is_err() && shop.sh(1, "docker ps -q")? == web,
+            "it was stopped"
+        );
+        shop.sh(1, &format!("{CCS} --updateapp shop images=same"))?;
+        wait_for("no weak point", SOON, || {
+            cluster.lab.sh(Place::Host(1), survival).ok().filter(|it| !it.stdout.contains("image"))
+        })?;
+
+        shop.build(1, "docker", "second")?;
+        shop.sh(1, &format!("{CCS} --updateapp shop images=local"))?;
+        ensure!(shop.get("/").as_deref() == Some("second\n"), "the task ended before the update");
+        shop.sh(1, "clusvcadm -r shop -m node2")?;
+        shop.wait_page("second")?;
+
+        // Its server runs, but has no page.
+        shop.sh(2, "docker run --name bad localhost/shop busybox rm /www/index.html; docker commit bad localhost/shop; docker rm bad")?;
+        let refused = format!("{:#}", shop.sh(1, &format!("{CCS} --updateapp shop images=local")).unwrap_err());
+        ensure!(refused.contains("--updateapp shop images=former") && shop.get("/").is_none(), "{refused}");
+        shop.sh(1, &format!("{CCS} --updateapp shop images=former"))?;
+        shop.wait_page("second")
+    })
+}
+
+/// The name of the file, the rest of a service, what follows it, and a part of the answer.
+const FILES: &[(&str, &str, &str, &str)] = &[
+    ("compose.yml", "", "", "Start the project"),
+    ("docker-compose.yaml", "network_mode: host", "", "gets no client check"),
+    ("docker-compose.yml", "ports: ['10.77.0.80:81:80', '127.0.0.1:82:80']", "version: '3.8'", "Start the project"),
+    ("compose.yaml", "ports: ['10.77.0.1:81:80']", "", "only on 10.77.0.1, which does not follow"),
+    ("compose.yaml", "volumes: ['/var/mail:/mail']", "", "can write to /var/mail, which is outside"),
+    ("compose.yaml", "volumes: ['../mail:/mail']", "", "can write to /srv/mail"),
+    ("compose.yaml", "volumes: ['/var/mail:/mail:ro']", "", "reads /var/mail"),
+    ("compose.yaml", "volumes: ['/var/run/docker.sock:/socket']", "", "controls Docker"),
+    (
+        "compose.yaml",
+        "volumes: ['vol:/v']",
+        "volumes: {vol: {external: true}}",
+        "The external volume vol stays on its node",
+    ),
+    ("compose.yaml", "volumes: ['vol:/v', /cache]", "volumes: {vol: }", "Move these volumes"),
+    ("compose.yaml", "devices: [/dev/ttyUSB0]", "", "needs /dev/ttyUSB0"),
+    (
+        "compose.yaml",
+        "networks: [proxy]",
+        "networks: {proxy: {external: true}}",
+        "node2 does not have the network proxy",
+    ),
+    ("compose.yaml", "environment: ['A=${TOKEN}']", "", "variables that will be empty: TOKEN"),
+    ("compose.yaml", "environment: ['A=${TOKEN:?set a token}']", "", "set a token"),
+    ("compose.yaml", "env_file: missing.env", "", "missing.env"),
+    ("compose.yaml", "", "  debug: {image: absent, profiles: [debug]}", "Start the project"),
+    ("compose.yaml", "", "  other: {image: absent}", "does not have the image absent"),
+    ("compose.yaml", "\tports: 80", "", "Compose cannot read the project on node1"),
+    ("stack.yml", "", "", "There is no Compose file"),
+];
+
+#[test]
+fn files_as_people_write_them_are_accepted_or_refused_with_the_cause() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.build(1, "docker", "first")?;
+        for (name, more, rest, expected) in FILES {
+            let text = format!("services:\r\n  web:\r\n    image: localhost/shop\r\n    {more}\r\n{rest}\r\n");
+            shop.sh(1, &format!("cd {DIRECTORY}; rm -f *.y*ml; cat >{name} <<'END'\n{text}END"))?;
+            let said = cluster.lab.sh(Place::Host(1), &add_app("source=node1 --dry-run"))?;
+            ensure!(format!("{}{}", said.stdout, said.stderr).contains(expected), "{text}: {said:?}");
+        }
+
+        // A built image, a profile, a job that ends, the host's network, a dollar sign, and another name for the project.
+        let text = "name: Store\nservices:\n  web:\n    build: .\n    network_mode: host\n    restart: always\n    \
+            profiles: [live]\n    stop_signal: SIGKILL\n    depends_on: {init: {condition: service_completed_successfully}}\n    \
+            command: httpd -f -p 8080 -h /www\n    volumes: ['pages:/www']\n  init:\n    image: localhost/shop\n    \
+            environment: ['PRICE=5$$']\n    command: [sh, -c, 'echo $$PRICE >/www/index.html']\n    volumes: ['pages:/www']\n\
+            volumes: {pages: }\n";
+        shop.sh(
+            1,
+            &format!(
+                "cd {DIRECTORY}; rm *.yml; echo FROM localhost/shop >Dockerfile; cat >compose.yaml <<'END'\n{text}END"
+            ),
+        )?;
+        compose(shop, 1, "--profile live up -d")?;
+        shop.sh(1, &add_app("port=8080"))?;
+        shop.sh(1, "clusvcadm -r shop -m node2")?;
+        shop.wait_page("5$")?;
+        shop.shows(2, RUNNING, "running: store-web-1.")
+    })
+}
+
+/// The file and the commands of docs/operating/applications.md.
+#[test]
+fn quadlet_fails_over_and_must_not_start_at_boot() -> Result<()> {
+    const FILE: &str = "/etc/containers/systemd/shop.container";
+    const QUADLET: &str = "[Container]\nImage=localhost/shop\nPull=never\nExec=httpd -f -p 8080 -h /www\nPublishPort=8080:8080\n\
+        StopSignal=SIGKILL\n[Install]\nWantedBy=multi-user.target\n";
+    tell(|cluster, shop| {
+        for host in [1, 2] {
+            // These hosts are containers themselves.
+            cluster.lab.put(host, "/etc/containers/storage.conf", "[storage]\ndriver=\"vfs\"\nrunroot=\"/run/containers/storage\"\ngraphroot=\"/var/lib/containers/storage\"\n", 0o644)?;
+            cluster.lab.put(host, "/etc/containers/containers.conf", "[containers]\npids_limit=0\n", 0o644)?;
+            cluster.lab.put(host, FILE, QUADLET, 0o644)?;
+            shop.build(host, "podman", "podman")?;
+            shop.sh(host, "systemctl daemon-reload")?;
+        }
+        let resources = format!(
+            "{CCS} --addsubservice shop ip address={ADDRESS}/24; {CCS} --addsubservice shop systemd name=shop unit=shop.service"
+        );
+        let said = shop.sh(1, &format!("exec 2>&1; {CCS} --addservice shop recovery=relocate; {resources}"))?;
+        ensure!(said.contains("shop.service is enabled at boot") && said.contains(FILE), "{said}");
+        let owner = shop.owner()?;
+        shop.shows(owner, "curl -s localhost:8080", "podman")?;
+        ensure!(shop.get("/").is_none(), "Docker no longer drops the packets for Podman; shorten the guide");
+        for host in [1, 2] {
+            shop.sh(host, &format!("sed -i '/^.Install/,$d' {FILE}; systemctl daemon-reload"))?;
+            shop.sh(host, "systemctl disable --now docker.socket docker; iptables -P FORWARD ACCEPT")?;
+        }
+        shop.wait_page("podman")?;
+        cluster.lab.power_off(owner)?;
+        cluster.wait_owner(3 - owner, "shop", 3 - owner, SOON)?;
+        shop.wait_page("podman")?;
+        cluster.wait_members(owner, &[1, 2], SOON)?;
+        ensure!(shop.sh(owner, "journalctl -q -b -u shop.service")?.is_empty(), "the container started at boot");
+        Ok(())
+    })
+}
