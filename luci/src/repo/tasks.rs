@@ -288,7 +288,8 @@ impl Repo {
 
     pub async fn set_step_memo(&self, task: &str, node: NodeRow, step: &str, memo: &str) -> Result<()> {
         let sql = "UPDATE task_steps SET memo = $4 WHERE task_id = $1 AND node_id = $2 AND step = $3";
-        self.query(sql).bind(task).bind(node).bind(step).bind(memo).execute(&self.pool).await?;
-        Ok(())
+        let done = self.query(sql).bind(task).bind(node).bind(step).bind(memo).execute(&self.pool).await?;
+        // The procedure would go on without its note.
+        if done.rows_affected() == 0 { Err(sqlx::Error::RowNotFound.into()) } else { Ok(()) }
     }
 }

@@ -61,7 +61,8 @@ async fn application_shows_its_folder_and_containers_and_only_operators_read_log
     assert!(stage.conf("node3").contains("images=\"web=0123456789ab\""), "{}", stage.conf("node3"));
     let page = stage.browser.wait_for(SHOP, "Every write is on two nodes").await;
     assert!(page.text().contains("shop-web-1") && page.text().contains("unhealthy"), "{}", page.text());
-    stage.carry_out(&format!("{SHOP}/update-application"), &[("a-images", "same")]).await;
+    stage.accept(&format!("{SHOP}/update-application"), &[("a-images", "pull")]).await;
+    stage.browser.wait_for("/clusters/alpha/configure/text", "web=ba9876543210").await;
 
     stage.fake.change(|world| world.applications.standby = Some("copying secondary unready 8589934592 21474836480"));
     let page = stage.browser.wait_for(SHOP, "New writes are only on node1").await.text();
@@ -88,8 +89,11 @@ async fn folder_is_added_grown_and_removed_only_after_its_name_is_typed() {
     let mut stage = cluster().await;
     stage.add_service("shop").await;
     stage.browser.wait_for(SHOP, "started").await;
+    stage.done(SHOP, &format!("{SHOP}/request"), &[("verb", "disable")]).await;
+    stage.browser.wait_for(SHOP, "shop: disabled").await;
     let entries = [("a-name", "shop"), ("a-mountpoint", "/srv/shop"), ("a-size", "1G")];
     stage.carry_out(&format!("{SHOP}/add-folder"), &[&entries[..], &NODES].concat()).await;
+    assert!(stage.browser.get(SHOP).await.text().contains("shop: disabled"), "the task has started the service");
     stage.carry_out(&format!("{SHOP}/grow-folder?folder=shop"), &[("folder", "shop"), ("a-size", "2G")]).await;
     let removal = format!("{SHOP}/remove-folder?folder=shop");
     assert_eq!(stage.accept(&removal, &[("folder", "shop"), ("type-name", "shoe")]).await.status, 422);

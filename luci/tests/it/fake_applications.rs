@@ -93,7 +93,8 @@ async fn project(State(server): State<Server>, Json(query): Json<ProjectQuery>) 
 }
 
 async fn application_step(Json(_): Json<ApplicationStep>) -> Json<ApplicationDone> {
-    Json(ApplicationDone { text: shared::sentence!("the data is ready").into(), ..ApplicationDone::default() })
+    let images = [("web".to_owned(), "ba9876543210".to_owned())].into();
+    Json(ApplicationDone { text: shared::sentence!("the data is ready").into(), images, ..ApplicationDone::default() })
 }
 
 async fn containers(Query(query): Query<BTreeMap<String, String>>) -> Json<Vec<ContainerStatus>> {

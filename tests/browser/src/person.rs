@@ -123,7 +123,10 @@ impl Chromium {
 
     /// Clicks once, and waits for an element of a page that may take longer than the driver waits.
     pub async fn go_slowly(&self, css: &str, next: &str, limit: Duration) -> Result<()> {
-        self.driver.execute("setTimeout(() => arguments[0].click())", vec![self.wait(css).await?.to_json()?]).await?;
+        let button = self.wait(css).await?.to_json()?;
+        self.driver.set_page_load_timeout(limit).await?;
+        // The request to the driver can time out, while the browser goes on.
+        let _ = self.driver.execute("arguments[0].click()", vec![button]).await;
         self.wait_within(next, limit).await.map(drop)
     }
 

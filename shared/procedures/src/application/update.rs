@@ -48,7 +48,6 @@ pub struct UpdateApplication {
     nodes: Vec<NodeName>,
 }
 
-const RENEWED: Note<'static> = Note::OfStep(Step::Renew.name(), None);
 /// When the containers last changed their state before the update.
 const BEFORE: Note<'static> = Note::OfStep(Step::Save.name(), None);
 
@@ -101,16 +100,22 @@ impl UpdateApplication {
         matches!(self.source, ImageSource::Pull | ImageSource::Local)
     }
 
+    fn renewed(&self) -> Note<'_> {
+        Note::OfStep(Step::Renew.name(), self.owner.as_ref())
+    }
+
     async fn chosen(&self, ctx: &Context<'_>) -> Result<ApplicationDone> {
-        let kept = || ApplicationDone { images: self.application.images.clone(), ..ApplicationDone::default() };
-        Ok(ctx.recall(RENEWED).await?.unwrap_or_else(kept))
+        if self.renews() {
+            return ctx.recall(self.renewed()).await?.ok_or_else(outdated);
+        }
+        Ok(ApplicationDone { images: self.application.images.clone(), ..ApplicationDone::default() })
     }
 
     async fn renew(&self, ctx: &Context<'_>) -> Result<Text> {
         let step =
             ApplicationStep::Renew { application: self.application.clone(), pulls: self.source == ImageSource::Pull };
         let done = ctx.call(calls::APPLICATION_STEP, &step).await?;
-        ctx.keep(RENEWED, &done).await?;
+        ctx.keep(self.renewed(), &done).await?;
         Ok(done.text)
     }
 

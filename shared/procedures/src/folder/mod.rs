@@ -59,8 +59,10 @@ pub(crate) async fn with_protection(start: &Start<'_>, answer: Text) -> Result<T
     Ok(Text::clauses([answer].into_iter().chain(folders.iter().map(|folder| words::protection(folder).into()))))
 }
 
-/// Whether the service ran before the task stopped it.
-const WAS_ENABLED: Note<'static> = Note::OfStep("folder-move", None);
+/// Whether the service ran before the task stopped it. It starts on the node that moves the files.
+fn was_enabled<'a>(ctx: &'a Context<'_>) -> Note<'a> {
+    Note::OfStep("folder-move", ctx.step.node.as_ref())
+}
 
 /// Disables a service, so that its files are at rest.
 async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
@@ -71,8 +73,8 @@ async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
     if own.frozen {
         return Err(Failure::refused(sentence!("unfreeze the service first (clusvcadm -U)")));
     }
-    if ctx.recall::<bool>(WAS_ENABLED).await?.is_none() {
-        ctx.keep(WAS_ENABLED, &(own.state != ServiceState::Disabled)).await?;
+    if ctx.recall::<bool>(was_enabled(ctx)).await?.is_none() {
+        ctx.keep(was_enabled(ctx), &(own.state != ServiceState::Disabled)).await?;
     }
     ctx.request(Command::Disable { service: service.clone() }).await?;
     let is_down = |own: &ServiceStatus| own.state == ServiceState::Disabled && own.request.is_none();
@@ -84,7 +86,7 @@ async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
 
 /// Undoes `pause`, on the node of the step. Ends with a client's answer.
 async fn resume(ctx: &Context<'_>, service: &ServiceName) -> Result<Text> {
-    if ctx.recall(WAS_ENABLED).await? == Some(false) {
+    if ctx.recall(was_enabled(ctx)).await? == Some(false) {
         return Ok(sentence!("{name} stays disabled", name = service.bare()).into());
     }
     let start = Start { ctx, service };

@@ -57,7 +57,7 @@ async fn adopt(stage: &Stage, shop: Shop<'_>, size: Option<&str>) -> Result<()> 
     review(stage).await?;
     window.pictures("application-form").await?;
     if size.is_some() {
-        window.illustrate("application-form", 960).await?;
+        window.illustrate("application-form", 860).await?;
     }
     finish_task(stage, "accept-review").await?;
     see(stage, "task-done", "A client got an answer").await?;
@@ -72,7 +72,7 @@ async fn application_is_adopted_watched_and_updated() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let hosts = LabOptions::hosts(2).with_docker()?.share(directory.path(), DIRECTORY);
     tell(two_nodes(hosts, 2000), async |stage| {
-        let (window, shop) = (&stage.browser, Shop { lab: &stage.suite.lab, limit: LIMIT });
+        let (window, shop) = (&stage.browser, Shop { lab: &stage.suite.lab, limit: Duration::from_secs(90) });
         adopt(stage, shop, None).await?;
         shop.sh(1, "docker pause shop-worker-1")?;
         see(stage, "container-worker", "paused").await?;
@@ -101,7 +101,7 @@ async fn on_kernels_no_order_is_lost_in_power_cuts_a_split_and_a_lost_disk() -> 
         let shop = Shop { lab: &stage.suite.lab, limit: LIMIT };
         shop.explained(adopt(stage, shop, Some("100M")).await)?;
         see(stage, "protection", "Every write is on two nodes").await?;
-        stage.browser.illustrate("application", 900).await?;
+        stage.browser.illustrate("application", 620).await?;
         // An open page keeps the nodes busy.
         stage.browser.visit(&stage.cluster_url("/resources")).await?;
         #[expect(clippy::print_stdout, reason = "the times of the failovers")]

@@ -32,7 +32,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The timeout for commands that specify none.
 const LONG_S: u64 = 24 * 3600;
 
-const MEMORY_MB: &str = "768";
+/// With less, the programs of Docker do not stay in the page cache.
+const MEMORY_MB: &str = "1280";
 /// Use a basic CPU model, because every feature slows down emulation without KVM.
 const ARGUMENTS: &str = "-nodefaults -no-user-config -display none -machine q35,usb=off,sata=off,smbus=off,vmport=off,hpet=off \
     -accel tcg,thread=multi,tb-size=256 -cpu Nehalem,+rdrand -smp 1 -device i6300esb";
