@@ -254,6 +254,13 @@ async fn the_openapi_document_has_every_path() {
         path::BACKUP_WORK,
         path::FENCE_HARDWARE,
         path::WATCHDOG_TEST,
+        path::FOLDER_INSPECTION,
+        path::FOLDER_STEP,
+        path::PROJECT,
+        path::APPLICATION_INSPECTION,
+        path::APPLICATION_STEP,
+        path::PEER_IMAGES,
+        path::CONTAINERS,
         calls::CLAIM.spec.path,
     ];
     for path in all {
