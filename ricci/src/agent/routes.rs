@@ -36,6 +36,8 @@ use node::fingerprint::Fingerprint;
 pub(super) struct Caller {
     pub(super) address: SocketAddr,
     pub(super) certificate: Option<Fingerprint>,
+    /// It has proven the corosync key for a long transfer, so its connection may last like a paired one.
+    pub(super) is_peer: Arc<std::sync::OnceLock<()>>,
 }
 
 /// A paired caller; put into requests for pinned paths by the guard.

@@ -197,8 +197,8 @@ async fn converse(
         return legacy::converse(&doors.app, tls, address, certificate).await;
     }
     let http2 = session.alpn_protocol() == Some(b"h2");
-    let caller = Caller { address, certificate: certificate.clone() };
-    let service = TowerToHyperService::new(doors.router.clone().layer(Extension(caller)));
+    let caller = Caller { address, certificate: certificate.clone(), is_peer: Arc::default() };
+    let service = TowerToHyperService::new(doors.router.clone().layer(Extension(caller.clone())));
     let builder = builder(http2);
     let connection = builder.serve_connection(TokioIo::new(tls), service);
     let served = |outcome: Result<(), Box<dyn std::error::Error + Send + Sync>>| outcome.map_err(io::Error::other);
@@ -206,8 +206,8 @@ async fn converse(
     if !doors.is_paired(&certificate) {
         match timeout(STRANGER_LIFE, connection.as_mut()).await {
             Ok(outcome) => return served(outcome),
-            // The client has paired meanwhile, so it continues as a paired connection.
-            Err(_) if doors.is_paired(&certificate) => {}
+            // The client has paired or proven the key meanwhile, so it continues as a paired connection.
+            Err(_) if doors.is_paired(&certificate) || caller.is_peer.get().is_some() => {}
             Err(_) => return Ok(()),
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{Extension, State};
 use axum::response::{IntoResponse, Response};
 use commands::clustat::diagnosis::peers::{certificate_of, client, is_proof, proof, read_key};
 use management::setup::applications::ImagesQuestion;
@@ -26,6 +26,7 @@ use crate::agent::app::App;
 use crate::agent::diagnosis::{own_certificate, places};
 use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
+use crate::agent::routes::Caller;
 
 const QUESTION: &str = "images question";
 const ANSWER: &str = "images answer";
@@ -43,6 +44,7 @@ fn docker(words: &[String]) -> std::io::Result<Child> {
 
 pub(in crate::agent) async fn send_images(
     State(app): State<Arc<App>>,
+    Extension(caller): Extension<Caller>,
     JsonBody(question): JsonBody<ImagesQuestion>,
 ) -> Result<Response, ApiError> {
     let certificate = own_certificate(&app).await?;
@@ -50,6 +52,7 @@ pub(in crate::agent) async fn send_images(
     let Some(own_proof) = key.and_then(|key| proof(&key, ANSWER, &certificate)) else {
         return Err(ApiError::new(ProblemCode::PairingRefused, "the request has no proof of this node's corosync key"));
     };
+    caller.is_peer.get_or_init(|| ());
     let present = docker::tags(REPOSITORY).await.map_err(super::refused)?;
     if let Some(tag) = question.tags.iter().find(|tag| !present.contains(tag)) {
         return Err(ApiError::new(ProblemCode::NotFound, format!("this node does not have the image {tag}")));

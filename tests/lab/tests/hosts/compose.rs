@@ -131,7 +131,11 @@ fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<(
             shop.sh(1, "clusvcadm -r shop -m node2").is_err() && shop.sh(1, "docker ps -q")? == web,
             "it was stopped"
         );
-        shop.sh(1, &format!("{CCS} --updateapp shop images=same"))?;
+        // A large image takes longer than an unpaired client may stay connected.
+        let slow = "#!/bin/sh\n[ $1 != save ] || { rm $0; sleep 50; }\nexec /usr/bin/docker \"$@\"\n";
+        cluster.lab.put(1, "/usr/local/bin/docker", slow, 0o755)?;
+        Shop { limit: 2 * SOON, ..shop }
+            .sh(1, &format!("{CCS} --updateapp shop images=same; test ! -e /usr/local/bin/docker"))?;
         wait_for("no weak point", SOON, || {
             cluster.lab.sh(Place::Host(1), survival).ok().filter(|it| !it.stdout.contains("image"))
         })?;
