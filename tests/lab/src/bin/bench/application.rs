@@ -42,6 +42,7 @@ pub(crate) fn failover(runs: usize) -> Result<()> {
     let own = (0..runs).map(by_hand).collect::<Result<Vec<_>>>()?;
     shop.sh(1, &format!("{CCS} --addapp shop directory={DIRECTORY} address={ADDRESS}/24 data=shared"))?;
     let cut = |_| {
+        cluster.wait_watched(shop.owner()?, LIMIT)?;
         let (owner, poller) = (shop.owner()?, lab.poll_http(SocketAddrV4::new(ADDRESS.parse()?, 8080), "/")?);
         let since = lab.power_off(owner)?;
         let took = poller.wait_page(since, LIMIT, |_| true)?.ended.duration_since(since)?;
