@@ -100,10 +100,13 @@ fn test_module(file: &str) -> Option<String> {
 }
 
 impl Capability {
-    fn row(&self) -> String {
+    /// The tests in `with_docker` always run on Debian 13.
+    fn row(&self, with_docker: &[String]) -> String {
+        let has_docker = |test: &String| with_docker.iter().any(|start| test.starts_with(start));
+        let usual = if self.tests.iter().all(has_docker) { "Debian 13" } else { "Debian 12" };
         let runs_on = |program: &str| self.tests.iter().any(|test| test.contains(program));
         let systems = [
-            runs_on("/hosts/").then_some(if self.debian13.is_some() { "Debian 12 and 13" } else { "Debian 12" }),
+            runs_on("/hosts/").then_some(if self.debian13.is_some() { "Debian 12 and 13" } else { usual }),
             runs_on("/kernel/").then_some("true kernels"),
         ];
         let systems = systems.into_iter().flatten().collect::<Vec<_>>().join(", ");
@@ -122,7 +125,7 @@ pub(crate) fn check_document(files: &[String], complaints: &mut Vec<String>) -> 
     let text = fs::read_to_string(DOCUMENT)?;
     let Some((before, rest)) = text.split_once(HEADING) else { bail!("{DOCUMENT} lacks the heading of its table") };
     let after: String = rest.split_inclusive('\n').skip_while(|line| line.starts_with('|')).collect();
-    let rows: String = table.capabilities.iter().map(Capability::row).collect();
+    let rows: String = table.capabilities.iter().map(|capability| capability.row(&table.with_docker)).collect();
     let wanted = [before, HEADING, &rows, &after].concat();
     if wanted != text && std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(DOCUMENT, wanted)?;
