@@ -17,11 +17,7 @@ use crate::{fast_detection, sentence};
 const AGENT_MS: u64 = 150;
 /// Defaults of the fence agents, in seconds.
 const POWER_TIMEOUT_S: u64 = 20;
-const IPMI_POWER_WAIT_S: u64 = 2;
 const KDUMP_TIMEOUT_S: u64 = 60;
-/// The names under which fence_ipmilan is installed.
-const IPMI_AGENTS: [&str; 7] =
-    ["fence_idrac", "fence_ilo3", "fence_ilo4", "fence_ilo5", "fence_imm", "fence_ipmilan", "fence_ipmilanplus"];
 
 /// How a node fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -150,12 +146,12 @@ fn first_success(node: &Node, failure: NodeFailure) -> Option<(u64, &FenceMethod
     None
 }
 
-/// How long an agent waits after its command. A node that is off needs no command.
+/// How long an agent waits after its command. A node that is off needs no command, and recovery does not
+/// wait for the default pause of a board.
 fn pause_ms(device: &FenceInstance, failure: NodeFailure) -> u64 {
     match SbdUse::of(device) {
         Some(sbd) => sbd.msgwait_s().saturating_mul(1000),
         None if failure == NodeFailure::PowerOff => 0,
-        None if IPMI_AGENTS.contains(&device.agent.as_str()) => argument_ms(device, "power_wait", IPMI_POWER_WAIT_S),
         None => argument_ms(device, "power_wait", 0),
     }
 }
@@ -220,9 +216,9 @@ mod tests {
 
     #[test]
     fn time_depends_on_the_failure_and_on_the_method_that_succeeds() {
-        assert_eq!(times("", &["bmc"], None), ["bmc 550", "bmc 8480", "never"]);
-        assert_eq!(times("", &["bmc", "pdu"], None), ["bmc 550", "bmc 8480", "pdu 26480"]);
-        assert_eq!(times("", &["bmc", "dog"], Some(17_430)), ["bmc 550", "bmc 8480", "dog 23760"]);
+        assert_eq!(times("", &["bmc"], None), ["bmc 550", "bmc 6480", "never"]);
+        assert_eq!(times("", &["bmc", "pdu"], None), ["bmc 550", "bmc 6480", "pdu 26480"]);
+        assert_eq!(times("", &["bmc", "dog"], Some(17_430)), ["bmc 550", "bmc 6480", "dog 23760"]);
         assert_eq!(times("", &["dog"], None), ["never"; 3]);
         assert_eq!(times("", &["sbd"], None), ["sbd 36480"; 3]);
         assert_eq!(times("", &["dump", "pdu"], None), ["pdu 15480"; 3]);
