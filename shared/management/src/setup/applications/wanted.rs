@@ -5,14 +5,13 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::footprint::parse_address;
-use shared::conf::database::is_valid_name;
 use shared::conf::model::Conf;
-use shared::ids::{NodeName, ServiceName};
+use shared::ids::NodeName;
 use shared::sentence;
 
 use super::ProjectQuery;
 use crate::setup::databases::Invalid;
-use crate::setup::databases::wanted::{bare, invalid, items, network, nodes};
+use crate::setup::databases::wanted::{bare, invalid, items, network, new_service_name, nodes};
 use crate::setup::folders::{self, NewFolder, check_mountpoint, clean_path};
 
 /// A project of Docker Compose to adopt. Lists are separated by commas or blanks; empty values get their default.
@@ -67,13 +66,7 @@ pub struct Wanted {
 impl NewApplication {
     /// Validates the entries against a configuration.
     pub fn parse(&self, conf: &Conf) -> Result<Wanted, Invalid> {
-        let name = bare(&self.name).to_owned();
-        if !is_valid_name(&name) {
-            return Err(invalid("name", sentence!("enter a name of at most 48 letters, digits, dots, - and _")));
-        }
-        if conf.service(&ServiceName::parse(&name)).is_some() {
-            return Err(invalid("name", sentence!("{what} {name} already exists", what = "service", name)));
-        }
+        let name = new_service_name(conf, &self.name)?;
         let directory = clean_path(&self.directory);
         check_mountpoint(&directory).map_or(Ok(()), |text| Err(invalid("directory", text)))?;
         let address = network("address", bare(&self.address))?;

@@ -125,16 +125,21 @@ pub(crate) fn nodes(conf: &Conf, field: &'static str, text: &str) -> Result<Vec<
     Ok(all.filter(|node| items(text).any(|name| is(node, name))).cloned().collect())
 }
 
+pub(crate) fn new_service_name(conf: &Conf, text: &str) -> Result<String, Invalid> {
+    let name = bare(text).to_owned();
+    if !is_valid_name(&name) {
+        return Err(invalid("name", sentence!("enter a name of at most 48 letters, digits, dots, - and _")));
+    }
+    if conf.service(&ServiceName::parse(&name)).is_some() {
+        return Err(invalid("name", sentence!("{what} {name} already exists", what = "service", name)));
+    }
+    Ok(name)
+}
+
 impl NewDatabase {
     /// Validates the entries against a configuration.
     pub fn parse(&self, conf: &Conf) -> Result<Wanted, Invalid> {
-        let name = bare(&self.name).to_owned();
-        if !is_valid_name(&name) {
-            return Err(invalid("name", sentence!("enter a name of at most 48 letters, digits, dots, - and _")));
-        }
-        if conf.service(&ServiceName::parse(&name)).is_some() {
-            return Err(invalid("name", sentence!("{what} {name} already exists", what = "service", name)));
-        }
+        let name = new_service_name(conf, &self.name)?;
         let offer = DatabaseKind::parse(bare(&self.kind)).and_then(Offer::of).ok_or_else(|| {
             let choices = OFFERS.iter().map(|offer| offer.kind.name()).collect::<Vec<_>>().join(", ");
             invalid("type", sentence!("{text} is not available; choose one of: {choices}", text = self.kind, choices))
