@@ -499,7 +499,7 @@ pub struct Unsuitable {
     /// Systemd also starts them at boot, before the cluster has decided where they run.
     pub at_boot: Vec<String>,
     /// The same for the units of Podman, each with its file.
-    pub(crate) quadlets: Vec<(String, String)>,
+    pub quadlets: Vec<(String, String)>,
     /// Not installed.
     pub(crate) missing: Vec<String>,
 }

@@ -3,12 +3,12 @@
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
-use lab::cluster::{Cluster, ClusterOptions};
+use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 
 use crate::admission::START_PACEMAKER;
-use crate::advice::{cause, follow, sh, shows};
+use crate::advice::{SOON, cause, follow, sh, shows};
 
-const JOB: &str = "[Service]\nExecStart=/bin/sleep infinity\n";
+const JOB: &str = "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n";
 const SCRIPT: &str = "#!/bin/sh
 case $1 in
 start) test ! -e /run/no-start && touch /run/app ;;
@@ -73,6 +73,9 @@ fn what_would_fail_next_is_named_and_repaired() {
     sh(&cluster, 1, "clusvcadm -r app -m node1 && systemctl is-active job && clusvcadm -r app -m node2");
     repair(&cluster, 2, "systemctl mask corosync", "unit-masked");
     repair(&cluster, 1, "systemctl start job", "duplicate-unit");
+    repair(&cluster, 1, "systemctl enable job", "unit-enabled");
+    repair(&cluster, 2, "systemctl disable rgmanager", "not-enabled");
+    repair(&cluster, 2, "systemctl stop ricci", "ricci-stopped");
     repair(&cluster, 2, START_PACEMAKER, "other-manager");
     repair(&cluster, 2, "ip link set eth0 mtu 9000", "mtu-differs");
     sh(&cluster, 2, "ping -c 1 -s 4000 node1");
@@ -148,4 +151,40 @@ fn service_that_is_down_is_named_and_repaired() {
     sh(&cluster, 2, &format!("rm /run/no-start && {}", start.as_str().unwrap()));
     healthy(&cluster);
     runs();
+}
+
+#[test]
+fn file_system_in_fstab_is_named_and_only_its_line_changes() {
+    let mut options = ClusterOptions::web(2);
+    options.rm = "<service name=\"data\" autostart=\"0\"><fs name=\"d\" device=\"/dev/sdb\" mountpoint=\"/srv/a.b\"/>\
+        </service>"
+        .to_owned();
+    let cluster = Cluster::boot(options).unwrap();
+    cluster.wait_members(1, &[1, 2], SOON).unwrap();
+    sh(&cluster, 2, "printf '/dev/sdb\\t/srv/a.b/ ext4 nofail\\n/dev/sdc /srv/axb/ ext4 nofail\\n' >/etc/fstab");
+    let named = "clustat --diagnose | grep -c 'node2 mounts /srv/a.b at boot'";
+    shows(&cluster, 1, named, "1");
+    follow(&cluster, 1, "mounted-at-boot");
+    assert_eq!(sh(&cluster, 2, "findmnt --fstab --noheadings --output SOURCE"), "/dev/sdc\n");
+    shows(&cluster, 1, named, "0");
+}
+
+#[test]
+fn removed_node_is_added_again_and_its_missing_fence_method_is_named() {
+    let cluster = Cluster::boot(ClusterOptions::web(3)).unwrap();
+    cluster.formed().unwrap();
+    (1..=3).for_each(|host| drop(sh(&cluster, host, "echo ricci:westos | chpasswd")));
+    sh(&cluster, 3, "for node in node1 node2 node3; do ccs -h $node -p westos --getversion; done");
+    sh(&cluster, 3, "systemctl stop rgmanager corosync && cp /etc/cluster/cluster.conf /root");
+    sh(&cluster, 3, "ccs -h node1 --rmnode node3 && cp /root/cluster.conf /etc/cluster");
+    follow(&cluster, 3, "node-not-listed");
+    follow(&cluster, 3, "not-running");
+    cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
+
+    sh(&cluster, 1, "clusvcadm -r web -m node3");
+    cluster.lab.power_off(3).unwrap();
+    let acknowledge = cause(&cluster, 1, "fencing-impossible")["command"].take();
+    sh(&cluster, 1, &format!("echo absolutely | {}", acknowledge.as_str().unwrap()));
+    let page = format!("curl -s --max-time 2 {SERVICE_ADDRESS}");
+    shows(&cluster, 1, &page, "node");
 }

@@ -1,6 +1,7 @@
 //! Gathers the facts for `management::judgement::diagnosis`, for `clustat --diagnose` and for ricci. Needs neither rgmanager nor
 //! corosync. Changes nothing, and every source has a time limit.
 
+mod boot;
 mod files;
 mod lacks;
 mod names;
@@ -110,7 +111,13 @@ pub(super) async fn examine(places: &Places) -> (NodeFacts, Option<Conf>) {
         files.conf.as_ref().and_then(|conf| Some((conf, conf.node(&name)?))).filter(|_| places.systemd)
     {
         let address = facts.addresses.iter().find(|it| it.node == name).and_then(|it| it.known.clone());
-        (facts.lacks, facts.interface) = tokio::join!(Box::pin(lacks::find(conf, node)), system::interface(address));
+        let (second_owners, lacks, interface, starts_at_boot) = tokio::join!(
+            Box::pin(boot::second_owners(conf, node)),
+            Box::pin(lacks::find(conf, node)),
+            system::interface(address),
+            boot::is_cluster_enabled(),
+        );
+        facts = NodeFacts { lacks: [second_owners, lacks].concat(), interface, starts_at_boot, ..facts };
     }
     (facts, files.conf)
 }

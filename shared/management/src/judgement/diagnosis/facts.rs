@@ -88,6 +88,8 @@ pub struct NodeFacts {
     /// What the node would need for its next boot, to take over a service, or to fence.
     pub lacks: Vec<Lack>,
     pub silent_devices: Vec<SilentDevice>,
+    /// Whether rgmanager is enabled.
+    pub starts_at_boot: Option<bool>,
     /// `None`: corosync does not respond.
     pub ring: Option<Ring>,
     /// `None`: rgmanager does not respond. Other nodes get it without services.
@@ -290,6 +292,19 @@ pub enum LackFault {
         path: String,
     },
     Masked,
+    /// systemd starts the unit of a service at boot.
+    Enabled {
+        /// The file of Podman from which the unit is generated.
+        quadlet: Option<String>,
+    },
+    /// The node mounts the file system of a service at boot.
+    InFstab {
+        /// The mount point, as the file has it.
+        field: String,
+    },
+    /// From a later release.
+    #[serde(other)]
+    Unknown,
 }
 
 /// A fence device of another node whose last status query failed.

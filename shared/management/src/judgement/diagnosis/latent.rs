@@ -5,23 +5,25 @@ use std::cmp::Reverse;
 use shared::ids::NodeName;
 use shared::sentence;
 
-use super::facts::{Interface, Lack, LackFault, SilentDevice};
+use super::facts::{Interface, Lack, LackFault, NodeFacts, Peer, SilentDevice};
 use super::{Cause, Cluster, word};
 
 /// Those of working members. Other nodes have a more urgent cause, unless it is their MTU.
 pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     let mut causes = Vec::new();
     for (node, facts) in cluster.known.iter().filter(|(_, facts)| facts.working().is_some()) {
-        causes.extend(facts.lacks.iter().map(|lack| of_lack(node, lack)));
+        causes.extend(facts.lacks.iter().filter_map(|lack| of_lack(node, lack)));
     }
     for (node, facts) in cluster.known.iter().filter(|(_, facts)| facts.working().is_some()) {
         causes.extend(facts.silent_devices.iter().map(|device| of_device(node, device)));
     }
     causes.extend(mtus(cluster));
+    causes.extend(not_enabled(cluster));
+    causes.extend(unchecked(cluster));
     causes
 }
 
-fn of_lack(node: &NodeName, Lack { name, service, fault }: &Lack) -> Cause {
+fn of_lack(node: &NodeName, Lack { name, service, fault }: &Lack) -> Option<Cause> {
     let (code, problem, command) = match fault {
         LackFault::Missing { command } => {
             ("not-installed", sentence!("{name} is not installed on {node}.", name, node), command.clone())
@@ -36,16 +38,65 @@ fn of_lack(node: &NodeName, Lack { name, service, fault }: &Lack) -> Cause {
             sentence!("The unit {unit} is masked on {node}.", unit = name, node),
             Some(format!("systemctl unmask {}", word(name))),
         ),
+        LackFault::Enabled { quadlet } => return Some(enabled(node, name, quadlet.as_deref())),
+        LackFault::InFstab { field } => return Some(in_fstab(node, name, field)),
+        LackFault::Unknown => return None,
     };
     let problem = match service {
         Some(service) => sentence!("{service} cannot start on {node}. {cause}", service, node, cause = problem),
         None => problem,
     };
     let cause = Cause { service: service.clone(), ..Cause::of_node(code, node, problem) };
-    match command {
+    Some(match command {
         Some(command) => cause.run_on(node, command),
         None => cause.advise(sentence!("Install it as on the other nodes.")),
-    }
+    })
+}
+
+fn enabled(node: &NodeName, unit: &str, quadlet: Option<&str>) -> Cause {
+    let problem = sentence!("{node} starts {unit} at boot, so it can run on two nodes.", node, unit);
+    let command = match quadlet {
+        Some(file) => format!("sed -i '/^WantedBy/d' {} && systemctl daemon-reload", word(file)),
+        None => format!("systemctl disable {}", word(unit)),
+    };
+    Cause::of_node("unit-enabled", node, problem).run_on(node, command)
+}
+
+fn in_fstab(node: &NodeName, path: &str, field: &str) -> Cause {
+    let problem = sentence!(
+        "{node} mounts {path} at boot. If another node runs its service then, that destroys the file system.",
+        node,
+        path
+    );
+    let escaped = field.chars().flat_map(|it| r"\/.*+?^$|()[]{}".contains(it).then_some('\\').into_iter().chain([it]));
+    let script = word(format!(r"/\s{}(\s|$)/s/^/#/", String::from_iter(escaped)));
+    let command = format!("sed -i -E {script} /etc/fstab && systemctl daemon-reload");
+    Cause::of_node("mounted-at-boot", node, problem).run_on(node, command)
+}
+
+/// Some administrators start all nodes by hand, so only a difference counts.
+fn not_enabled(cluster: &Cluster<'_>) -> Vec<Cause> {
+    let members = || cluster.known.iter().filter(|(_, facts)| facts.working().is_some());
+    let Some((other, _)) = members().find(|(_, facts)| facts.starts_at_boot == Some(true)) else { return Vec::new() };
+    let cause = |(node, facts): &(NodeName, &NodeFacts)| {
+        let problem = sentence!("Unlike {other}, {node} does not rejoin the cluster after a reboot.", other, node);
+        let witness = facts.outline().and_then(|it| it.qdevice.as_ref()).map_or("", |_| " corosync-qdevice");
+        Cause::of_node("not-enabled", node, problem)
+            .run_on(node, format!("systemctl enable corosync rgmanager{witness}"))
+    };
+    members().filter(|(_, facts)| facts.starts_at_boot == Some(false)).map(cause).collect()
+}
+
+/// Members whose faults the diagnosis cannot see.
+fn unchecked(cluster: &Cluster<'_>) -> Vec<Cause> {
+    let is_online =
+        |node| cluster.facts.local.working().and_then(|status| status.node(node)).is_some_and(|it| it.online);
+    let cause = |(node, _): &(NodeName, Peer)| {
+        let problem =
+            sentence!("ricci on {node} refuses connections, so the node cannot be checked or configured.", node);
+        Cause::of_node("ricci-stopped", node, problem).run_on(node, "systemctl start ricci".to_owned())
+    };
+    cluster.facts.peers.iter().filter(|(node, peer)| *peer == Peer::NoRicci && is_online(node)).map(cause).collect()
 }
 
 fn of_device(by: &NodeName, SilentDevice { node, device }: &SilentDevice) -> Cause {

@@ -269,3 +269,23 @@ fn mtu_is_that_of_most_nodes_in_the_subnet_or_the_lowest() {
         assert_eq!(Vec::from_iter(found), Vec::from_iter(expected));
     }
 }
+
+#[test]
+fn node_that_would_not_rejoin_is_named_unless_all_start_by_hand() {
+    let causes = |enabled: [bool; 3]| {
+        let all = [1, 2, 3]
+            .map(|node| NodeFacts { starts_at_boot: Some(enabled[node as usize - 1]), ..machine(node, &[1, 2, 3]) });
+        Vec::from_iter(diagnose(&seen_by(1, all), None).causes.into_iter().map(|cause| (cause.code, cause.run_on)))
+    };
+    assert_eq!(causes([true, false, true]), [("not-enabled".to_owned(), Some(name(2)))]);
+    assert_eq!(causes([false; 3]), []);
+}
+
+#[test]
+fn fault_of_a_later_release_hides_no_other_fact() {
+    let lacks = r#"[{"name": "a", "service": null, "fault": {"is": "new", "size": 1}},
+        {"name": "b", "service": null, "fault": {"is": "masked"}}]"#;
+    let mut all = [1, 2, 3].map(|node| machine(node, &[1, 2, 3]));
+    all[1].lacks = serde_json::from_str(lacks).unwrap();
+    assert_eq!(first(&seen_by(1, all)).command.as_deref(), Some("systemctl unmask b"));
+}
