@@ -45,7 +45,7 @@ fn boot() -> Cluster {
     cluster
 }
 
-/// `big` stays disabled, which is the last of all causes of services.
+/// `big` stays disabled, which is a cause too.
 fn without_big(mut cluster: Cluster) -> Cluster {
     cluster.options.rm = cluster.options.rm.split("<service name=\"big\"").next().unwrap().to_owned();
     cluster.put_conf(1, 2).unwrap();

@@ -91,12 +91,22 @@ fn not_enabled(cluster: &Cluster<'_>) -> Vec<Cause> {
 fn unchecked(cluster: &Cluster<'_>) -> Vec<Cause> {
     let is_online =
         |node| cluster.facts.local.working().and_then(|status| status.node(node)).is_some_and(|it| it.online);
-    let cause = |(node, _): &(NodeName, Peer)| {
-        let problem =
-            sentence!("ricci on {node} refuses connections, so the node cannot be checked or configured.", node);
-        Cause::of_node("ricci-stopped", node, problem).run_on(node, "systemctl start ricci".to_owned())
+    let cause = |(node, peer): &(NodeName, Peer)| match peer {
+        Peer::NoRicci => {
+            let problem =
+                sentence!("ricci on {node} refuses connections, so the node cannot be checked or configured.", node);
+            Some(Cause::of_node("ricci-stopped", node, problem).run_on(node, "systemctl start ricci".to_owned()))
+        }
+        Peer::Silent | Peer::Filtered | Peer::NoFacts => {
+            let problem = sentence!("{node} was not checked, because its ricci did not report.", node);
+            let advice = sentence!(
+                "Try again. If it stays so, update ricci there, and open TCP port 11111 for the other nodes."
+            );
+            Some(Cause::of_node("not-checked", node, problem).advise(advice))
+        }
+        Peer::NoKey | Peer::OtherKey | Peer::Facts(_) => None,
     };
-    cluster.facts.peers.iter().filter(|(node, peer)| *peer == Peer::NoRicci && is_online(node)).map(cause).collect()
+    cluster.facts.peers.iter().filter(|(node, _)| is_online(node)).filter_map(cause).collect()
 }
 
 fn of_device(by: &NodeName, SilentDevice { node, device }: &SilentDevice) -> Cause {

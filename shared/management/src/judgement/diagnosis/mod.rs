@@ -168,6 +168,8 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
         }
     }
     found.extend(latent.into_iter().filter(|_| service.is_none()));
+    // What an operator has ordered must not hide a fault.
+    found.sort_by_key(|cause| matches!(cause.code.as_str(), "service-disabled" | "service-frozen" | "service-busy"));
     let mut causes: Vec<Cause> = Vec::new();
     for cause in found {
         if !causes.iter().any(|known| known.is_same(&cause)) {

@@ -31,7 +31,6 @@ pub(super) fn causes(
     let all = Services { cluster, status, of_nodes, latent };
     let chosen = status.services.iter().filter(|service| only.is_none_or(|name| *name == service.name));
     let mut causes: Vec<Cause> = chosen.filter_map(|service| all.cause(service, DEPTH_MAX)).collect();
-    causes.sort_by_key(|cause| matches!(cause.code.as_str(), "service-disabled" | "service-frozen" | "service-busy"));
     if only.is_none() {
         causes.splice(0..0, all.fencing());
     }
