@@ -18,26 +18,28 @@ pub(crate) fn of(members: &Members) -> Option<String> {
     let local = members.nodes.iter().find(|node| node.id == members.local)?.name.as_ref()?;
     let absent: Vec<&NodeName> =
         members.nodes.iter().filter(|it| !it.online).filter_map(|it| it.name.as_ref()).collect();
-    (!members.quorate && !absent.is_empty()).then(|| {
-        // Fewer expected votes would start a second cluster.
-        if let Some(node) = answering(&absent) {
-            return format!(
-                "Waiting for {node}, which is up but has not joined. Find the cause with: clustat --diagnose"
-            );
+    // Fewer expected votes would start a second cluster, unless the absent nodes are known to be silent.
+    (!members.quorate && !absent.is_empty()).then(|| match answering(&absent).as_deref() {
+        Some([]) => {
+            let cause = management::judgement::diagnosis::waiting(local, &absent, members.votes);
+            format!("{}\nOtherwise, find the cause with: clustat --diagnose", cause.line())
         }
-        let cause = management::judgement::diagnosis::waiting(local, &absent, members.votes);
-        format!("{}\nOtherwise, find the cause with: clustat --diagnose", cause.line())
+        Some([node, ..]) => {
+            format!("Waiting for {node}, which is up but has not joined. Find the cause with: clustat --diagnose")
+        }
+        None => "Waiting for other nodes. Find the cause with: clustat --diagnose".to_owned(),
     })
 }
 
-/// The first of these nodes whose corosync or machine answers.
-fn answering(absent: &[&NodeName]) -> Option<NodeName> {
+/// Those of these nodes whose corosync or machine answers. `None`: corosync is too busy to say, or has just ended.
+fn answering(absent: &[&NodeName]) -> Option<Vec<NodeName>> {
     let mut nodes = members::block_on(query::link_status(LIMIT)).ok()?;
     nodes.retain(|node| node.name.as_ref().is_some_and(|name| absent.contains(&name)));
     let address = |node: &NodeLinks| node.links.first()?.to_address.parse::<IpAddr>().ok();
     let addresses = Vec::from_iter(nodes.iter().filter_map(address));
     let up = members::block_on(async { Ok(node::machines::up(addresses).await) }).ok()?;
-    nodes.into_iter().find(|node| node.reachable || address(node).is_some_and(|it| up.contains(&it)))?.name
+    nodes.retain(|node| node.reachable || address(node).is_some_and(|it| up.contains(&it)));
+    Some(nodes.into_iter().filter_map(|node| node.name).collect())
 }
 
 /// Like [`of`], for the running corosync.
