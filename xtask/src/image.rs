@@ -37,7 +37,7 @@ impl Suite {
 const RIVALS: &[&str] = &["pacemaker", "pacemaker-cli-utils", "pcs", "patroni", "etcd-server", "python3-etcd"];
 const LIBVIRT: &[&str] = &["libvirt-daemon-system", "libvirt-clients", "qemu-system-x86"];
 const CONTAINERS: &[&str] =
-    &["docker.io", "docker-cli", "docker-compose", "podman", "crun", "busybox-static", "sqlite3"];
+    &["docker.io", "docker-cli", "docker-compose", "docker-registry", "podman", "crun", "busybox-static", "sqlite3"];
 const LIST: &str = "image";
 const LIST_WITH_RIVALS: &str = "image-with-rivals";
 const LIST_WITH_LIBVIRT: &str = "image-with-libvirt";
@@ -122,6 +122,7 @@ chroot "$new/root" systemctl disable --quiet luci corosync-qnetd
 chroot "$new/root" systemctl disable --quiet sbd_remote
 [ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
 [ ! -e "$new/root/usr/bin/patroni" ] || chroot "$new/root" systemctl disable --quiet patroni etcd
+[ ! -e "$new/root/usr/bin/docker-registry" ] || chroot "$new/root" systemctl disable --quiet docker-registry
 [ ! -e "$new/root/usr/bin/podman" ] || rm -f "$new/root"/etc/systemd/system/*.wants/podman* "$new/root"/etc/systemd/system/*.wants/netavark*
 "#;
 

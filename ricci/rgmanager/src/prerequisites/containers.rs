@@ -90,7 +90,9 @@ impl Docker {
     }
 
     async fn ask(&mut self, all: &mut [Watched], feed: &Feed, now: Time) -> Result<(), DockerError> {
-        let containers = docker::containers().await?;
+        // Otherwise a Docker that hangs would be noticed only after two whole rounds.
+        let listed = tokio::time::timeout(Duration::from_millis(DOWN_AFTER_MS), docker::containers());
+        let containers = listed.await.map_err(|_| DockerError::TooSlow)??;
         self.tamed.retain(|id| containers.iter().any(|container| container.id == *id));
         for one in all {
             for container in containers.iter().filter(|it| compose::belongs_to(it, &one.application)) {

@@ -5,7 +5,7 @@ use lab::cluster::{Cluster, ClusterOptions};
 use lab::shop::{ADDRESS, COMPOSE_FILE, DIRECTORY, Shop};
 use lab::{LabOptions, Place, wait_for};
 
-use crate::advice::SOON;
+use crate::advice::{SOON, follow, no_problem, sh};
 
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
 const RUNNING: &str = "echo running: $(docker ps --format '{{.Names}}' | sort).";
@@ -155,6 +155,65 @@ fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<(
     })
 }
 
+/// The project names one image by a tag, and one by its digest.
+#[test]
+fn update_pulls_from_a_registry_that_only_the_owner_reaches() -> Result<()> {
+    const IMAGE: &str = "localhost:5000/shop";
+    const REGISTRY: &str =
+        "version: 0.1\nstorage: {filesystem: {rootdirectory: /root/images}}\nhttp: {addr: 'localhost:5000'}\n";
+    tell(|cluster, shop| {
+        cluster.lab.put(1, "/root/registry.yml", REGISTRY, 0o644)?;
+        shop.sh(1, "systemd-run --unit registry docker-registry serve /root/registry.yml")?;
+        shop.shows(1, "curl -s localhost:5000/v2/", "{}")?;
+        let publish = |page: &str| {
+            shop.build(1, "docker", page)?;
+            let push = format!("docker tag localhost/shop {IMAGE}; docker push {IMAGE} | grep -o 'sha256:[0-9a-f]*'");
+            shop.sh(1, &format!("{push}; docker rmi {IMAGE} localhost/shop >/dev/null"))
+        };
+        let digest = publish("first")?;
+        let images = format!("services: {{web: {{image: {IMAGE}}}, worker: {{image: {IMAGE}@{}}}}}", digest.trim());
+        shop.sh(1, &format!("echo '{images}' >{DIRECTORY}/compose.override.yaml"))?;
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+
+        publish("second")?;
+        shop.sh(1, &format!("{CCS} --updateapp shop; systemctl stop registry"))?;
+        let containers = shop.sh(1, "docker ps -q")?;
+        let refused = format!("{:#}", shop.sh(1, &format!("{CCS} --updateapp shop")).unwrap_err());
+        ensure!(refused.contains("connection refused") && shop.sh(1, "docker ps -q")? == containers, "{refused}");
+        cluster.lab.power_off(1)?;
+        shop.shows(2, RUNNING, BOTH)?;
+        shop.wait_page("second")
+    })
+}
+
+#[test]
+fn commands_of_the_diagnosis_and_a_restore_repair_the_application() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        adopt(shop)?;
+        let repair = |host: usize, damage: &str, code: &str| {
+            sh(cluster, host, "for node in node1 node2; do ccs -h $node -p westos --getversion; done");
+            sh(cluster, host, damage);
+            follow(cluster, 3 - host, code);
+            no_problem(cluster);
+        };
+        repair(2, "docker image prune --all --force", "image-missing");
+        repair(2, "systemctl kill --kill-whom=main -s STOP docker", "docker-down");
+        shop.build(1, "docker", "second")?;
+        repair(1, &format!("cd {DIRECTORY}; docker compose up -d"), "images-differ");
+        shop.sh(1, "clusvcadm -r shop -m node2")?;
+        shop.wait_page("second")?;
+
+        // As in docs/operating/folders.md.
+        shop.sh(2, &format!("cd {DIRECTORY}; tar -cf /root/backup.tar .; rm data/shop.db .cluster/volumes/*/0"))?;
+        ensure!(shop.get("/cgi-bin/orders").is_some_and(|orders| orders.trim().is_empty()), "nothing was lost");
+        let restore = "clusvcadm -Z shop; docker compose stop; tar -xf /root/backup.tar; clusvcadm -U shop";
+        shop.sh(2, &format!("cd {DIRECTORY}; {restore}"))?;
+        shop.customer()?.verify().map(drop)
+    })
+}
+
 /// The name of the file, the rest of a service, what follows it, and a part of the answer.
 const FILES: &[(&str, &str, &str, &str)] = &[
     ("compose.yml", "", "", "Start the project"),
@@ -243,7 +302,7 @@ fn quadlet_fails_over_and_must_not_start_at_boot() -> Result<()> {
         shop.shows(owner, "curl -s localhost:8080", "podman")?;
         ensure!(shop.get("/").is_none(), "Docker no longer drops the packets for Podman; shorten the guide");
         for host in [1, 2] {
-            shop.sh(host, &format!("sed -i '/^.Install/,$d' {FILE}; systemctl daemon-reload"))?;
+            follow(cluster, host, "unit-enabled");
             shop.sh(host, "systemctl disable --now docker.socket docker; iptables -P FORWARD ACCEPT")?;
         }
         shop.wait_page("podman")?;
