@@ -14,6 +14,9 @@ dmsetup load "$volume" --table "0 $(blockdev --getsz "$volume") error"; dmsetup 
 impl Shop<'_> {
     fn wait_two_copies(&self) -> Result<()> {
         [1, 2].into_iter().try_for_each(|host| self.shows(host, "drbdadm dstate shop", "UpToDate/UpToDate"))?;
+        // DRBD starts first, but only a member learns that the other node's watchdog is armed.
+        let members = "clustat | grep -c 'Online.*rgmanager'";
+        [1, 2].into_iter().try_for_each(|host| self.shows(host, members, "2"))?;
         self.shows(1, "clustat", "very write is on two nodes")
     }
 
@@ -34,8 +37,10 @@ impl Shop<'_> {
 
     fn split(&self, customer: &Customer<'_>) -> Result<()> {
         self.wait_two_copies()?;
-        let boots = || self.lab.state().map(|state| Vec::from_iter(state.hosts.iter().map(|host| host.boots))).ok();
+        // The lab does not count the reset by a watchdog, which happens inside the emulator.
+        let boots = || self.lab.boot_id(1).ok().zip(self.lab.boot_id(2).ok());
         let (before, since) = (boots(), Instant::now());
+        ensure!(before.is_some(), "a host does not answer");
         self.lab.partition(&[&[1], &[2]], &[Nic::Ring0])?;
         wait_for("a host to be reset", self.limit, || boots().filter(|now| Some(now) != before.as_ref()))?;
         self.recover(customer, "split", since)?;
