@@ -261,5 +261,5 @@ fn release_is_signed_reproducible_and_keeps_earlier_versions() {
     sh("grep '^rustls v.*: .*MIT' site/DEPENDENCIES.txt; grep '^### ' site/NOTES.txt");
     sh(&format!("grep -F {URL}/luci-ricci.sources site/manual/index.html"));
     // The index has the stems of words.
-    sh("grep -q '\"fenc\":' site/manual/searchindex.js; grep -q '\"restor\":' site/manual/searchindex.js");
+    sh(r#"for stem in fenc restor compos; do grep -q "\"$stem\":" site/manual/searchindex.js || exit 1; done"#);
 }
