@@ -3,7 +3,7 @@
 use lab::Place;
 use lab::cluster::Cluster;
 
-use crate::{Journals, SOON, boot, ccs, pair, power_cuts, sh, try_ccs, wait_sh};
+use crate::{Journals, SOON, boot, ccs, pair, power_cuts, sh, try_ccs, try_ccs_within, wait_sh};
 
 const SERVICE: &str = r#"<service name="files" autostart="0"><ip address="10.77.0.100/24"/></service>"#;
 const FILES: &str = "mkdir -p /srv/files/sub; cd /srv/files; echo one >sub/a; ln sub/a hard; ln -s sub/a soft; mkfifo pipe; \
@@ -91,11 +91,30 @@ fn folder_takes_the_files_grows_survives_boots_and_leaves_the_files() {
 }
 
 #[test]
-fn template_moves_its_pages_into_a_folder_on_empty_disks() {
+fn folder_of_a_template_is_repaired_as_advised_and_survives_a_rolling_reboot() {
     let cluster = boot(pair(""), |lab| lab.local_disks(100));
     let _journals = Journals(&cluster);
     ccs(&cluster, 1, "--addfromtemplate web template=nginx address=10.77.0.100/24 size=64M source=node1");
     wait_two_copies(&cluster);
     sh(&cluster, 1, "clusvcadm -r web -m node2");
-    assert_eq!(cluster.lab.sh_ok(Place::Client, "curl -s 10.77.0.100").unwrap(), "node1\n");
+    let page = || cluster.lab.sh_ok(Place::Client, "curl -s 10.77.0.100").unwrap();
+    assert_eq!(page(), "node1\n");
+
+    for (damage, problem) in [
+        ("drbdadm disconnect web", "is disconnected on node1"),
+        ("systemctl stop drbd@web", "does not replicate the folder web on node1"),
+        ("drbdadm detach --force web", "has failed on node1"),
+    ] {
+        sh(&cluster, 1, damage);
+        wait_sh(&cluster, 1, &format!("clustat --diagnose >/run/advice; head -n 1 /run/advice | grep '{problem}'"));
+        sh(&cluster, 1, "grep -m 1 '^    ' /run/advice | sh -e");
+        wait_two_copies(&cluster);
+    }
+
+    // node1 misses this write, so node2 must not reboot before node1 has caught up.
+    let write = "while ping -c 1 -W 5 node1; do sleep 1; done; echo later >/var/www/html/index.html; sync";
+    sh(&cluster, 2, &format!("systemd-run sh -c '{write}'"));
+    let said = try_ccs_within(&cluster, 1, "--rollingmaintenance reboot nodes=node1,node2", 3 * SOON);
+    assert!(said.ok(), "{said:?}");
+    assert_eq!((page().as_str(), power_cuts(&cluster)), ("later\n", 0));
 }

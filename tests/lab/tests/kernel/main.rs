@@ -42,11 +42,15 @@ while True:
 
 /// `ccs` on the administrator's machine, which is not emulated.
 fn try_ccs(cluster: &Cluster, node: usize, words: &str) -> Finished {
+    try_ccs_within(cluster, node, words, SOON)
+}
+
+fn try_ccs_within(cluster: &Cluster, node: usize, words: &str, limit: Duration) -> Finished {
     let test = std::env::current_exe().unwrap();
     let program = test.ancestors().nth(2).unwrap().join("ccs");
     let (program, home) = (program.display(), cluster.lab.folder().display());
     let script = format!("echo {} | HOME={home} {program} -h {} -p westos {words}", iscsi::PASSWORD, host_name(node));
-    cluster.lab.exec_within(SOON, Place::Client, &["sh", "-c", &script]).unwrap()
+    cluster.lab.exec_within(limit, Place::Client, &["sh", "-c", &script]).unwrap()
 }
 
 /// The output of a `ccs` command that must succeed.
