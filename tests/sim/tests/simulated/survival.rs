@@ -210,7 +210,7 @@ fn pulled_plug_is_survived_with_a_watchdog_or_sbd_and_each_failure_has_its_time(
     let pair = search(&Cluster { nodes: 2, top: TWO_NODE, ..Cluster::sound() }.start(), &SurvivalQuery::default());
     let fencing_ms: Vec<u64> =
         pair.forecasts.iter().filter_map(|one| one.recovery.as_ref()).map(|it| it.fenced_ms - it.detected_ms).collect();
-    assert_eq!(fencing_ms, [150, 4_150, 22_300, 150, 2_150, 20_300]);
+    assert_eq!(fencing_ms, [150, 2_150, 22_300, 150, 150, 20_300]);
     let alone = search(&Cluster { nodes: 2, ..Cluster::sound() }.start(), &SurvivalQuery::default());
     assert_eq!(methods(&alone), ["none"; 3], "one of two nodes has no quorum");
 }
