@@ -1,7 +1,5 @@
-//! Makes cargo rebuild luci when a migration, a static file or a language is added; the macros that embed them do not.
+//! Makes cargo rebuild luci when a static file is added; the macro that embeds them does not.
 
 fn main() {
-    for folder in ["migrations", "static", "locales"] {
-        println!("cargo:rerun-if-changed=../{folder}");
-    }
+    println!("cargo:rerun-if-changed=../static");
 }

@@ -13,10 +13,10 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use axum_server::tls_rustls::RustlsConfig;
-use luci::app::login::hash_password;
-use luci::repo::users::Role;
+use backend::app::login::hash_password;
+use backend::repo::users::Role;
+use backend::tls::{self, Purpose};
 use luci::server;
-use luci::tls::{self, Purpose};
 use tokio::signal::unix::{SignalKind, signal};
 
 const USER: &str = "admin";
@@ -31,7 +31,7 @@ async fn main() -> Result<()> {
     let address = listener.local_addr()?;
     let state = tempfile::tempdir()?;
     let app = server::open(state.path(), "localhost").await?;
-    server::resume(&app).await?;
+    backend::resume::resume(&app).await?;
     app.repo.add_user(USER, &hash_password(PASSWORD.into()).await?, Some(Role::Administrator)).await?;
     simulated_demo::add_cluster(&app, state.path()).await?;
     let identity = tls::load_or_make(state.path(), "server", "localhost", Purpose::Server)?;

@@ -7,15 +7,15 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
+use backend::clock;
+use backend::repo::Repo;
+use backend::repo::audit::{AuditEntry, NewAudit};
+use backend::repo::audit_files::AuditFile;
+use backend::tokens;
 use sha2::{Digest as _, Sha256};
 use shared::sentence;
 
 use crate::backup::make_folder;
-use crate::clock;
-use crate::repo::Repo;
-use crate::repo::audit::{AuditEntry, NewAudit};
-use crate::repo::audit_files::AuditFile;
-use crate::tokens;
 
 /// Subfolder of the state folder for the files.
 pub const FOLDER: &str = "audit";
@@ -84,7 +84,7 @@ fn write(folder: &Path, name: &str, entries: &[AuditEntry]) -> anyhow::Result<St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::repo::audit::AuditFilter;
+    use backend::repo::audit::AuditFilter;
 
     async fn ids(repo: &Repo) -> Vec<i64> {
         let entries = repo.audit(&AuditFilter::default(), 10_000).await.expect("entries");

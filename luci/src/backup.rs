@@ -8,12 +8,12 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use backend::repo::Repo;
+use backend::tokens;
 use sha2::{Digest as _, Sha256};
 
-use crate::repo::Repo;
 use crate::server::open_repo;
 use crate::settings::Store;
-use crate::tokens;
 
 /// Name of the database in the state folder and in a backup.
 pub const DATABASE: &str = "luci.db";
@@ -213,7 +213,7 @@ fn set_aside(state_dir: &Path) -> anyhow::Result<Option<PathBuf>> {
     if present.is_empty() {
         return Ok(None);
     }
-    let aside = state_dir.join(format!("{SET_ASIDE}{}", crate::clock::now_ms()));
+    let aside = state_dir.join(format!("{SET_ASIDE}{}", backend::clock::now_ms()));
     make_folder(&aside)?;
     give_to_owner_of(state_dir, &aside)?;
     for name in present {

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::app::App;
+use backend::app::App;
+use backend::clock;
+
 use crate::audit_files;
 use crate::backup::SET_ASIDE;
-use crate::clock;
 
 const EVERY: Duration = Duration::from_secs(3600);
 const DAY_MS: i64 = 24 * 3600 * 1000;
@@ -45,7 +46,7 @@ async fn remove_history(app: &App, state_dir: &Path, before: i64) {
     }
 }
 
-async fn remove_older(app: &App, before: i64) -> Result<(), crate::repo::RepoError> {
+async fn remove_older(app: &App, before: i64) -> Result<(), backend::repo::RepoError> {
     app.repo.remove_older_tasks(before).await?;
     for cluster in app.repo.clusters().await? {
         let rows = app.repo.remove_older(cluster.id, before).await?;

@@ -14,12 +14,11 @@ use std::time::Duration;
 use axum::Extension;
 use axum::middleware::AddExtension;
 use axum_server::accept::Accept;
+use backend::proxies::Proxies;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 use tower::Layer as _;
-
-use crate::proxies::Proxies;
 
 /// Refused connections are logged at most this often.
 const LOG_EVERY: Duration = Duration::from_secs(60);

@@ -4,6 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use backend::app::checks::Checks;
+use backend::app::fence_tests::{MethodStanding, Standing};
+use backend::incidents::{Incident, Outage, Phase};
+use backend::watcher::Snapshot;
 use management::formats::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
 use management::judgement::checks::Check;
 use management::judgement::health::{Health, Kind, Severity, is_down};
@@ -13,11 +17,6 @@ use shared::status::{
     ClientCheckState, ClientCheckStatus, ClusterStatus, CopyStatus, DatabaseStatus, FolderProtection, FolderState,
     FolderStatus, NodeStatus, Protection, ServiceStatus,
 };
-
-use crate::app::checks::Checks;
-use crate::app::fence_tests::{MethodStanding, Standing};
-use crate::incidents::{Incident, Outage, Phase};
-use crate::watcher::Snapshot;
 
 /// The cached data for one cluster.
 pub struct Observed<'a> {
@@ -223,7 +222,7 @@ fn client_check_families(text: &mut Text<'_>, now: i64) {
         Some(f64::from(check.probe()?.response_us?) / 1e6)
     });
     family("ha_client_check_age_seconds", "Time since the last reported request of a client check.", &|check| {
-        Some(seconds((now - crate::clock::ms(check.probe()?.at)).max(0)))
+        Some(seconds((now - backend::clock::ms(check.probe()?.at)).max(0)))
     });
 }
 
@@ -472,7 +471,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::watcher::Link;
+    use backend::watcher::Link;
 
     const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes><clusternode name="node1" nodeid="1"/>
         </clusternodes><rm><service name="web&quot;"/></rm></cluster>"#;

@@ -8,17 +8,18 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum_server::Handle;
 use axum_server::tls_rustls::{RustlsAcceptor, RustlsConfig};
+use backend::app::{App, login};
+use backend::machine;
+use backend::repo::Repo;
+use backend::resume::resume;
+use backend::ricci_client::RicciClients;
+use backend::tls::{self, Identity, Purpose};
 use hyper_util::rt::TokioTimer;
 
-use crate::app::{App, login};
 use crate::backup::{self, StateLock};
 use crate::connections::{Limits, Places};
 use crate::http;
-use crate::machine;
-use crate::repo::{Repo, RepoError};
-use crate::ricci_client::RicciClients;
 use crate::settings::{Serving, Store};
-use crate::tls::{self, Identity, Purpose};
 
 /// Timeout for receiving request headers, and idle timeout of HTTP/1 connections.
 const HEAD_WAIT: Duration = Duration::from_secs(30);
@@ -89,29 +90,6 @@ pub async fn serve(store: Store, serving: Serving) -> anyhow::Result<()> {
     });
     answer(app, listener, &identity, handle, Limits::default()).await?;
     repo.close().await;
-    Ok(())
-}
-
-/// Starts watching all clusters, and resumes unfinished requests and tasks.
-pub async fn resume(app: &App) -> Result<(), RepoError> {
-    for cluster in app.repo.clusters().await? {
-        app.watchers.start(cluster.id).await?;
-        if let Err(error) = Box::pin(app.refresh_health(&cluster)).await {
-            tracing::warn!(cluster = cluster.name, error = shared::chain(&error), "cannot read the stored problems");
-        }
-    }
-    app.background.spawn("history", crate::history::run(app.clone()));
-    app.background.spawn("notifications", crate::tasks::deliver::run(app.clone()));
-    app.background.spawn("problems", crate::tasks::deliver::problems::run(app.clone()));
-    app.background.spawn("heartbeat", crate::tasks::deliver::heartbeat::run(app.clone()));
-    app.background.spawn("checks", crate::tasks::checks::run(app.clone()));
-    app.background.spawn("tasks", crate::tasks::drive_woken(app.clone()));
-    for request in app.repo.open_requests().await? {
-        app.carry_on(request);
-    }
-    for task in app.repo.running_tasks().await? {
-        app.woken.wake(task.id);
-    }
     Ok(())
 }
 

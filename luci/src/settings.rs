@@ -3,12 +3,11 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use backend::app::CHECK_HOUR;
+use backend::proxies::Proxies;
+use backend::repo::retention::{KEEP_AUDIT_DAYS, KEEP_DAYS};
+use backend::repo::users::Role;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-
-use crate::app::CHECK_HOUR;
-use crate::proxies::Proxies;
-use crate::repo::retention::{KEEP_AUDIT_DAYS, KEEP_DAYS};
-use crate::repo::users::Role;
 
 /// Web console for clusters.
 #[derive(Debug, Parser)]

@@ -35,26 +35,34 @@ const ENGINE: Layered = Layered {
     circles: false,
 };
 
-const LUCI: Layered = Layered {
-    name: "luci",
+const BACKEND: Layered = Layered {
+    name: "luci/backend",
     layers: &[
-        &["clock", "ids", "language", "machine", "proxies", "secrets", "spawn", "tokens", "url"],
-        &["connections", "tls"],
+        &["clock", "ids", "language", "machine", "proxies", "spawn", "tokens", "url"],
+        &["tls"],
         &["repo"],
         &["incidents", "remedies", "ricci_client"],
         &["availability", "notify", "watcher"],
         &["app"],
-        &["metrics", "views"],
-        &["http"],
-        // `app` wakes the background work that runs alongside `http`.
+        // `app` wakes the background work.
         &["history", "tasks"],
+        &["resume"],
+    ],
+    circles: true,
+};
+
+const LUCI: Layered = Layered {
+    name: "luci",
+    layers: &[
+        &["connections", "metrics"],
+        &["http"],
         &["audit_files", "backup", "cleanup", "main", "server", "settings"],
     ],
     circles: true,
 };
 
 /// The crates of the product.
-const CRATES: [&str; 13] = [
+const CRATES: [&str; 15] = [
     "shared",
     "shared/calls",
     "shared/client",
@@ -68,6 +76,8 @@ const CRATES: [&str; 13] = [
     "ricci/rgmanager",
     "ricci/commands",
     "luci",
+    "luci/backend",
+    "luci/views",
 ];
 
 /// Crate, folder, and the folder that it counts as a part of. The resource types are defined with the model of
@@ -80,8 +90,11 @@ type Imports = BTreeMap<String, BTreeSet<String>>;
 /// Reports each import that violates the layers. `engine`: path below `src`, text.
 pub(crate) fn check(engine: &[(PathBuf, String)], complaints: &mut Vec<String>) -> Result<()> {
     check_crate(&ENGINE, engine, complaints)?;
-    check_crate(&LUCI, &sources("luci")?, complaints)?;
-    check_handlers(&sources("luci")?, complaints)?;
+    for layered in [BACKEND, LUCI] {
+        let sources = sources(layered.name)?;
+        check_crate(&layered, &sources, complaints)?;
+        check_handlers(&sources, complaints)?;
+    }
     CRATES.into_iter().try_for_each(|name| check_folders(name, &sources(name)?, complaints))
 }
 
@@ -124,7 +137,7 @@ fn check_handlers(sources: &[(PathBuf, String)], complaints: &mut Vec<String>) -
     let modules: BTreeSet<String> = sources.iter().map(|(path, _)| module_of(path)).collect();
     let (mut imports, mut handlers) = (Imports::new(), Imports::new());
     for (path, text) in sources.iter().filter(|(path, _)| path.starts_with("app") || path.starts_with("http")) {
-        let file = syn::parse_file(text).with_context(|| format!("luci/src/{} cannot be read", path.display()))?;
+        let file = syn::parse_file(text).with_context(|| format!("luci: {} cannot be read", path.display()))?;
         let mut found = Found::new(module_of(path), &modules);
         found.visit_file(&file);
         found.imports.extend(found.children);

@@ -68,9 +68,15 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
         &["sqlx", "askama"],
     ),
     (
-        "luci",
-        &["shared", "journal", "imports", "management", "calls", "client", "procedures", "pinning", "release", "pam"],
+        "backend",
+        &["shared", "imports", "management", "calls", "client", "procedures", "pinning", "release", "pam"],
         &[],
+    ),
+    ("views", &["shared", "imports", "management", "procedures", "backend"], &["axum", "sqlx", "reqwest"]),
+    (
+        "luci",
+        &["shared", "journal", "imports", "management", "procedures", "release", "backend", "views"],
+        &["sqlx", "reqwest"],
     ),
 ];
 

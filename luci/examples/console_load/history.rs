@@ -1,7 +1,7 @@
 //! Fills luci's database before startup with several years of events and versions of cluster.conf.
 
 use anyhow::Result;
-use luci::clock;
+use backend::clock;
 use luci::settings::Store;
 use sqlx::{PgPool, SqlitePool};
 

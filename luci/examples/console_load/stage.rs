@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use axum::http::Method;
+use backend::repo::clusters::ClusterState;
+use backend::repo::nodes::NewNode;
+use backend::repo::sessions::Origin;
+use backend::repo::users::Role;
+use backend::{app::App, tls, tokens};
 use luci::http::{Route, Rule, routes};
-use luci::repo::clusters::ClusterState;
-use luci::repo::nodes::NewNode;
-use luci::repo::sessions::Origin;
-use luci::repo::users::Role;
+use luci::server;
 use luci::settings::Store;
-use luci::{app::App, server, tls, tokens};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt as _;
 
@@ -100,7 +101,7 @@ async fn enrol(app: &App, name: &str, nodes: &[FakeNode]) -> Result<()> {
             NewNode { name: node.name.clone().into(), host: node.address.ip().to_string(), port: node.address.port() };
         let row = app.repo.add_node(Some(id), &new).await?.context("a new node")?;
         app.repo.set_fingerprint(row, &node.fingerprint).await?;
-        app.repo.set_paired(row, luci::clock::now_ms()).await?;
+        app.repo.set_paired(row, backend::clock::now_ms()).await?;
     }
     Ok(())
 }

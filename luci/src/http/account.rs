@@ -1,19 +1,19 @@
 //! Preferences: settings of the user's own account, such as password, theme, sessions and API tokens.
 
 use axum::extract::{Path, State};
+use backend::app::users::{LINES_MAX, LINES_MIN};
+use backend::app::{App, AppError, Who};
+use backend::ids::{SessionId, TokenId};
+use backend::language::Language;
+use backend::repo::users::{LoginBy, Preferences, Role, Theme};
+use views::account::{AccountPage, NewTokenForm};
+use views::form_errors::FormErrors;
+use views::sessions::{SessionLine, TokenRow};
 
 use super::error::PageError;
 use super::pages::{Page, form_errors, render, render_refused, shell};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::users::{LINES_MAX, LINES_MIN};
-use crate::app::{App, AppError, Who};
-use crate::ids::{SessionId, TokenId};
-use crate::language::Language;
-use crate::repo::users::{LoginBy, Preferences, Role, Theme};
-use crate::views::account::{AccountPage, NewTokenForm};
-use crate::views::form_errors::FormErrors;
-use crate::views::sessions::{SessionLine, TokenRow};
 
 const HERE: &str = "/account";
 

@@ -3,9 +3,8 @@
 use axum::extract::Path;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use backend::tokens;
 use rust_embed::RustEmbed;
-
-use crate::tokens;
 
 #[derive(RustEmbed)]
 #[folder = "../static"]

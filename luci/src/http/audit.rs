@@ -1,14 +1,14 @@
 //! The audit log page and its export.
 
 use axum::extract::{Query, State};
+use backend::app::{App, AppError, Who};
+use backend::repo::audit::AuditFilter;
+use backend::repo::users::Role;
 use serde::Deserialize;
+use views::audit::{AuditLine, AuditPage, audit_csv};
 
 use super::pages::{Page, download, render, shell};
 use super::parts::events::{FILE_LINES, is_full};
-use crate::app::{App, AppError, Who};
-use crate::repo::audit::AuditFilter;
-use crate::repo::users::Role;
-use crate::views::audit::{AuditLine, AuditPage, audit_csv};
 
 /// The audit log filter.
 #[derive(Debug, Deserialize)]

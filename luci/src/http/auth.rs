@@ -13,6 +13,12 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum_extra::extract::CookieJar;
+use backend::app::access::{Scope, check_role};
+use backend::app::{App, AppError, Who};
+use backend::language::{self, Language};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
+use backend::tokens;
 use management::wire::api::schemas::BodyType;
 use schemars::JsonSchema;
 use shared::ids::ServiceName;
@@ -21,13 +27,8 @@ use super::api::once;
 use super::api::problem::ApiError;
 use super::error::PageError;
 use super::session::{SESSION_COOKIE, address, browser};
-use crate::app::access::{Scope, check_role};
-use crate::app::{App, AppError, Who};
+use super::state::RouterState;
 use crate::connections::Place;
-use crate::language::{self, Language};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::tokens;
 
 /// Who can access a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +62,7 @@ pub struct Route {
     pub rule: Rule,
     /// API documentation; `None` for pages.
     pub doc: Option<Doc>,
-    entry: MethodRouter<App>,
+    entry: MethodRouter<RouterState>,
 }
 
 /// API documentation of a route.
@@ -136,38 +137,38 @@ type Answer = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// Any handler. The router's generic code is compiled once for this type, not once for each of the handlers.
 #[derive(Clone)]
-struct AnyHandler(Arc<dyn Fn(Request, App) -> Answer + Send + Sync>);
+struct AnyHandler(Arc<dyn Fn(Request, RouterState) -> Answer + Send + Sync>);
 
-impl Handler<(), App> for AnyHandler {
+impl Handler<(), RouterState> for AnyHandler {
     type Future = Answer;
 
-    fn call(self, request: Request, app: App) -> Answer {
-        (self.0)(request, app)
+    fn call(self, request: Request, state: RouterState) -> Answer {
+        (self.0)(request, state)
     }
 }
 
 fn route<H, T>(method: Method, filter: MethodFilter, path: &'static str, rule: Rule, handler: H) -> Route
 where
-    H: Handler<T, App>,
+    H: Handler<T, RouterState>,
 {
-    let handler = AnyHandler(Arc::new(move |request, app| Box::pin(handler.clone().call(request, app))));
+    let handler = AnyHandler(Arc::new(move |request, state| Box::pin(handler.clone().call(request, state))));
     Route { method, path, rule, doc: None, entry: on(filter, handler) }
 }
 
 /// A route without side effects.
-pub(super) fn get<H: Handler<T, App>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn get<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
     route(Method::GET, MethodFilter::GET, path, rule, handler)
 }
 
-pub(super) fn post<H: Handler<T, App>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn post<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
     route(Method::POST, MethodFilter::POST, path, rule, handler)
 }
 
-pub(super) fn put<H: Handler<T, App>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn put<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
     route(Method::PUT, MethodFilter::PUT, path, rule, handler)
 }
 
-pub(super) fn delete<H: Handler<T, App>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
+pub(super) fn delete<H: Handler<T, RouterState>, T: 'static>(path: &'static str, rule: Rule, handler: H) -> Route {
     route(Method::DELETE, MethodFilter::DELETE, path, rule, handler)
 }
 
@@ -175,7 +176,7 @@ pub(super) fn delete<H: Handler<T, App>, T: 'static>(path: &'static str, rule: R
 const ENTRY_BODY_MAX_BYTES: usize = 16 * 1024;
 
 /// The router for a table of routes, with access control for each.
-pub(super) fn behind_the_door(app: &App, routes: Vec<Route>) -> Router<App> {
+pub(super) fn behind_the_door(app: &App, routes: Vec<Route>) -> Router<RouterState> {
     routes.into_iter().fold(Router::new(), |router, Route { path, rule, entry, .. }| {
         let auth = Door { app: app.clone(), rule };
         let entry = match rule {
@@ -294,22 +295,22 @@ async fn known(app: &App, parts: &Parts, api: bool) -> Result<Who, PageError> {
     who.ok_or(PageError::LoggedOut { next })
 }
 
-impl FromRequestParts<App> for Who {
+impl FromRequestParts<RouterState> for Who {
     type Rejection = PageError;
 
-    async fn from_request_parts(parts: &mut Parts, _app: &App) -> Result<Self, PageError> {
+    async fn from_request_parts(parts: &mut Parts, _state: &RouterState) -> Result<Self, PageError> {
         let missing = || PageError::LoggedOut { next: parts.uri.path().to_owned() };
         parts.extensions.get::<Self>().cloned().ok_or_else(missing)
     }
 }
 
 /// The cluster that the path names.
-impl FromRequestParts<App> for Cluster {
+impl FromRequestParts<RouterState> for Cluster {
     type Rejection = Response;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
+    async fn from_request_parts(parts: &mut Parts, state: &RouterState) -> Result<Self, Response> {
         let (name, api) = (cluster_name(parts).await, is_for_programs(parts.uri.path()));
-        app.cluster(&name).await.map_err(|error| {
+        state.0.cluster(&name).await.map_err(|error| {
             let error = PageError::from(error);
             if api { ApiError::from(error).into_response() } else { error.into_response() }
         })

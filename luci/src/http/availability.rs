@@ -1,14 +1,14 @@
 //! The service availability page and its export.
 
 use axum::extract::State;
+use backend::app::{App, Who};
+use backend::clock;
+use backend::repo::clusters::Cluster;
+use views::availability::{AvailabilityPage, DAYS_MAX, csv, days_since, periods};
+use views::head::HeadPanel;
+use views::time;
 
 use super::pages::{Page, cluster_shell, download, in_file_name, render, snapshot};
-use crate::app::{App, Who};
-use crate::clock;
-use crate::repo::clusters::Cluster;
-use crate::views::availability::{AvailabilityPage, DAYS_MAX, csv, days_since, periods};
-use crate::views::head::HeadPanel;
-use crate::views::time;
 
 /// Number of days shown on the page.
 const DAYS: i64 = 30;

@@ -1,11 +1,11 @@
 //! One action for several clusters, nodes or services. Each is requested separately, so that one rejection does not
 //! affect the others, and the message lists every result.
 
+use backend::app::AppError;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 use super::forms::Fields;
-use crate::app::AppError;
 
 /// Accepted and rejected requests, with the reasons.
 #[derive(Debug, Default)]

@@ -1,14 +1,14 @@
 //! The results of a cluster's checks, and the button that checks it now.
 
 use axum::extract::State;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use views::checks::ChecksPage;
+use views::head::HeadPanel;
 
 use super::pages::{Page, at, cluster_shell, go, render, snapshot};
 use super::parts::checks::checks_panel;
 use super::session::Posted;
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::checks::ChecksPage;
-use crate::views::head::HeadPanel;
 
 pub(super) async fn checks(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&ChecksPage {

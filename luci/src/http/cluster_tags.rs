@@ -1,16 +1,16 @@
 //! The tags of a cluster.
 
 use axum::extract::State;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::short_form::{Input, ShortForm, ShortFormPage};
 
 use super::error::PageError;
 use super::pages::{Page, at, render, shell};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::short_form::{Input, ShortForm, ShortFormPage};
 
 async fn page(
     app: &App,

@@ -2,9 +2,20 @@
 
 use axum::extract::{Query, State};
 use axum::response::Redirect;
+use backend::app::access::check_role;
+use backend::app::nodes::NodeOrder;
+use backend::app::setup::{Setup, Timeouts};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
+use backend::url::encode;
 use futures_util::future::join_all;
 use shared::sentence;
 use shared::sentence::Text;
+use views::clusters::{AddPage, ClustersPage, CreatePage};
+use views::confirm::ConfirmPage;
+use views::form_errors::FormErrors;
+use views::node_row::NodeRowForm;
 
 use super::bulk::{Tally, chosen};
 use super::error::PageError;
@@ -13,17 +24,6 @@ use super::pages::{Page, at, go, render, render_refused, shell};
 use super::parts::clusters::{Asked, clusters_panel};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::access::check_role;
-use crate::app::nodes::NodeOrder;
-use crate::app::setup::{Setup, Timeouts};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::url::encode;
-use crate::views::clusters::{AddPage, ClustersPage, CreatePage};
-use crate::views::confirm::ConfirmPage;
-use crate::views::form_errors::FormErrors;
-use crate::views::node_row::NodeRowForm;
 
 /// Number of rows in a new form.
 const EMPTY_ROWS: usize = 3;

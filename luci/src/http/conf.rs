@@ -3,24 +3,25 @@
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use backend::app::conf::Changed;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::versions::StoredConf;
+use management::formats::secret_marks;
 use shared::conf::edit::{AttributeChanges, Attributes};
 use shared::conf::model::Conf;
 use shared::conf::{Document, Loaded};
 use shared::sentence;
 use shared::sentence::Text;
+use views::Shell;
+use views::head::HeadPanel;
+use views::versions::FindingLine;
 
 use super::auth::cluster_name;
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, cluster_shell, go, snapshot};
-use crate::app::conf::Changed;
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::repo::versions::StoredConf;
-use crate::secrets;
-use crate::views::Shell;
-use crate::views::head::HeadPanel;
-use crate::views::versions::FindingLine;
+use super::state::RouterState;
 
 /// A cluster with luci's copy of its configuration, so that pages never wait for a node.
 pub(super) struct WorkingConf {
@@ -51,13 +52,13 @@ impl WorkingConf {
 }
 
 /// The configuration of the cluster that the path names.
-impl FromRequestParts<App> for WorkingConf {
+impl FromRequestParts<RouterState> for WorkingConf {
     type Rejection = PageError;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, PageError> {
-        let who = Who::from_request_parts(parts, app).await?;
+    async fn from_request_parts(parts: &mut Parts, state: &RouterState) -> Result<Self, PageError> {
+        let who = Who::from_request_parts(parts, state).await?;
         let name = cluster_name(parts).await;
-        Ok(known(app, &who, &name).await?)
+        Ok(known(&state.0, &who, &name).await?)
     }
 }
 
@@ -108,7 +109,7 @@ fn sent(fields: &Fields) -> impl Iterator<Item = (String, String)> + '_ {
     let mut all = fields.prefixed("a-");
     all.extend(fields.attribute_rows());
     // The form marks secrets that only the agent's metadata identifies, because their names do not.
-    let is_secret = |name: &str| secrets::is_secret(name) || fields.checked(&format!("keep-{name}"));
+    let is_secret = |name: &str| secret_marks::is_secret(name) || fields.checked(&format!("keep-{name}"));
     // Browsers send CRLF line endings.
     let all = all.into_iter().map(|(name, value)| (name, value.replace("\r\n", "\n")));
     all.filter(move |(name, value)| !(value.is_empty() && is_secret(name)))

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use backend::app::{App, AppError};
+use backend::clock::seconds;
+use backend::repo::clusters::Cluster;
+use backend::repo::events::Event;
 use shared::ids::{NodeId, ServiceName};
 use shared::placement::{Situation, level};
 use shared::sentence;
@@ -9,12 +13,7 @@ use shared::sentence::Text;
 use shared::status::{Command, FactKind, Membership, NodeStatus, ServiceStatus};
 use shared::text::ServiceState;
 use shared::why::{Assumption, PredictedChange};
-
-use crate::app::{App, AppError};
-use crate::clock::seconds;
-use crate::repo::clusters::Cluster;
-use crate::repo::events::Event;
-use crate::views::moves::costs;
+use views::moves::costs;
 
 /// A confirmation must also open while the cluster does not respond.
 const WAIT: Duration = Duration::from_secs(2);

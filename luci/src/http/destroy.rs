@@ -1,18 +1,18 @@
 //! Destroy a cluster, after its name was typed.
 
 use axum::extract::State;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use management::formats::commands;
 use shared::sentence;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::form_errors::FormErrors;
 
 use super::error::PageError;
 use super::pages::{Page, at, render, shell, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::confirm::ConfirmPage;
-use crate::views::form_errors::FormErrors;
 
 async fn page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
     let heading = Text::from(sentence!("Destroy {name}", name = cluster.name));

@@ -1,12 +1,12 @@
 //! The diagnosis of a cluster, made anew for each request.
 
 use axum::extract::State;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use views::diagnosis::DiagnosisPage;
+use views::head::HeadPanel;
 
 use super::pages::{Page, cluster_shell, render, snapshot};
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::diagnosis::DiagnosisPage;
-use crate::views::head::HeadPanel;
 
 pub(super) async fn diagnosis(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&DiagnosisPage {

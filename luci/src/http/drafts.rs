@@ -1,7 +1,14 @@
 //! Drafts: create, review, update to a newer version, apply and discard.
 
 use axum::extract::State;
+use backend::app::drafts::Choices;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use shared::sentence;
+use views::drafts::ReviewPage;
+use views::form_errors::FormErrors;
+use views::survival::DraftWeakPoints;
+use views::versions::FindingLine;
 
 use super::conf::frame;
 use super::error::PageError;
@@ -10,13 +17,6 @@ use super::parts::predictions::draft_prediction;
 use super::parts::versions::diff_rows;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::drafts::Choices;
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::drafts::ReviewPage;
-use crate::views::form_errors::FormErrors;
-use crate::views::survival::DraftWeakPoints;
-use crate::views::versions::FindingLine;
 
 async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors) -> Result<ReviewPage, PageError> {
     let review = app.review(&who, cluster).await?;
@@ -34,7 +34,7 @@ async fn review_page(app: &App, who: Who, cluster: &Cluster, errors: FormErrors)
         rows: diff_rows(&review.before, &review.after),
         commands: management::formats::commands::of_change(&parse(&review.before), &parse(&review.after)),
         words: review.words,
-        blocked: crate::app::errors_of(&review.findings).count(),
+        blocked: backend::app::errors_of(&review.findings).count(),
         findings: review.findings.iter().map(FindingLine::new).collect(),
         moved: review.moved,
         predictions,

@@ -2,10 +2,16 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::drills::{DRILLS_MAX, DrillTarget};
 use management::judgement::health::Kind;
 use serde::Deserialize;
 use shared::ids::ServiceName;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::drills::{DrillLine, DrillPage, DrillsPage, announcement, title};
+use views::head::HeadPanel;
 
 use super::conf::frame;
 use super::error::PageError;
@@ -13,12 +19,6 @@ use super::pages::{Page, at, cluster_shell, render, render_refused, snapshot};
 use super::parts::drills::drill_panel;
 use super::parts::predictions::spoken;
 use super::session::Posted;
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::repo::drills::{DRILLS_MAX, DrillTarget};
-use crate::views::confirm::ConfirmPage;
-use crate::views::drills::{DrillLine, DrillPage, DrillsPage, announcement, title};
-use crate::views::head::HeadPanel;
 
 /// The node or the service.
 #[derive(Debug, Default, Deserialize)]

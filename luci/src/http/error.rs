@@ -3,15 +3,14 @@
 use askama::Template;
 use axum::http::StatusCode;
 use axum::response::{Html, IntoResponse, Redirect, Response};
+use backend::app::{AppError, errors_of};
+use backend::repo::RepoError;
+use backend::ricci_client::RicciError;
+use backend::url::encode;
 use shared::conf::Finding;
 use shared::sentence;
 use shared::sentence::Text;
-
-use crate::app::{AppError, errors_of};
-use crate::repo::RepoError;
-use crate::ricci_client::RicciError;
-use crate::url::encode;
-use crate::views::error::ErrorPage;
+use views::error::ErrorPage;
 
 /// The limit in this message must match `BODY_MAX_BYTES`.
 pub(super) const TOO_LARGE: &str = "The request is too large: at most 4 MiB. Nothing was changed.";

@@ -1,16 +1,16 @@
 //! The cluster timeline and its export.
 
 use axum::extract::{Query, State};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::events::Found;
 use serde::Deserialize;
+use views::event_filter::Choice;
+use views::events::{EventsPage, EventsPanel, csv};
+use views::head::HeadPanel;
 
 use super::pages::{Page, cluster_shell, download, in_file_name, known_conf, render, snapshot};
 use super::parts::events::{FILE_LINES, is_full};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::repo::events::Found;
-use crate::views::event_filter::Choice;
-use crate::views::events::{EventsPage, EventsPanel, csv};
-use crate::views::head::HeadPanel;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Which {

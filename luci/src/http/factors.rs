@@ -2,21 +2,21 @@
 //! administrator's form to turn it off for another account.
 
 use axum::extract::{Path, State};
+use backend::app::factors::Enrolment;
+use backend::app::{App, AppError, Who};
+use backend::repo::users::Role;
+use backend::url::part;
 use shared::sentence;
+use views::SidePanel;
+use views::factors::{FactorPage, FactorStep};
+use views::form_errors::FormErrors;
+use views::users::NewUserForm;
 
 use super::error::PageError;
 use super::pages::{Page, form_errors, go, render, render_refused, shell};
 use super::parts::users::users_page;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::factors::Enrolment;
-use crate::app::{App, AppError, Who};
-use crate::repo::users::Role;
-use crate::url::part;
-use crate::views::SidePanel;
-use crate::views::factors::{FactorPage, FactorStep};
-use crate::views::form_errors::FormErrors;
-use crate::views::users::NewUserForm;
 
 const HERE: &str = "/account/second-factor";
 
@@ -24,7 +24,7 @@ async fn factor_page(app: &App, who: Who, step: FactorStep, errors: FormErrors) 
     let step = match step {
         FactorStep::Off => match app.repo.factor(who.id).await? {
             Some(factor) => FactorStep::On {
-                since: crate::views::time(factor.totp_since),
+                since: views::time(factor.totp_since),
                 codes_left: app.repo.recovery_codes_left(who.id).await?,
             },
             None => FactorStep::Off,

@@ -3,12 +3,17 @@
 use std::collections::BTreeMap;
 
 use axum::extract::{Path, Query, State};
+use backend::app::conf::Current;
+use backend::app::{App, AppError, Who, detach};
+use backend::repo::clusters::Cluster;
 use shared::conf::edit::{DomainNodeSpec, DomainSpec, Edit};
 use shared::conf::model::{Conf, Domain};
 use shared::ids::{DomainName, NodeName, ServiceName};
 use shared::placement::course::course;
 use shared::placement::losses::losses;
 use shared::sentence;
+use views::failover_domains::{DomainLine, DomainNode, DomainPage, DomainPreview, DomainsPage, LossLine, domain_notes};
+use views::form_errors::FormErrors;
 
 use super::conf::{WorkingConf, changed, frame, known};
 use super::error::PageError;
@@ -17,13 +22,6 @@ use super::pages::{Page, at, form_errors, render, snapshot};
 use super::parts::predictions::{Asked, predict, predict_edit};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::conf::Current;
-use crate::app::{App, AppError, Who, detach};
-use crate::repo::clusters::Cluster;
-use crate::views::failover_domains::{
-    DomainLine, DomainNode, DomainPage, DomainPreview, DomainsPage, LossLine, domain_notes,
-};
-use crate::views::form_errors::FormErrors;
 
 fn domain_users(conf: &Conf, domain: &DomainName) -> Vec<String> {
     let uses = |service: &&shared::conf::model::Service| {

@@ -1,6 +1,10 @@
 //! Fence devices: list and form.
 
 use axum::extract::{Path, Query, State};
+use backend::app::agents::check_attributes;
+use backend::app::conf::Current;
+use backend::app::{App, AppError, Who, detach};
+use backend::repo::clusters::Cluster;
 use procedures::fence_test::Depth;
 use serde::Deserialize;
 use shared::agents::metadata::{AgentClass, Given, in_language};
@@ -8,6 +12,11 @@ use shared::conf::edit::{AttributeChanges, Attributes, Edit};
 use shared::conf::model::Conf;
 use shared::conf::sealed;
 use shared::sentence;
+use views::fence_devices::agents::{FENCE_AGENTS, fence_agent};
+use views::fence_devices::{FenceAgentsPage, FenceDevicePage, FenceDevicesPage, form};
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::thing_line::ThingLine;
 
 use super::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
 use super::error::PageError;
@@ -18,15 +27,6 @@ use super::parts::fence_key::{AGENT, key_view};
 use super::parts::fence_tests::standings_panel;
 use super::session::Posted;
 use super::submit::respond;
-use crate::app::agents::check_attributes;
-use crate::app::conf::Current;
-use crate::app::{App, AppError, Who, detach};
-use crate::repo::clusters::Cluster;
-use crate::views::fence_devices::agents::{FENCE_AGENTS, fence_agent};
-use crate::views::fence_devices::{FenceAgentsPage, FenceDevicePage, FenceDevicesPage, form};
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::thing_line::ThingLine;
 
 /// Nodes whose fence methods use a device.
 fn device_users(conf: &Conf, device: &str) -> Vec<String> {

@@ -4,15 +4,15 @@
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse as _;
+use backend::app::App;
+use backend::app::fence_key::missed;
+use backend::repo::clusters::Cluster;
+use backend::url::part;
 use shared::sentence;
 
 use super::pages::{Page, at, go};
 use super::parts::fence_key::AGENT;
 use super::session::Posted;
-use crate::app::App;
-use crate::app::fence_key::missed;
-use crate::repo::clusters::Cluster;
-use crate::url::part;
 
 /// File name of the key on the nodes and the host.
 const FILE: &str = "fence_xvm.key";

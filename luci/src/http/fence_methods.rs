@@ -1,6 +1,9 @@
 //! The fence methods of a node. Each fence instance has its own form, because its fields depend on the device's agent.
 
 use axum::extract::{Path, Query, State};
+use backend::app::agents::check_attributes;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::agents::metadata::{AgentClass, Given};
 use shared::conf::Document;
@@ -9,6 +12,9 @@ use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
+use views::fence_devices::form;
+use views::fence_methods::FenceInstancePage;
+use views::form_errors::FormErrors;
 
 use super::conf::{WorkingConf, attribute_changes, frame, known, new_attributes};
 use super::error::PageError;
@@ -18,12 +24,6 @@ use super::parts::fence_methods::todays_name;
 use super::parts::nodes::{node_address, node_page};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::agents::check_attributes;
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::fence_devices::form;
-use crate::views::fence_methods::FenceInstancePage;
-use crate::views::form_errors::FormErrors;
 
 /// The fence instance from a form, with the parameter names of the device's agent; `None` if the form adds none.
 async fn sent_instance(

@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
+use backend::app::conf::Current;
+use backend::app::setup::check_host_name;
+use backend::app::{App, AppError, FieldError, Who};
+use backend::repo::clusters::Cluster;
 use management::setup::fencing::{self, PowerDevice};
 use procedures::fence_test::Depth;
 use shared::agents::sbd;
@@ -10,6 +14,8 @@ use shared::conf::edit::{Attributes, Edit};
 use shared::conf::model::{Conf, Node};
 use shared::conf::watchdog;
 use shared::sentence;
+use views::fence_devices::setup::{AGENTS, BoardRow, FenceSetupPage, IPMI, login_fields, options_of};
+use views::form_errors::FormErrors;
 
 use super::conf::{frame, known};
 use super::error::PageError;
@@ -18,12 +24,6 @@ use super::forms::Fields;
 use super::pages::{Page, at, render};
 use super::session::Posted;
 use super::submit::respond;
-use crate::app::conf::Current;
-use crate::app::setup::check_host_name;
-use crate::app::{App, AppError, FieldError, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::fence_devices::setup::{AGENTS, BoardRow, FenceSetupPage, IPMI, login_fields, options_of};
-use crate::views::form_errors::FormErrors;
 
 fn unfenced(conf: &Conf) -> impl Iterator<Item = &Node> {
     conf.nodes.iter().filter(|node| has_no_device(node))

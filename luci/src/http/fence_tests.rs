@@ -3,22 +3,22 @@
 use std::time::Duration;
 
 use axum::extract::{Path, State};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::url::part;
 use procedures::fence_test::Depth;
 use shared::conf::model::FenceMethod;
 use shared::sentence;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::fence_tests::{CardView, FenceTestPage, MethodLine, RungLine};
+use views::form_errors::FormErrors;
 
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, form_shell, go, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::url::part;
-use crate::views::confirm::ConfirmPage;
-use crate::views::fence_tests::{CardView, FenceTestPage, MethodLine, RungLine};
-use crate::views::form_errors::FormErrors;
 
 /// The page must also open while a node does not respond. The form is then checked when it is sent.
 const WAIT: Duration = Duration::from_secs(4);

@@ -1,5 +1,8 @@
 //! Selecting the nodes that a new fence device will fence, as part of the device form.
 
+use backend::app::conf::{Changed, Current};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use management::setup::fencing::METHOD;
 use procedures::fence_test::Depth;
 use shared::agents::metadata::AgentSchema;
@@ -8,15 +11,12 @@ use shared::conf::model::{Conf, FenceMethod, Node};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
+use views::fence_devices::FencedNode;
 
 use super::forms::Fields;
 use super::pages::at;
 use super::parts::fence_methods::todays_name;
 use super::submit::Next;
-use crate::app::conf::{Changed, Current};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::fence_devices::FencedNode;
 
 /// The nodes without a fence method other than the watchdog. If there is only one, a new form preselects it.
 pub(super) fn choices(conf: &Conf, sent: Option<&Fields>) -> Vec<FencedNode> {

@@ -6,18 +6,18 @@ use std::time::Duration;
 use axum::Form;
 use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
+use backend::app::AppError;
+use backend::app::clusters::NodeEntry;
+use backend::app::drafts::Base;
+use backend::app::memory::tasks::PairSecret;
+use backend::repo::nodes::NewNode;
 use shared::ids::ConfVersion;
 use shared::sentence;
 use shared::sentence::{Part, Text};
 use tokio::time::timeout;
+use views::node_row::NodeRowForm;
 
 use super::error::PageError;
-use crate::app::AppError;
-use crate::app::clusters::NodeEntry;
-use crate::app::drafts::Base;
-use crate::app::memory::tasks::PairSecret;
-use crate::repo::nodes::NewNode;
-use crate::views::node_row::NodeRowForm;
 
 /// Timeout for receiving a request body.
 pub(super) const BODY_WAIT: Duration = Duration::from_secs(60);

@@ -1,13 +1,13 @@
 //! The setup guide, from a new cluster to a fenced cluster with a running service.
 
 use axum::extract::State;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use views::guide::GuidePage;
+use views::head::HeadPanel;
 
 use super::pages::{Page, cluster_shell, render, snapshot};
 use super::parts::guide::guide_of;
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::guide::GuidePage;
-use crate::views::head::HeadPanel;
 
 pub(super) async fn guide(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&GuidePage {

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
+use backend::app::import::{Files, Format, Source, translate_pacemaker};
+use backend::app::{App, AppError, Who};
 use imports::heartbeat::{self, Folder, HeartbeatFiles};
 use imports::pacemaker::{self, Input, PacemakerFiles};
 use imports::{Answers, Import};
 use shared::conf;
 use shared::ids::NodeName;
+use views::form_errors::FormErrors;
+use views::import::{Home, ImportPage, Read, SourceForm};
+use views::node_row::NodeRowForm;
 
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, form_errors, render, render_refused, shell};
 use super::session::Posted;
-use crate::app::import::{Files, Format, Source, translate_pacemaker};
-use crate::app::{App, AppError, Who};
-use crate::views::form_errors::FormErrors;
-use crate::views::import::{Home, ImportPage, Read, SourceForm};
-use crate::views::node_row::NodeRowForm;
 
 pub(super) async fn heartbeat_form(State(app): State<App>, who: Who) -> Page {
     render(&empty_page(&app, who, Format::Heartbeat).await?)

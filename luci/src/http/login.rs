@@ -3,17 +3,17 @@
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum_extra::extract::CookieJar;
+use backend::app::login::{Login, NewSession};
+use backend::app::{App, AppError};
+use backend::repo::sessions::Origin;
+use backend::tokens;
 use serde::Deserialize;
 use shared::sentence::Text;
+use views::login::{LoginCodePage, LoginPage, SetupPage};
 
 use super::error::PageError;
 use super::pages::{form_errors, render, render_refused};
 use super::session::{Entry, EntryPosted, Posted, SESSION_COOKIE, STEP_COOKIE, cookie, gone};
-use crate::app::login::{Login, NewSession};
-use crate::app::{App, AppError};
-use crate::repo::sessions::Origin;
-use crate::tokens;
-use crate::views::login::{LoginCodePage, LoginPage, SetupPage};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Next {

@@ -1,17 +1,17 @@
 //! The logs of a cluster, and its support bundle.
 
 use axum::extract::{Query, State};
+use backend::app::logs::LogChoice;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::logs::{BundlePage, LogsPage, parameters};
 
 use super::error::PageError;
 use super::pages::{Page, cluster_shell, form_errors, known_conf, render, render_refused, snapshot};
 use super::parts::logs::{logs_panel, saved};
 use super::session::Posted;
-use crate::app::logs::LogChoice;
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::logs::{BundlePage, LogsPage, parameters};
 
 pub(super) async fn logs(State(app): State<App>, who: Who, cluster: Cluster, Query(choice): Query<LogChoice>) -> Page {
     let (logs, errors) = match logs_panel(&app, &cluster, &choice).await {

@@ -4,11 +4,17 @@ use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
+use backend::app::maintenance::{Maintenance, failure};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::nodes::Node;
 use futures_util::future::join_all;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
 use tokio::time::timeout;
+use views::form_errors::FormErrors;
+use views::maintenance::{MaintenanceLine, MaintenancePage};
 
 use super::conf::frame;
 use super::consequences::consequences;
@@ -16,12 +22,6 @@ use super::error::PageError;
 use super::pages::{Page, at, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::maintenance::{Maintenance, failure};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::repo::nodes::Node;
-use crate::views::form_errors::FormErrors;
-use crate::views::maintenance::{MaintenanceLine, MaintenancePage};
 
 /// The form must also open while a node does not respond.
 const WAIT: Duration = Duration::from_secs(3);

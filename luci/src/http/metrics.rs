@@ -3,12 +3,12 @@
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
+use backend::app::{App, AppError, Who};
+use backend::clock;
 use management::formats::openmetrics::CONTENT_TYPE;
 
 use super::api::problem::ApiError;
 use super::pages::snapshot;
-use crate::app::{App, AppError, Who};
-use crate::clock;
 use crate::metrics::{Observed, render};
 
 pub(super) async fn metrics(State(app): State<App>, who: Who) -> Result<Response, ApiError> {

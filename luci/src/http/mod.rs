@@ -50,6 +50,7 @@ mod services;
 mod session;
 mod settings;
 mod side;
+mod state;
 mod storage;
 mod submit;
 mod survival;
@@ -64,14 +65,15 @@ use std::time::Duration;
 use axum::extract::DefaultBodyLimit;
 use axum::http::{HeaderName, HeaderValue, header};
 use axum::{Router, middleware};
+use backend::app::App;
+use backend::proxies;
+use backend::repo::users::Role;
 use tower_http::csrf::CsrfLayer;
 use tower_http::set_header::SetResponseHeaderLayer;
 use tower_http::trace::TraceLayer;
 
 use self::auth::{get, post};
-use crate::app::App;
-use crate::proxies;
-use crate::repo::users::Role;
+use self::state::RouterState;
 
 pub use auth::{Route, Rule};
 pub use error::PageError;
@@ -102,7 +104,8 @@ pub fn routes() -> Vec<Route> {
 pub fn router(app: App) -> Router {
     let sides = axum::Extension(side::Sides::default());
     let clients = middleware::from_fn_with_state(app.proxies.clone(), proxies::find_client);
-    let pages = auth::behind_the_door(&app, routes()).fallback(fallback::not_found).layer(sides).with_state(app);
+    let pages =
+        auth::behind_the_door(&app, routes()).fallback(fallback::not_found).layer(sides).with_state(RouterState(app));
     let header = |name: HeaderName, value: &'static str| {
         SetResponseHeaderLayer::if_not_present(name, HeaderValue::from_static(value))
     };

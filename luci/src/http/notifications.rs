@@ -1,8 +1,15 @@
 //! Pages for notifications: channels, messages, and planned work that silences them.
 
 use axum::extract::{Path, Query, State};
+use backend::app::notifications::NewChannel;
+use backend::app::{App, AppError, Who};
+use backend::ids::{ChannelId, NoticeId};
+use backend::repo::clusters::Cluster;
+use backend::repo::notifications::{Format, Mail, Security, Severity, Target, Webhook};
 use serde::Deserialize;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::notifications::{ChannelPage, NotificationsPage};
 
 use super::error::PageError;
 use super::forms::Fields;
@@ -10,13 +17,6 @@ use super::pages::{Page, at, go, render, shell};
 use super::parts::notifications::notifications_panel;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::notifications::NewChannel;
-use crate::app::{App, AppError, Who};
-use crate::ids::{ChannelId, NoticeId};
-use crate::repo::clusters::Cluster;
-use crate::repo::notifications::{Format, Mail, Security, Severity, Target, Webhook};
-use crate::views::form_errors::FormErrors;
-use crate::views::notifications::{ChannelPage, NotificationsPage};
 
 const PAGE: &str = "/notifications";
 

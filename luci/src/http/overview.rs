@@ -1,18 +1,18 @@
 //! The overview page of a cluster: which service runs on which node, and why.
 
 use axum::extract::State;
+use backend::app::{App, Who};
+use backend::clock;
+use backend::repo::clusters::Cluster;
+use backend::repo::events::EventFilter;
+use views::detection::detection;
+use views::matrix::MatrixPanel;
+use views::overview::{LastChange, OverviewPage};
 
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
 use super::parts::overview::{
     events_panel, head_panel, history, incidents_panel, requests_panel, tiles_panel, trouble_panel,
 };
-use crate::app::{App, Who};
-use crate::clock;
-use crate::repo::clusters::Cluster;
-use crate::repo::events::EventFilter;
-use crate::views::detection::detection;
-use crate::views::matrix::MatrixPanel;
-use crate::views::overview::{LastChange, OverviewPage};
 
 /// Versions that are searched for the last two that a node has accepted.
 const VERSIONS: i64 = 5;

@@ -5,22 +5,22 @@ use std::sync::Arc;
 use askama::Template;
 use axum::http::header;
 use axum::response::{Html, IntoResponse, Redirect, Response};
+use backend::app::{App, AppError, Who, errors_of};
+use backend::repo::clusters::Cluster;
+use backend::repo::requests::{RequestState, StoredRequest};
+use backend::url::{encode, part};
+use backend::watcher::Snapshot;
 use shared::conf::model::Conf;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::Command;
+use views::drafts::DraftLine;
+use views::form_errors::{FormErrors, explain};
+use views::named::bare;
+use views::{Flash, Shell};
 
 use super::error::PageError;
 use super::side::Side;
-use crate::app::{App, AppError, Who, errors_of};
-use crate::repo::clusters::Cluster;
-use crate::repo::requests::{RequestState, StoredRequest};
-use crate::url::{encode, part};
-use crate::views::drafts::DraftLine;
-use crate::views::form_errors::{FormErrors, explain};
-use crate::views::named::bare;
-use crate::views::{Flash, Shell};
-use crate::watcher::Snapshot;
 
 /// Return type of page handlers.
 pub(super) type Page = Result<Response, PageError>;
@@ -161,7 +161,7 @@ pub(super) fn form_errors(error: AppError) -> Result<FormErrors, PageError> {
 
 /// The object of a request, as people name it.
 fn object(command: &Command) -> Text {
-    match bare(&crate::app::requests::object(command)) {
+    match bare(&backend::app::requests::object(command)) {
         "all services" => sentence!("all services").into(),
         name => name.into(),
     }

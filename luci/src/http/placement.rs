@@ -1,6 +1,8 @@
 //! Placement rules, the capacity and attributes of nodes, and rebalancing.
 
 use axum::extract::State;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use shared::conf::edit::{AttributeChanges, Edit};
 use shared::conf::model::{Conf, Node};
 use shared::conf::placement::{Condition, Dimension, PlacementRule, read_names};
@@ -8,6 +10,8 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::{ClusterStatus, Command};
+use views::form_errors::{FormErrors, explain};
+use views::placement::{CapacityLine, PlacementPage, RebalancePage, RuleLine, unmet};
 
 use super::conf::{WorkingConf, frame, known};
 use super::error::PageError;
@@ -17,10 +21,6 @@ use super::parts::predictions::assuming;
 use super::parts::requests::request_each;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::{FormErrors, explain};
-use crate::views::placement::{CapacityLine, PlacementPage, RebalancePage, RuleLine, unmet};
 
 fn attributes_text(node: &Node) -> String {
     node.attributes.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")

@@ -2,14 +2,14 @@
 //! responds, the rest of the page is still shown.
 
 use axum::extract::{Path, Query, State};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use shared::ids::ServiceName;
+use views::head::HeadPanel;
+use views::predictions::{NodeWhy, NodeWhyPage, Question, ServiceWhy, WhatIfPage, WhyPage};
 
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
 use super::parts::predictions::{Asked, assuming, predict, spoken};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::head::HeadPanel;
-use crate::views::predictions::{NodeWhy, NodeWhyPage, Question, ServiceWhy, WhatIfPage, WhyPage};
 
 /// Possible requests for a service, with the names from `clusvcadm`.
 const VERBS: &[&str] = &["enable", "relocate", "restart", "stop", "disable"];

@@ -1,18 +1,18 @@
 //! The page on which an administrator accepts a finding for a time, and withdraws that.
 
 use axum::extract::{Query, State};
+use backend::app::{App, Who};
+use backend::clock;
+use backend::repo::clusters::Cluster;
 use serde::Deserialize;
+use views::form_errors::FormErrors;
+use views::risks::{RiskForm, RisksPage};
 
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, render};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::{App, Who};
-use crate::clock;
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::risks::{RiskForm, RisksPage};
 
 /// The end date that the form suggests.
 const SUGGESTED_MS: i64 = 30 * 24 * 3600 * 1000;

@@ -7,11 +7,12 @@ use axum::http::header;
 use axum::http::request::Parts;
 use axum_extra::extract::CookieJar;
 use axum_extra::extract::cookie::{Cookie, SameSite};
+use backend::app::Who;
+use backend::tokens;
 
 use super::error::PageError;
 use super::forms::Fields;
-use crate::app::{App, Who};
-use crate::tokens;
+use super::state::RouterState;
 
 /// Name of the session cookie. The prefix `__Host-` restricts it to this host, TLS and all paths.
 pub const SESSION_COOKIE: &str = "__Host-luci";
@@ -41,12 +42,12 @@ pub struct Posted {
     pub fields: Fields,
 }
 
-impl FromRequest<App> for Posted {
+impl FromRequest<RouterState> for Posted {
     type Rejection = PageError;
 
-    async fn from_request(request: Request, app: &App) -> Result<Self, PageError> {
+    async fn from_request(request: Request, state: &RouterState) -> Result<Self, PageError> {
         let (mut parts, body) = request.into_parts();
-        let who = Who::from_request_parts(&mut parts, app).await?;
+        let who = Who::from_request_parts(&mut parts, state).await?;
         let fields = Fields::read(Request::from_parts(parts, body)).await?;
         if who.csrf().is_empty() || !tokens::same(fields.text(TOKEN_FIELD), who.csrf()) {
             tracing::warn!(user = who.name, address = who.address, "a form with a wrong token was refused");
@@ -63,10 +64,10 @@ pub(super) struct Entry {
     pub(super) jar: CookieJar,
 }
 
-impl FromRequestParts<App> for Entry {
+impl FromRequestParts<RouterState> for Entry {
     type Rejection = std::convert::Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, _app: &App) -> Result<Self, Self::Rejection> {
+    async fn from_request_parts(parts: &mut Parts, _state: &RouterState) -> Result<Self, Self::Rejection> {
         let jar = CookieJar::from_headers(&parts.headers);
         let token = jar.get(ENTRY_COOKIE).map_or_else(tokens::random, |cookie| cookie.value().to_owned());
         let jar = CookieJar::new().add(cookie(ENTRY_COOKIE, token.clone()));
@@ -84,10 +85,10 @@ pub(super) struct EntryPosted {
     pub(super) token: String,
 }
 
-impl FromRequest<App> for EntryPosted {
+impl FromRequest<RouterState> for EntryPosted {
     type Rejection = PageError;
 
-    async fn from_request(request: Request, _app: &App) -> Result<Self, PageError> {
+    async fn from_request(request: Request, _state: &RouterState) -> Result<Self, PageError> {
         let (parts, body) = request.into_parts();
         let address = address(&parts);
         let browser = browser(&parts).to_owned();

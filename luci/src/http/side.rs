@@ -3,13 +3,12 @@
 
 use std::sync::Arc;
 
+use backend::app::{App, Who};
+use backend::ids::ClusterId;
+use backend::repo::RepoError;
+use backend::repo::users::Role;
 use tokio::sync::Mutex;
-
-use crate::app::{App, Who};
-use crate::ids::ClusterId;
-use crate::repo::RepoError;
-use crate::repo::users::Role;
-use crate::views::side::{NavCluster, SidePanel};
+use views::side::{NavCluster, SidePanel};
 
 /// The complete menu.
 #[derive(Debug, PartialEq, Eq)]

@@ -2,25 +2,25 @@
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect};
+use backend::app::storage::{Begun, Warnings};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use management::setup::storage::sbd::{self, NewSbd};
 use management::setup::storage::{FileSystem, NewDrbd, NodeFacts, Plan, parse_size_mb};
 use serde::Deserialize;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
+use views::drbd::DrbdForm;
+use views::head::HeadPanel;
+use views::sbd::SbdForm;
+use views::storage::{StoragePage, VolumeForm, refused};
 
 use super::error::PageError;
 use super::forms::Fields;
 use super::pages::{Page, cluster_shell, known_conf, render, render_refused, snapshot};
 use super::parts::storage::storage_panel;
 use super::session::Posted;
-use crate::app::storage::{Begun, Warnings};
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::views::drbd::DrbdForm;
-use crate::views::head::HeadPanel;
-use crate::views::sbd::SbdForm;
-use crate::views::storage::{StoragePage, VolumeForm, refused};
 
 #[derive(Deserialize)]
 pub(super) struct Wanted {

@@ -2,16 +2,16 @@
 
 use askama::Template;
 use axum::response::{IntoResponse, Redirect};
+use backend::app::conf::Changed;
+use backend::app::drafts::Base;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use shared::sentence::Text;
+use views::form_errors::FormErrors;
 
 use super::conf::changed;
 use super::error::PageError;
 use super::pages::{Page, at, form_errors, go, render_refused};
-use crate::app::conf::Changed;
-use crate::app::drafts::Base;
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
 
 /// Where to go after a form is accepted.
 pub(super) enum Next {

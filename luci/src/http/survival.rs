@@ -1,15 +1,15 @@
 //! "Will it survive?": the page of the weak points, and their line on the overview.
 
 use axum::extract::{Query, State};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::survival::SurvivalQuery;
+use views::survival::{SurvivalPage, Tried};
 
 use super::conf::frame;
 use super::pages::{Page, at, render};
 use super::parts::predictions::spoken;
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::survival::{SurvivalPage, Tried};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Asked {

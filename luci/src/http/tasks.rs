@@ -2,16 +2,16 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
+use backend::app::{App, AppError, Who};
+use backend::ids::NodeRow;
+use backend::repo::nodes::NewNode;
+use backend::repo::tasks::TaskKind;
+use views::tasks::{TaskPage, TasksPage};
 
 use super::forms::Fields;
 use super::pages::{Page, at, go, render, shell};
 use super::parts::tasks::{cluster_of, task_panel, task_shell, tasks_panel};
 use super::session::Posted;
-use crate::app::{App, AppError, Who};
-use crate::ids::NodeRow;
-use crate::repo::nodes::NewNode;
-use crate::repo::tasks::TaskKind;
-use crate::views::tasks::{TaskPage, TasksPage};
 
 pub(super) async fn task_list(State(app): State<App>, who: Who) -> Page {
     let tasks = tasks_panel(&app, &who).await?;
@@ -22,7 +22,7 @@ pub(super) async fn task_list(State(app): State<App>, who: Who) -> Page {
 pub(super) async fn task(State(app): State<App>, who: Who, Path(id): Path<String>) -> Page {
     let panel = task_panel(&app, &who, &id).await?;
     if let (TaskKind::Drill, Some(cluster)) = (panel.kind, &panel.cluster) {
-        return Ok(Redirect::to(&format!("/clusters/{}/drills/{id}", crate::url::part(cluster))).into_response());
+        return Ok(Redirect::to(&format!("/clusters/{}/drills/{id}", backend::url::part(cluster))).into_response());
     }
     let mut shell = task_shell(&app, who, &id, panel.title.clone()).await?;
     shell.live = Some(format!("/tasks/{id}/events-stream"));

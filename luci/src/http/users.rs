@@ -1,8 +1,16 @@
 //! Administration of accounts: roles, sessions and tokens.
 
 use axum::extract::{Path, State};
+use backend::app::users::Roles;
+use backend::app::{App, Who};
+use backend::ids::{SessionId, TokenId};
+use backend::repo::users::{LoginBy, Role};
+use backend::url::part;
 use shared::sentence;
 use shared::sentence::Sentence;
+use views::form_errors::FormErrors;
+use views::sessions::{SessionLine, TokenRow};
+use views::users::{ClusterRole, NewUserForm, UserPage};
 
 use super::error::PageError;
 use super::forms::Fields;
@@ -10,14 +18,6 @@ use super::pages::{Page, go, render, shell};
 use super::parts::users::users_page;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::users::Roles;
-use crate::app::{App, Who};
-use crate::ids::{SessionId, TokenId};
-use crate::repo::users::{LoginBy, Role};
-use crate::url::part;
-use crate::views::form_errors::FormErrors;
-use crate::views::sessions::{SessionLine, TokenRow};
-use crate::views::users::{ClusterRole, NewUserForm, UserPage};
 
 pub(super) async fn users(State(app): State<App>, who: Who) -> Page {
     render(&users_page(&app, who, NewUserForm::default(), FormErrors::default()).await?)
@@ -50,7 +50,7 @@ async fn user_page(app: &App, who: Who, name: &str, errors: FormErrors) -> Resul
     Ok(UserPage {
         own: user.id == who.id,
         pam: user.login == LoginBy::Pam,
-        factor_since: app.repo.factor(user.id).await?.map(|factor| crate::views::time(factor.totp_since)),
+        factor_since: app.repo.factor(user.id).await?.map(|factor| views::time(factor.totp_since)),
         everywhere: user.everywhere,
         roles: clusters
             .iter()
@@ -83,7 +83,7 @@ fn sent_roles(fields: &Fields) -> Roles {
 }
 
 /// Redirects to the account's page with a message, or shows the errors.
-async fn done(app: &App, who: Who, name: &str, result: Result<(), crate::app::AppError>, text: Sentence) -> Page {
+async fn done(app: &App, who: Who, name: &str, result: Result<(), backend::app::AppError>, text: Sentence) -> Page {
     let next = result.map(|()| Next::message(format!("/users/{}", part(name)), text));
     respond(app, who, next, |who, errors| user_page(app, who, name, errors)).await
 }

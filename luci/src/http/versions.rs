@@ -2,6 +2,11 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::IntoResponse;
+use backend::app::conf::Changed;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::versions::StoredConf;
+use management::formats::secret_marks;
 use serde::Deserialize;
 use shared::conf::delta::{Delta, ServiceChange, ServiceDelta};
 use shared::conf::diff::diff;
@@ -9,6 +14,11 @@ use shared::conf::secret;
 use shared::ids::{ConfVersion, ResourceName};
 use shared::sentence;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::drafts::RolloutPanel;
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::versions::{ConfigurePage, FindingLine, TextPage, VersionLine, VersionPage};
 
 use super::conf::{changed, frame, known};
 use super::error::PageError;
@@ -16,16 +26,6 @@ use super::forms::Fields;
 use super::pages::{Page, at, cluster_shell, form_errors, go, render, render_refused, snapshot};
 use super::parts::versions::diff_rows;
 use super::session::Posted;
-use crate::app::conf::Changed;
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::repo::versions::StoredConf;
-use crate::secrets;
-use crate::views::confirm::ConfirmPage;
-use crate::views::drafts::RolloutPanel;
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::versions::{ConfigurePage, FindingLine, TextPage, VersionLine, VersionPage};
 
 /// A confirmation counts the further ones.
 const CHANGES_SHOWN: usize = 8;
@@ -79,7 +79,7 @@ async fn version_page(
     let newest = app.repo.newest_conf(cluster.id).await?;
     let current = newest.as_ref().is_some_and(|newest| newest.digest == to.digest);
     let parse = |text: &str| shared::conf::Document::parse(text).0;
-    let restoring = newest.as_ref().filter(|_| !current && who.may(crate::repo::users::Role::Administrator));
+    let restoring = newest.as_ref().filter(|_| !current && who.may(backend::repo::users::Role::Administrator));
     let commands =
         restoring.map(|newest| management::formats::commands::of_change(&parse(&newest.text), &parse(&to.text)));
     let base = newest.map_or_else(String::new, |newest| newest.version.to_string());
@@ -240,7 +240,7 @@ pub(super) async fn text_form(State(app): State<App>, who: Who, cluster: Cluster
         shell,
         head,
         cluster: cluster.name,
-        text: secrets::mark(&stored.text),
+        text: secret_marks::mark(&stored.text),
         message: String::new(),
         findings,
         base: stored.version.to_string(),
@@ -259,7 +259,7 @@ fn edited_text(fields: &Fields, edited: &str, before: Option<&StoredConf>) -> Re
         let text = "your draft has changed since you opened this page; reload the page and try again";
         return Err(AppError::Conflict(text.into()));
     }
-    secrets::put_back(edited, &before.text).map_err(|error| AppError::field("text", error))
+    secret_marks::put_back(edited, &before.text).map_err(|error| AppError::field("text", error))
 }
 
 pub(super) async fn text(State(app): State<App>, cluster: Cluster, Posted { who, fields }: Posted) -> Page {

@@ -1,11 +1,17 @@
 //! The watchdog as a fence method: its page, and the form that gives it to all nodes.
 
 use axum::extract::State;
+use backend::app::conf::Current;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use management::setup::fencing;
 use shared::conf::edit::Attributes;
 use shared::conf::model::{Conf, FenceDevice};
 use shared::conf::watchdog::{self, AGENT, DEVICE, SOFTDOG_IN_VM, TIMEOUT, TIMEOUT_S_MAX, TIMEOUT_S_MIN};
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::watchdog::WatchdogPage;
 
 use super::conf::known;
 use super::error::PageError;
@@ -14,12 +20,6 @@ use super::pages::{Page, at, cluster_shell, render, snapshot};
 use super::parts::watchdog::panel;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::conf::Current;
-use crate::app::{App, AppError, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::watchdog::WatchdogPage;
 
 fn device(conf: &Conf) -> Option<&FenceDevice> {
     conf.fence_devices.iter().find(|device| device.agent == AGENT)

@@ -1,22 +1,22 @@
 //! The witness of a cluster: the form that sets it up, and its removal. Their progress is a task.
 
 use axum::extract::State;
+use backend::app::witness::{NewWitness, is_available_here};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use management::formats::commands::line;
 use management::setup::witness::unsuitable;
 use shared::sentence;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::form_errors::FormErrors;
+use views::witness::WitnessPage;
 
 use super::conf::frame;
 use super::error::PageError;
 use super::pages::{Page, at, form_shell, known_conf, render};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::witness::{NewWitness, is_available_here};
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::confirm::ConfirmPage;
-use crate::views::form_errors::FormErrors;
-use crate::views::witness::WitnessPage;
 
 async fn page(
     app: &App,

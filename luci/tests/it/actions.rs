@@ -10,10 +10,10 @@ use crate::fake::{Fake, FakeNode, PASSWORD, World};
 use crate::support::{Browser, PATIENCE, TestApp};
 use crate::window::{Look, Window};
 use axum::http::{Method, StatusCode};
+use backend::language::Language;
+use backend::repo::drafts::Draft;
+use backend::repo::users::{Role, Theme};
 use luci::http::routes;
-use luci::language::Language;
-use luci::repo::drafts::Draft;
-use luci::repo::users::{Role, Theme};
 use serde_json::{Value, json};
 use shared::conf::load;
 use shared::text::ServiceState;
@@ -1248,7 +1248,7 @@ async fn new_node(fake: &Fake, name: &str) -> FakeNode {
 /// Creates the first administrator on a fresh luci.
 async fn set_up(seat: Seat) {
     let luci = TestApp::new().await;
-    let token = luci::app::login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
+    let token = backend::app::login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
     let base = crate::scene::serve(&luci).await;
     let judge = luci.browser();
     let mut play = Play::on(luci, Fake::new(), base, seat.window().await, judge, seat);

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, PATIENCE, TestApp};
 use axum::http::{Method, StatusCode};
+use backend::repo::access::NewApiToken;
+use backend::repo::users::Role;
+use backend::tokens;
 use futures_util::StreamExt as _;
 use luci::http::routes;
-use luci::repo::access::NewApiToken;
-use luci::repo::users::Role;
-use luci::tokens;
 use serde_json::{Value, json};
 
 /// An API client with its own token.

@@ -1,6 +1,6 @@
 //! Compose applications and replicated folders against simulated nodes: the forms, the page of the service, the API.
 
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use serde_json::{Value, json};
 
 use crate::api::Script;

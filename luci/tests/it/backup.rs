@@ -5,8 +5,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use crate::fake::{Fake, PASSWORD};
 use crate::support::TestApp;
 use axum::http::StatusCode;
+use backend::repo::users::Role;
 use luci::backup::{self, StateLock};
-use luci::repo::users::Role;
 use luci::server;
 
 #[tokio::test]

@@ -1,8 +1,8 @@
 //! Running load balancers: the resource page and the API show the kernel state of the owner.
 
-use luci::repo::access::NewApiToken;
-use luci::repo::users::Role;
-use luci::tokens;
+use backend::repo::access::NewApiToken;
+use backend::repo::users::Role;
+use backend::tokens;
 
 use crate::live::follow;
 use crate::stage::{Stage, stage};

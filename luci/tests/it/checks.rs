@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use luci::repo::notifications::{Notice, NoticeKind};
+use backend::repo::notifications::{Notice, NoticeKind};
 use management::wire::api::NodeHealth;
 use serde_json::Value;
 

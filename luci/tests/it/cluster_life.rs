@@ -1,7 +1,7 @@
 //! A cluster from its creation with a second link and timeouts, over its tags, to its destruction.
 
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use serde_json::json;
 
 use crate::fake::{Fake, PASSWORD};
@@ -47,7 +47,7 @@ async fn new_cluster_has_its_second_link_and_timeouts_also_after_a_node_is_corre
 #[tokio::test]
 async fn clusters_are_filtered_by_tag() {
     let mut stage = shop().await;
-    stage.luci.app.repo.add_cluster("beta", luci::repo::clusters::ClusterState::Managed).await.expect("beta");
+    stage.luci.app.repo.add_cluster("beta", backend::repo::clusters::ClusterState::Managed).await.expect("beta");
     stage.done("/clusters/alpha/tags", "/clusters/alpha/tags", &[("tags", "Prod berlin")]).await;
     let page = stage.browser.get("/clusters?tag=prod").await.body;
     assert!(page.contains("data-test=\"cluster-alpha\"") && !page.contains("data-test=\"cluster-beta\""), "{page}");
@@ -92,7 +92,7 @@ async fn cluster_with_an_unreachable_node_is_not_destroyed() {
     let mut stage = shop().await;
     let cluster = stage.luci.app.cluster("alpha").await.expect("alpha");
     // luci has never been paired with this node, so it could not delete anything there.
-    let other = luci::repo::nodes::NewNode {
+    let other = backend::repo::nodes::NewNode {
         name: "node4".into(),
         host: "127.0.0.1".into(),
         port: stage.fake.node("node4").await.address.port(),

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use crate::fake::{Cable, Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, PATIENCE, TestApp};
 use axum::http::StatusCode;
+use backend::repo::users::Role;
 use futures_util::StreamExt as _;
-use luci::repo::users::Role;
 use shared::ids::NodeName;
 use shared::status::{FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep};
 
@@ -68,7 +68,7 @@ async fn with_service() -> (TestApp, Fake, Vec<FakeNode>, Browser) {
 #[tokio::test]
 async fn the_one_time_link_makes_the_first_administrator_once() {
     let luci = TestApp::new().await;
-    let token = luci::app::login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
+    let token = backend::app::login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
     let link = format!("/setup?token={token}");
     let mut browser = luci.browser();
     let form = browser.get(&link).await;
@@ -85,7 +85,7 @@ async fn the_one_time_link_makes_the_first_administrator_once() {
     assert_eq!(browser.get("/clusters").await.status, StatusCode::OK);
     let mut second = luci.browser();
     assert_eq!(second.get(&link).await.status, StatusCode::CONFLICT);
-    assert_eq!(luci::app::login::setup_token(&luci.app.repo).await.expect("database"), None);
+    assert_eq!(backend::app::login::setup_token(&luci.app.repo).await.expect("database"), None);
 }
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn a_cluster_is_created_only_after_the_fingerprints_are_confirmed() {
     let task = begin_creation(&mut browser, &nodes, PASSWORD).await;
     let page = browser.wait_for(&task, "confirm-pairing").await;
     for node in &nodes {
-        assert!(page.body.contains(&luci::tls::spoken_fingerprint(&node.fingerprint)), "{}", page.text());
+        assert!(page.body.contains(&backend::tls::spoken_fingerprint(&node.fingerprint)), "{}", page.text());
     }
     assert!(fake.change(|world| world.nodes.values().all(|node| node.pinned.is_empty())), "paired too early");
     press(&mut browser, &task, "confirm").await;
@@ -713,8 +713,8 @@ async fn when_the_followed_member_loses_its_power_another_one_is_followed_within
     browser.wait_for(&task, "task-done").await;
     let cluster = luci.app.cluster("alpha").await.expect("cluster");
     let mut changes = luci.app.watchers.subscribe(cluster.id).expect("watched");
-    let followed = |snapshot: &luci::watcher::Snapshot| match &snapshot.link {
-        luci::watcher::Link::Live { from } => Some(from.clone()),
+    let followed = |snapshot: &backend::watcher::Snapshot| match &snapshot.link {
+        backend::watcher::Link::Live { from } => Some(from.clone()),
         _ => None,
     };
     let first = followed(&changes.borrow()).expect("live");

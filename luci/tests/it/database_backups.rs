@@ -1,7 +1,7 @@
 //! Backups of a database against simulated nodes: the card, the forms, a restore, and the API.
 
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use management::setup::databases::backups::WorkKind;
 use serde_json::json;
 use shared::ids::Time;

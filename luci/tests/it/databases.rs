@@ -9,30 +9,30 @@ use crate::fake::{Fake, PASSWORD};
 use crate::postgres::Postgres;
 use crate::support::TestApp;
 use axum::http::StatusCode;
+use backend::ids::{ClusterId, NodeRow, UserId};
+use backend::language::Language;
+use backend::repo::Repo;
+use backend::repo::access::NewApiToken;
+use backend::repo::audit::{AuditFilter, NewAudit};
+use backend::repo::audit_files::AuditFile;
+use backend::repo::availability::{Changes, Downtime, Followed, Kind};
+use backend::repo::checks::{KEPT_DAYS, StoredFinding};
+use backend::repo::clusters::{ClusterState, StoredStatus};
+use backend::repo::drafts::{Step as DraftStep, StepContent};
+use backend::repo::events::{EventFilter, Told};
+use backend::repo::fence_tests::{ProofCard, ProofVerdict, Rung, RungResult, RungVerdict};
+use backend::repo::incidents::{IncidentChanges, StoredIncident};
+use backend::repo::nodes::NewNode;
+use backend::repo::notifications::{NewNotice, NoticeKind, PlannedWork, Severity, Target, Webhook};
+use backend::repo::once::StoredAnswer;
+use backend::repo::problems::Reported;
+use backend::repo::requests::{RequestState, StoredRequest};
+use backend::repo::sessions::Origin;
+use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
+use backend::repo::usage::UsagePoint;
+use backend::repo::users::{Preferences, Role, Theme};
+use backend::repo::versions::{Origin as ConfOrigin, StoredConf};
 use luci::backup;
-use luci::ids::{ClusterId, NodeRow, UserId};
-use luci::language::Language;
-use luci::repo::Repo;
-use luci::repo::access::NewApiToken;
-use luci::repo::audit::{AuditFilter, NewAudit};
-use luci::repo::audit_files::AuditFile;
-use luci::repo::availability::{Changes, Downtime, Followed, Kind};
-use luci::repo::checks::{KEPT_DAYS, StoredFinding};
-use luci::repo::clusters::{ClusterState, StoredStatus};
-use luci::repo::drafts::{Step as DraftStep, StepContent};
-use luci::repo::events::{EventFilter, Told};
-use luci::repo::fence_tests::{ProofCard, ProofVerdict, Rung, RungResult, RungVerdict};
-use luci::repo::incidents::{IncidentChanges, StoredIncident};
-use luci::repo::nodes::NewNode;
-use luci::repo::notifications::{NewNotice, NoticeKind, PlannedWork, Severity, Target, Webhook};
-use luci::repo::once::StoredAnswer;
-use luci::repo::problems::Reported;
-use luci::repo::requests::{RequestState, StoredRequest};
-use luci::repo::sessions::Origin;
-use luci::repo::tasks::{StepState, Task, TaskKind, TaskState};
-use luci::repo::usage::UsagePoint;
-use luci::repo::users::{Preferences, Role, Theme};
-use luci::repo::versions::{Origin as ConfOrigin, StoredConf};
 use luci::settings::Store;
 use management::judgement::checks;
 use management::judgement::health::Acceptance;
@@ -415,7 +415,7 @@ async fn notifications(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
     said!(out, repo.set_acceptance(cluster, "check/disk", Some(&acceptance)));
     assert_eq!(said!(out, repo.acceptances(cluster, 0))["check/disk"], acceptance);
     assert!(said!(out, repo.acceptances(cluster, 1 << 50)).is_empty());
-    said!(out, repo.set_event_data(0, &luci::repo::events::EventData::default()));
+    said!(out, repo.set_event_data(0, &backend::repo::events::EventData::default()));
     assert!(said!(out, repo.remove_channel(all)));
     assert!(!said!(out, repo.remove_channel(all)));
     for until_at in [20, 30] {
@@ -443,7 +443,7 @@ async fn check_results(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
         finding: finding(node),
         since_at,
         ended_at,
-        told: luci::repo::checks::Told::Begun,
+        told: backend::repo::checks::Told::Begun,
     };
     let both = [stored("n1", 5, None), stored("n2", 6, None)];
     said!(out, repo.end_check(cluster, &both, &[], 6, Some(90)));
@@ -603,7 +603,7 @@ async fn devices(repo: &Repo, out: &mut Transcript, cluster: ClusterId, node: No
 }
 
 async fn drills(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
-    use luci::repo::drills::DrillResult;
+    use backend::repo::drills::DrillResult;
     let mut drill = crate::survival::sample(cluster);
     said!(out, repo.add_drill(&drill));
     assert!(said!(out, repo.mark_drill_caused(&drill.id)));
@@ -710,7 +710,7 @@ fn no_function_of_the_store_and_no_migration_is_forgotten_here() {
     let own = include_str!("databases.rs");
     // Used by the other test of this file, or by every test of luci.
     let mut missing = BTreeSet::new();
-    for path in files("luci/src/repo") {
+    for path in files("luci/backend/src/repo") {
         let text = std::fs::read_to_string(&path).expect("source");
         for after in text.split("pub async fn ").skip(1) {
             let name = after.split('(').next().expect("a name");

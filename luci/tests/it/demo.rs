@@ -2,7 +2,7 @@
 
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use tower::ServiceExt as _;
 
 use crate::simulated_demo::{add_cluster, router};

@@ -3,7 +3,7 @@
 use crate::fake::{Fake, PASSWORD};
 use crate::support::TestApp;
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use shared::delays::{Delays, Histogram};
 use shared::pauses::Pauses;
 

@@ -1,6 +1,6 @@
 //! The diagnosis of a cluster, on its page and in the API.
 
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use serde_json::Value;
 
 use crate::fake::{Fake, PASSWORD};

@@ -4,8 +4,8 @@
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, TestApp};
 use axum::http::StatusCode;
-use luci::repo::users::Role;
-use luci::repo::versions::{Origin, StoredConf};
+use backend::repo::users::Role;
+use backend::repo::versions::{Origin, StoredConf};
 use shared::ids::ConfVersion;
 use shared::text::ServiceState;
 

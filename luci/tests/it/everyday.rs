@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use serde_json::json;
 use thirtyfour::prelude::*;
 
@@ -313,7 +313,7 @@ async fn heartbeat_files_are_read_from_a_node_and_drawn() {
     user.begin(6).await;
     user.click(&["@nav-clusters", "@create-cluster", "@import-heartbeat"]).await;
     user.fill("#host", &format!("127.0.0.1{TAB}{}{ENTER}", node.address.port())).await;
-    user.sees("@fingerprint", &luci::tls::spoken_fingerprint(&node.fingerprint)).await;
+    user.sees("@fingerprint", &backend::tls::spoken_fingerprint(&node.fingerprint)).await;
     user.fill("#source-secret", "wrong").await;
     user.click(&["@read-files"]).await;
     user.sees("@form-error", "password").await;

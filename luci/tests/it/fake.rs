@@ -341,7 +341,7 @@ impl Fake {
 pub fn serve(name: &str, address: SocketAddr, router: Router) -> FakeNode {
     let key = rcgen::generate_simple_self_signed(vec![name.to_owned()]).expect("certificate");
     let certificate = key.cert.der().clone();
-    let fingerprint = luci::tls::fingerprint(&certificate);
+    let fingerprint = backend::tls::fingerprint(&certificate);
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let private = PrivatePkcs8KeyDer::from(key.signing_key.serialize_der());
     let mut config = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
@@ -1136,7 +1136,7 @@ async fn server_step(State(server): State<Server>, Json(request): Json<ServerSte
 async fn inspect_storage(State(server): State<Server>, Json(subjects): Json<Inspect>) -> Json<Inspection> {
     let has_files = server.name == "node2" && subjects.mountpoint == "/var/www/html";
     let mountpoint = if has_files { MountPoint::HasFiles } else { MountPoint::Empty };
-    Json(Inspection { mountpoint, clock_ms: luci::clock::now_ms().unsigned_abs(), ..Inspection::default() })
+    Json(Inspection { mountpoint, clock_ms: backend::clock::now_ms().unsigned_abs(), ..Inspection::default() })
 }
 
 async fn storage_step(State(server): State<Server>, Json(request): Json<StepRequest>) -> Json<StepDone> {
@@ -1617,7 +1617,7 @@ impl<S: Send + 'static> Accept<TcpStream, S> for WithPeer {
             stream.set_nodelay(true)?;
             let (stream, service) = acceptor.accept(stream, service).await?;
             let peer =
-                stream.get_ref().1.peer_certificates().and_then(|chain| chain.first()).map(luci::tls::fingerprint);
+                stream.get_ref().1.peer_certificates().and_then(|chain| chain.first()).map(backend::tls::fingerprint);
             Ok((stream, tower::Layer::layer(&Extension(Peer(peer)), service)))
         })
     }

@@ -52,7 +52,7 @@ impl Backups {
 }
 
 fn now() -> Time {
-    Time(luci::clock::now_ms().unsigned_abs())
+    Time(backend::clock::now_ms().unsigned_abs())
 }
 
 async fn inspect_repository(State(server): State<Server>) -> Json<RepositoryFacts> {

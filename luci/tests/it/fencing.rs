@@ -3,7 +3,7 @@
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Browser, TestApp};
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 
 const METADATA: &str = r#"<resource-agent name="fence_test" shortdesc="Fence agent of a test"><longdesc>It fences.</longdesc><parameters>
 <parameter name="ip" required="1" obsoletes="ipaddr"><content type="string"/><shortdesc lang="en">Address of the device</shortdesc></parameter>

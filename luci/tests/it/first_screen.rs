@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use luci::language::{Language, Speech as _};
+use backend::language::{Language, Speech as _};
 use shared::status::{ClusterStatus, Membership};
 
 /// The parts above the first scroll, in their order.
@@ -130,7 +130,7 @@ impl FirstScreen {
         }
         let inner: String = element.children.iter().map(|child| self.say(child)).collect();
         if let Some(since) = element.attribute("data-since") {
-            let age = luci::clock::duration(self.now - since.parse::<i64>().expect("a time"));
+            let age = backend::clock::duration(self.now - since.parse::<i64>().expect("a time"));
             let shown = element.all(&|one| one.tag == "strong")[0].text();
             return inner.replace(&shown, &age.translated(self.language).unwrap_or_else(|| age.to_string()));
         }

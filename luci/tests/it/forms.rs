@@ -11,12 +11,12 @@ use std::process::{Command, Stdio};
 use crate::fake::Fake;
 use crate::stage::stage;
 use axum::http::StatusCode;
-use luci::views::fence_devices::form;
-use luci::views::fields::{Field, Widget};
 use shared::agents::kinds::Runs;
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, AgentSchema, Given, Parameter, ParameterType, parse};
 use shared::conf::edit::Attributes;
+use views::fence_devices::form;
+use views::fields::{Field, Widget};
 
 /// Metadata of an installed agent, as ricci queries it.
 fn metadata(program: &Path, argument: &[&str]) -> Option<String> {

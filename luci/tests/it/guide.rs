@@ -4,7 +4,7 @@
 use crate::fake::{Fake, PASSWORD};
 use crate::support::{Browser, TestApp};
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 
 const GUIDE: &str = "/clusters/alpha/set-up";
 

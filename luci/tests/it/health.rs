@@ -1,8 +1,8 @@
 //! One health: the headline, the list of clusters, the API and the metrics show the same problems.
 
 use axum::http::StatusCode;
-use luci::tasks::checks::devices::Devices;
-use luci::watcher::{Link, NodeSeen, Snapshot};
+use backend::tasks::checks::devices::Devices;
+use backend::watcher::{Link, NodeSeen, Snapshot};
 use serde_json::Value;
 use shared::status::{ClusterStatus, FencingStatus, FencingStep};
 
@@ -41,7 +41,7 @@ pub(crate) async fn healthy() -> Stage {
     stage.done("/notifications/1", "/notifications/1", &errors_only).await;
     let untested = problems(&mut stage, "Fencing is untested on node1, node2").await;
     assert_eq!(untested.len(), 1, "{untested:#?}");
-    let until = luci::clock::date_text(luci::clock::now_ms());
+    let until = backend::clock::date_text(backend::clock::now_ms());
     let fields = [("key", untested[0]["key"].as_str().expect("a key")), ("reason", "test cluster"), ("until", &until)];
     stage.done(RISKS, RISKS, &fields).await;
     problems(&mut stage, NO_PROBLEMS).await;
@@ -78,7 +78,7 @@ async fn risk_is_accepted_only_with_a_reason_and_a_date_and_counts_again_when_wi
 async fn refused_login_is_not_repeated_and_a_new_password_is_tried_at_once() {
     let mut stage = healthy().await;
     let app = stage.luci.app.clone();
-    let (cluster, now) = (app.cluster("alpha").await.expect("a cluster"), luci::clock::now_ms());
+    let (cluster, now) = (app.cluster("alpha").await.expect("a cluster"), backend::clock::now_ms());
     let mut devices = Devices::new(&cluster, now);
     const HOUR: i64 = 3_600_000;
     for (error, at, queries) in [

@@ -3,8 +3,8 @@
 use crate::fake::{Fake, PASSWORD};
 use crate::support::TestApp;
 use axum::http::StatusCode;
-use luci::repo::drafts::StepContent;
-use luci::repo::users::Role;
+use backend::repo::drafts::StepContent;
+use backend::repo::users::Role;
 
 const PAGE: &str = "/import-heartbeat";
 const HA_CF: &str = "# two old nodes\nkeepalive 2\ndeadtime 30\nserial /dev/ttyS0\nnode Master slave\n";

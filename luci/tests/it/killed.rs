@@ -4,7 +4,7 @@
 use crate::fake::{Fake, Hold, PASSWORD};
 use crate::support::{Answer, Browser, PATIENCE, TestApp};
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 
 /// Every call that luci makes to a node while it creates a cluster, in order.
 const CALLS: [&str; 6] = [

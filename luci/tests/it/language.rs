@@ -4,20 +4,26 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use luci::language::{Audited, Language, Speech, catalogue};
-use luci::views::fields::Group;
-use luci::views::settings::{
-    CMAN, FENCE_DAEMON, LINK, LOG_ALL, LOG_COROSYNC, LOG_LEVEL, LOG_RGMANAGER, PORT, QDEVICE, RM, TOTEM,
-};
+use backend::language::{Audited, Language, Speech, catalogue};
 use shared::conf::edit::Attributes;
 use shared::conf::elements::ELEMENTS;
 use shared::sentence::Text;
+use views::fields::Group;
+use views::settings::{
+    CMAN, FENCE_DAEMON, LINK, LOG_ALL, LOG_COROSYNC, LOG_LEVEL, LOG_RGMANAGER, PORT, QDEVICE, RM, TOTEM,
+};
 
 use crate::sources::{files, literals, root};
 
 /// Folders whose texts appear on pages.
-const SPOKEN: &[&str] =
-    &["luci/src/views", "luci/src/http", "luci/src/app", "luci/src/tasks", "luci/src/watcher", "shared/procedures/src"];
+const SPOKEN: &[&str] = &[
+    "luci/views/src",
+    "luci/src/http",
+    "luci/backend/src/app",
+    "luci/backend/src/tasks",
+    "luci/backend/src/watcher",
+    "shared/procedures/src",
+];
 
 /// The source files of every crate of the product.
 fn sources() -> Vec<PathBuf> {

@@ -5,9 +5,9 @@
 use std::time::{Duration, Instant};
 
 use axum::http::Method;
+use backend::repo::users::Role;
 use futures_util::stream::{self, StreamExt as _};
 use luci::http::{Rule, routes};
-use luci::repo::users::Role;
 
 use crate::program::{Program, User, client};
 use crate::support::TestApp;

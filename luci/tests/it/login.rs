@@ -8,11 +8,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::support::{Answer, Browser, TestApp};
 use axum::http::{Method, StatusCode};
-use luci::app::login;
+use backend::app::login;
+use backend::repo::clusters::ClusterState;
+use backend::repo::users::Role;
+use backend::repo::versions::{Origin, StoredConf};
 use luci::http::routes;
-use luci::repo::clusters::ClusterState;
-use luci::repo::users::Role;
-use luci::repo::versions::{Origin, StoredConf};
 use shared::ids::ConfVersion;
 use shared::sentence::Text;
 use sqlx::Connection as _;

@@ -4,9 +4,9 @@ use std::process::Command;
 
 use axum::body::to_bytes;
 use axum::http::{StatusCode, header};
-use luci::clock::now_ms;
-use luci::repo::usage::{KEPT_MS, STEP_MS, UsagePoint};
-use luci::repo::users::Role;
+use backend::clock::now_ms;
+use backend::repo::usage::{KEPT_MS, STEP_MS, UsagePoint};
+use backend::repo::users::Role;
 use management::wire::logs::LogLevel;
 use management::wire::usage::Load;
 use serde_json::{Value, json};

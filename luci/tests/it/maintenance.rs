@@ -2,7 +2,7 @@
 //! restart of luci and a request to stop.
 
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use serde_json::json;
 
 use crate::api::Script;

@@ -10,12 +10,12 @@ use crate::support::{PATIENCE, TestApp};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::{Json, Router};
+use backend::repo::notifications::NoticeKind;
+use backend::repo::users::Role;
+use backend::tasks::deliver::heartbeat::beat;
+use backend::tasks::deliver::problems::{HOLD_MS, Reporter};
+use backend::tls::{self, Purpose};
 use base64::Engine as _;
-use luci::repo::notifications::NoticeKind;
-use luci::repo::users::Role;
-use luci::tasks::deliver::heartbeat::beat;
-use luci::tasks::deliver::problems::{HOLD_MS, Reporter};
-use luci::tls::{self, Purpose};
 use serde_json::Value;
 use shared::ids::Time;
 use shared::status::FactKind;
@@ -301,7 +301,7 @@ async fn silent_ricci_is_reported_once_and_stops_the_heartbeat_until_it_is_back(
         stage.fake.change(|world| world.nodes.get_mut("node2").expect("node2").ricci_fails = hung);
         problems(&mut stage, shown).await;
         for later in [0, HOLD_MS, 2 * HOLD_MS] {
-            reporter.pass(&app, luci::clock::now_ms() + later).await.expect("reported");
+            reporter.pass(&app, backend::clock::now_ms() + later).await.expect("reported");
         }
         let message: Value = serde_json::from_str(&next(&mut messages).await.2).expect("JSON");
         assert_eq!(message["title"], title);
@@ -333,7 +333,7 @@ async fn failing_client_check_is_reported_once_although_its_service_restarts() {
         stage.fake.change(|world| world.failed_checks = state);
         stage.browser.wait_for("/api/v1/clusters/alpha", &format!("\"state\":\"{shown}\"")).await;
         for later in [0, HOLD_MS] {
-            reporter.pass(&app, luci::clock::now_ms() + later).await.expect("reported");
+            reporter.pass(&app, backend::clock::now_ms() + later).await.expect("reported");
         }
         assert_eq!(app.repo.recent_notices(9).await.expect("messages").len(), count, "{shown}");
     }

@@ -2,7 +2,7 @@
 //! a request.
 
 use axum::http::StatusCode;
-use luci::repo::requests::RequestState;
+use backend::repo::requests::RequestState;
 use shared::status::{FactKind, FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, Reason, Subject};
 use shared::text::ServiceState;
 
@@ -95,7 +95,7 @@ pub(crate) fn move_web(world: &mut World, name: &str) {
 }
 
 async fn open(stage: &Stage, width: u32) -> Window {
-    stage.luci.login("admin", luci::repo::users::Role::Administrator).await;
+    stage.luci.login("admin", backend::repo::users::Role::Administrator).await;
     let (base, window) = (crate::scene::serve(&stage.luci).await, Window::open().await);
     window.look(Look { width, dark: false }).await;
     crate::scene::log_in(&window, &base).await;
@@ -119,7 +119,7 @@ async fn assert_transcript_is_faithful(window: &Window, html: &str) {
     let words = |text: &str| -> std::collections::BTreeSet<String> {
         text.split(|one: char| !one.is_alphabetic()).filter(|word| word.len() > 3).map(str::to_owned).collect()
     };
-    let read = crate::first_screen::FirstScreen::new(html, luci::language::Language::English, 0).transcript();
+    let read = crate::first_screen::FirstScreen::new(html, backend::language::Language::English, 0).transcript();
     assert_eq!(words(window.ask(script).await.as_str().expect("text")), words(&read));
 }
 

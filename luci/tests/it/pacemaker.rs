@@ -1,7 +1,7 @@
 //! A new cluster from the files of a Pacemaker cluster, in the console and in the API.
 
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use serde_json::json;
 
 use crate::api::Script;

@@ -11,9 +11,9 @@ use crate::fake::Fake;
 use crate::support::TestApp;
 use crate::window::{Look, Window, said};
 use axum::http::{Method, StatusCode};
+use backend::language::Language;
+use backend::repo::users::Role;
 use luci::http::{Route, routes};
-use luci::language::Language;
-use luci::repo::users::Role;
 
 /// URLs of pages that the route alone does not identify; `""` is the bare route.
 const MORE: &[(&str, &[&str])] = &[

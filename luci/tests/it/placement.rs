@@ -1,9 +1,9 @@
 //! Placement rules and rebalancing, on the pages and in the API.
 
 use axum::http::StatusCode;
-use luci::repo::access::NewApiToken;
-use luci::repo::users::Role;
-use luci::tokens;
+use backend::repo::access::NewApiToken;
+use backend::repo::users::Role;
+use backend::tokens;
 use serde_json::{Value, json};
 use shared::ids::ServiceName;
 use shared::status::Command;

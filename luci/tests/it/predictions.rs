@@ -4,9 +4,9 @@
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, TestApp};
 use axum::http::StatusCode;
-use luci::repo::access::NewApiToken;
-use luci::repo::users::Role;
-use luci::tokens;
+use backend::repo::access::NewApiToken;
+use backend::repo::users::Role;
+use backend::tokens;
 use serde_json::{Value, json};
 
 const WEB: &str = "/clusters/alpha/services/service:web";

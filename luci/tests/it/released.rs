@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use axum::http::StatusCode;
+use backend::incidents::{Outage, Phase};
+use backend::repo::events::EventFilter;
 use luci::backup;
-use luci::incidents::{Outage, Phase};
-use luci::repo::events::EventFilter;
 use serde_json::Value;
 
 use crate::kept_api::missing_since;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use luci::ids::NodeRow;
-use luci::repo::tasks::{StepState, Task, TaskKind, TaskState};
+use backend::ids::NodeRow;
+use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use serde::Deserialize;
 
 use crate::fake::{Fake, World};
@@ -50,7 +50,7 @@ impl Stage {
             state: TaskState::Confirm,
             confirmed_at: None,
             user_name: "admin".into(),
-            at: luci::clock::now_ms(),
+            at: backend::clock::now_ms(),
             ended_at: None,
         };
         let steps: Vec<_> =

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use luci::repo::users::Role;
-use luci::tasks::deliver::problems::{HOLD_MS, Reporter};
+use backend::repo::users::Role;
+use backend::tasks::deliver::problems::{HOLD_MS, Reporter};
 use management::setup::databases::Contents;
 use serde_json::json;
 use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
@@ -238,7 +238,7 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
     let channel = [("kind", "webhook"), ("name", "ops"), ("url", &url), ("severity", "warning")];
     stage.done("/add-notification", "/add-notification", &channel).await;
     for later in [0, HOLD_MS] {
-        reporter.pass(&app, luci::clock::now_ms() + later).await.expect("reported");
+        reporter.pass(&app, backend::clock::now_ms() + later).await.expect("reported");
     }
     let notices = format!("{:?}", app.repo.recent_notices(9).await.expect("messages"));
     assert!(notices.contains("only on node1") && notices.contains("clusvcadm --discard db -m node2"), "{notices}");
@@ -359,6 +359,9 @@ async fn viewer_sees_no_password_inside_a_setting_on_any_page_and_the_editor_kee
         assert!(shown.contains(part), "{part}");
     }
     assert!(stage.browser.get("/api/v1/clusters/alpha/services/db/database").await.body.contains("canary2"));
-    let marked = luci::secrets::mark(&conf);
-    assert!(!marked.contains("canary") && luci::secrets::put_back(&marked, &conf) == Ok(conf), "{marked}");
+    let marked = management::formats::secret_marks::mark(&conf);
+    assert!(
+        !marked.contains("canary") && management::formats::secret_marks::put_back(&marked, &conf) == Ok(conf),
+        "{marked}"
+    );
 }

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::{Answer, Browser, TestApp};
 use axum::http::{Method, StatusCode};
+use backend::ids::ClusterId;
+use backend::repo::access::NewApiToken;
+use backend::repo::users::Role;
+use backend::tokens;
 use luci::http::{Route, routes};
-use luci::ids::ClusterId;
-use luci::repo::access::NewApiToken;
-use luci::repo::users::Role;
-use luci::tokens;
 
 /// Method, path, minimum access level: `open`, `account`, `owner` (an account, or its token without limits), a role on
 /// the cluster (`viewer`, `operator`, `administrator`), or `luci` for an administrator of luci itself.
@@ -191,7 +191,7 @@ async fn every_role_enters_what_is_its_own_and_nothing_else() {
     let luci = TestApp::new().await;
     let (_nodes, task) = stage(&luci, &fake).await;
     let alpha = luci.app.cluster("alpha").await.expect("alpha").id;
-    let beta = luci.app.repo.add_cluster("beta", luci::repo::clusters::ClusterState::Managed).await;
+    let beta = luci.app.repo.add_cluster("beta", backend::repo::clusters::ClusterState::Managed).await;
     let beta = beta.expect("database").expect("beta");
     let mut people = vec![
         Person { name: "a stranger", role: None, everywhere: None, browser: luci.browser(), token: None },

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum_server::tls_rustls::RustlsConfig;
-use luci::repo::users::Role;
-use luci::tls::{self, Purpose};
+use backend::repo::users::Role;
+use backend::tls::{self, Purpose};
 
 use crate::fake::{Fake, PASSWORD};
 use crate::support::{Browser, TestApp};

@@ -1,8 +1,8 @@
 //! Renames, copies and tags of services, and actions for several of them, on pages and in the API.
 
 use axum::http::StatusCode;
-use luci::repo::access::NewApiToken;
-use luci::repo::users::Role;
+use backend::repo::access::NewApiToken;
+use backend::repo::users::Role;
 use serde_json::{Value, json};
 use shared::conf::load_view;
 use shared::conf::model::Service;
@@ -25,8 +25,8 @@ pub(crate) async fn shop() -> Stage {
 
 /// A token of the account, with this role at most.
 pub(crate) async fn token(luci: &TestApp, account: &str, role: Role) -> String {
-    let (secret, user) = (luci::tokens::random(), luci.app.account(account).await.expect("account").id);
-    let new = NewApiToken { token_hash: &luci::tokens::hash(&secret), user, name: &secret, role, cluster: None };
+    let (secret, user) = (backend::tokens::random(), luci.app.account(account).await.expect("account").id);
+    let new = NewApiToken { token_hash: &backend::tokens::hash(&secret), user, name: &secret, role, cluster: None };
     assert!(luci.app.repo.add_api_token(new).await.expect("token"));
     secret
 }

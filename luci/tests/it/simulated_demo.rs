@@ -8,11 +8,11 @@ use axum::body::{Body, to_bytes};
 use axum::http::{StatusCode, header};
 use axum::middleware::map_response;
 use axum::response::{IntoResponse, Response};
-use luci::app::App;
-use luci::ids::ClusterId;
-use luci::repo::clusters::ClusterState;
-use luci::repo::nodes::NewNode;
-use luci::tls::{self, Purpose};
+use backend::app::App;
+use backend::ids::ClusterId;
+use backend::repo::clusters::ClusterState;
+use backend::repo::nodes::NewNode;
+use backend::tls::{self, Purpose};
 use shared::conf::{load, validation};
 use shared::ids::Time;
 use shared::status::Reason;
@@ -75,7 +75,7 @@ pub(crate) async fn add_fake_cluster(
         let new = NewNode { name: name.into(), host: node.address.ip().to_string(), port: node.address.port() };
         let row = app.repo.add_node(Some(cluster), &new).await?.expect("a new node");
         app.repo.set_fingerprint(row, &node.fingerprint).await?;
-        app.repo.set_paired(row, luci::clock::now_ms()).await?;
+        app.repo.set_paired(row, backend::clock::now_ms()).await?;
     }
     fake.change(|world| {
         for node in world.nodes.values_mut() {

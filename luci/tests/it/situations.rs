@@ -6,14 +6,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
+use backend::app::task_inputs::Input;
+use backend::ids::ClusterId;
+use backend::language::Language;
+use backend::repo::availability::{Changes, Followed};
+use backend::repo::drills::{DrillReport, DrillTarget};
+use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
+use backend::repo::users::Role;
 use expect_test::expect_file;
-use luci::app::task_inputs::Input;
-use luci::ids::ClusterId;
-use luci::language::Language;
-use luci::repo::availability::{Changes, Followed};
-use luci::repo::drills::{DrillReport, DrillTarget};
-use luci::repo::tasks::{StepState, Task, TaskKind, TaskState};
-use luci::repo::users::Role;
 use procedures::{Plan, drill, fence_test, maintenance};
 use shared::ids::{ServiceName, Time};
 use shared::sentence::Text;
@@ -128,7 +128,7 @@ impl Situation {
                 status.at = healthy_at;
             }
         });
-        let at = luci::clock::ms(situation.now);
+        let at = backend::clock::ms(situation.now);
         let row = |service: String, until_at| Followed { service, since_at: at - 12 * DAY_MS, until_at };
         let followed = names.into_iter().map(|name| row(name, None)).chain([row(String::new(), Some(at))]).collect();
         let app = &situation.luci.app;
@@ -286,7 +286,7 @@ impl Situation {
         let repo = &self.luci.app.repo;
         let nodes = repo.nodes_of(self.cluster).await.expect("nodes");
         let row = |name: &str| {
-            nodes.iter().find(|node| node.name.as_str() == name).map_or(luci::ids::NodeRow(0), |node| node.id)
+            nodes.iter().find(|node| node.name.as_str() == name).map_or(backend::ids::NodeRow(0), |node| node.id)
         };
         let steps: Vec<_> = (1..).zip(steps).map(|(stage, (node, step))| (stage, row(node), *step)).collect();
         let task = Task {
@@ -297,7 +297,7 @@ impl Situation {
             state: TaskState::Running,
             confirmed_at: None,
             user_name: "admin".into(),
-            at: luci::clock::ms(self.ago(400)),
+            at: backend::clock::ms(self.ago(400)),
             ended_at: None,
         };
         repo.add_task(&task, &steps).await.expect("stored");
@@ -331,9 +331,9 @@ impl Situation {
         self.luci
             .app
             .repo
-            .add_drill(&luci::repo::drills::Drill {
+            .add_drill(&backend::repo::drills::Drill {
                 id: "task-1".into(),
-                result: luci::repo::drills::DrillResult::Running,
+                result: backend::repo::drills::DrillResult::Running,
                 ..crate::survival::sample(self.cluster)
             })
             .await
@@ -344,7 +344,7 @@ impl Situation {
 
     async fn screen(&mut self, language: Language) -> (FirstScreen, String) {
         let html = self.browser.get_in(HERE, language).await.body;
-        (FirstScreen::new(&html, language, luci::clock::ms(self.now)), html)
+        (FirstScreen::new(&html, language, backend::clock::ms(self.now)), html)
     }
 
     /// Waits until the overview says what the file of this name has, and applies the rules to it.

@@ -1,7 +1,7 @@
 //! A cluster of fake nodes, created through the console, and the browser of its administrator.
 
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 
 use crate::fake::{Fake, PASSWORD};
 use crate::support::{Answer, Browser, TestApp};

@@ -4,8 +4,8 @@
 use std::path::Path;
 
 use axum::http::StatusCode;
-use luci::language::Language;
-use luci::repo::users::Role;
+use backend::language::Language;
+use backend::repo::users::Role;
 
 use crate::fake::{Fake, PASSWORD};
 use crate::pages::{file_name, furnish, pages};

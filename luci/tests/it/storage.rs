@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
-use luci::repo::access::NewApiToken;
-use luci::repo::users::Role;
-use luci::tokens;
+use backend::repo::access::NewApiToken;
+use backend::repo::users::Role;
+use backend::tokens;
 use management::setup::storage::Step;
 use serde_json::json;
 

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use backend::app::AppError;
+use backend::app::login::Login;
+use backend::repo::sessions::Origin;
+use backend::repo::users::Role;
+use backend::tls::{self, Purpose};
 use futures_util::future::join_all;
-use luci::app::AppError;
-use luci::app::login::Login;
 use luci::connections::Limits;
-use luci::repo::sessions::Origin;
-use luci::repo::users::Role;
 use luci::server;
-use luci::tls::{self, Purpose};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 

@@ -10,8 +10,8 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, header};
 use axum::response::Response;
-use luci::app::{App, login};
-use luci::repo::users::Role;
+use backend::app::{App, login};
+use backend::repo::users::Role;
 use luci::{http, server};
 use tempfile::TempDir;
 use tower::ServiceExt as _;
@@ -73,7 +73,7 @@ impl TestApp {
     /// Starts luci on a state directory with an external database.
     pub(crate) async fn on_store(dir: TempDir, store: luci::settings::Store) -> Self {
         let app = server::open(store, "luci.test").await.expect("luci opens");
-        Box::pin(server::resume(&app)).await.expect("luci resumes");
+        Box::pin(backend::resume::resume(&app)).await.expect("luci resumes");
         Self::of(app, dir)
     }
 
@@ -95,7 +95,7 @@ impl TestApp {
 
     async fn open(dir: TempDir) -> Self {
         let app = server::open(dir.path(), "luci.test").await.expect("luci opens");
-        Box::pin(server::resume(&app)).await.expect("luci resumes");
+        Box::pin(backend::resume::resume(&app)).await.expect("luci resumes");
         Self::of(app, dir)
     }
 
@@ -204,7 +204,7 @@ impl Browser {
     }
 
     /// Like `get`, for a browser that prefers this language.
-    pub(crate) async fn get_in(&mut self, path: &str, language: luci::language::Language) -> Answer {
+    pub(crate) async fn get_in(&mut self, path: &str, language: backend::language::Language) -> Answer {
         let request = self.request("GET", path).header(header::ACCEPT_LANGUAGE, language.tag());
         self.send(request.body(Body::empty()).expect("request")).await
     }

@@ -2,9 +2,9 @@
 //! aborted and continued after a restart of luci.
 
 use axum::http::StatusCode;
-use luci::ids::ClusterId;
-use luci::repo::drills::{Drill, DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget};
-use luci::repo::users::Role;
+use backend::ids::ClusterId;
+use backend::repo::drills::{Drill, DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget};
+use backend::repo::users::Role;
 use serde_json::{Value, json};
 use shared::ids::ServiceName;
 use shared::status::Command;
@@ -84,7 +84,7 @@ pub(crate) fn sample(cluster: ClusterId) -> Drill {
         estimated_ms: Some(200),
         error: None,
     };
-    let (id, user, at) = ("drill-1".to_owned(), "admin".to_owned(), luci::clock::now_ms());
+    let (id, user, at) = ("drill-1".to_owned(), "admin".to_owned(), backend::clock::now_ms());
     Drill { id, cluster, user, at, caused_at: None, ended_at: None, result: DrillResult::Different, report }
 }
 

@@ -1,8 +1,8 @@
 //! Operators who are limited to the services with a tag.
 
 use axum::http::{Method, StatusCode};
+use backend::repo::users::Role;
 use luci::http::{Rule, routes};
-use luci::repo::users::Role;
 use serde_json::{Value, json};
 
 use crate::service_changes::{API, body, change, shop, token};
@@ -116,7 +116,7 @@ async fn tags_count_as_the_role_of_an_operator_and_cannot_be_combined_with_it() 
     assert!(refused.text().contains("can operate all services of alpha"), "{}", refused.text());
     let account = stage.luci.app.account("olga").await.expect("olga");
     let grants = stage.luci.app.repo.tag_grants_of(account.id).await.expect("grants");
-    assert_eq!(luci::app::access::Access::default().with_tags(grants).highest(), Some(Role::Operator));
+    assert_eq!(backend::app::access::Access::default().with_tags(grants).highest(), Some(Role::Operator));
     stage.done("/users/olga", "/users/olga/roles", &[("tags-alpha", "")]).await;
     assert_eq!(olga.get(LIST).await.status, StatusCode::NOT_FOUND);
 }

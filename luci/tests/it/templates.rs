@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use luci::repo::access::NewApiToken;
-use luci::repo::tasks::TaskState;
-use luci::repo::users::Role;
-use luci::tokens;
+use backend::repo::access::NewApiToken;
+use backend::repo::tasks::TaskState;
+use backend::repo::users::Role;
+use backend::tokens;
 use management::wire::servers::{Listener, Login, ServerFacts, Settings, Step};
 use serde_json::{Value, json};
 use shared::status::ClientCheckState;

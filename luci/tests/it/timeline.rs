@@ -5,12 +5,12 @@ use std::fs;
 use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
+use backend::repo::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
+use backend::repo::events::Told;
 use futures_util::future::try_join_all;
-use luci::repo::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
-use luci::repo::events::Told;
-use luci::views::event_filter::GROUPS;
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::status::{Fact, FactKind, FactSeverity, Subject};
+use views::event_filter::GROUPS;
 
 use crate::fake::Fake;
 use crate::sources::root;

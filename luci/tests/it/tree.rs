@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::fake::Fake;
 use crate::stage::{Stage, stage};
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 
 const SERVICE: &str = "/clusters/alpha/services/service:web";
 const ADD: &str = "/clusters/alpha/services/service:web/add-resource";

@@ -5,8 +5,8 @@ use std::process::Stdio;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use backend::language::Language;
 use base64::Engine as _;
-use luci::language::Language;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use thirtyfour::prelude::*;

@@ -1,7 +1,7 @@
 //! A witness on fake nodes: the refusals, the warning about a guest, the API, and nodes that are added later.
 
 use axum::http::StatusCode;
-use luci::repo::users::Role;
+use backend::repo::users::Role;
 use management::setup::witness::WitnessProbe;
 use serde_json::{Value, json};
 

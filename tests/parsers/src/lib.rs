@@ -124,7 +124,7 @@ pub const PARSERS: [Parser; 20] = [
         check: secrets::check,
         samples: secrets::samples,
         large: secrets::large,
-        sources: &["luci/src/secrets.rs", "shared/src/conf", "shared/src/agents"],
+        sources: &["shared/management/src/formats/secret_marks.rs", "shared/src/conf", "shared/src/agents"],
     },
     Parser {
         name: "kernel-tables",

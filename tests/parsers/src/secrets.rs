@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use luci::secrets::{mark, put_back};
+use management::formats::secret_marks::{mark, put_back};
 use shared::conf::diff::{diff, line_diff};
 use shared::conf::sealed::referred;
 use shared::conf::secret::{MASK, find, is_secret, mask_text};

@@ -7,18 +7,18 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use backend::app::{App, AppError, Who};
+use backend::ids::{SessionId, TokenId};
+use backend::language::Language;
+use backend::repo::access::ApiToken;
+use backend::repo::users::{Preferences, Role, Theme, User};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::sentence;
 
 use super::once::TOKENS;
 use super::route::{Answer, Body, LUCI, made, says};
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, delete, get, post, put};
-use crate::ids::{SessionId, TokenId};
-use crate::language::Language;
-use crate::repo::access::ApiToken;
-use crate::repo::users::{Preferences, Role, Theme, User};
 
 /// The preference value that selects the browser's language.
 const BROWSER: &str = "browser";

@@ -5,6 +5,11 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use backend::app::applications::Reviewed;
+use backend::app::databases::Accepted;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use management::setup::applications::{ContainerStatus, ImageSource, NewApplication};
 use management::setup::databases::Review;
 use management::setup::folders::NewFolder;
@@ -15,12 +20,7 @@ use shared::sentence;
 
 use super::databases::{accepted, refusal};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::applications::Reviewed;
-use crate::app::databases::Accepted;
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
 
 type Named = Path<(String, String)>;
 type Started = Answer<(StatusCode, Json<ReviewedTask>)>;

@@ -2,13 +2,13 @@
 
 use axum::Json;
 use axum::extract::{Query, State};
+use backend::app::{App, Who};
+use backend::repo::audit::{AuditEntry, AuditFilter};
+use backend::repo::users::Role;
 use serde::Deserialize;
 
 use super::route::{Answer, says};
-use crate::app::{App, Who};
 use crate::http::auth::{Asked, Route, Rule, get};
-use crate::repo::audit::{AuditEntry, AuditFilter};
-use crate::repo::users::Role;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

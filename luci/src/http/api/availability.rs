@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::{Query, State};
+use backend::app::{App, AppError};
+use backend::availability::Spent;
+use backend::clock;
+use backend::repo::availability::Downtime;
+use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use views::availability::{DAYS_MAX, days_since};
 
 use super::route::{Answer, VIEWER, says};
-use crate::app::{App, AppError};
-use crate::availability::Spent;
-use crate::clock;
 use crate::http::auth::{Asked, Route, get};
-use crate::repo::availability::Downtime;
-use crate::repo::clusters::Cluster;
-use crate::views::availability::{DAYS_MAX, days_since};
 
 const DAYS: &[Asked] =
     &[Asked::optional("days", "integer", "Days in UTC up to now, the present one included; default: 30")];

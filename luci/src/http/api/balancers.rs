@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
+use backend::app::balancers::{Running, configs};
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
 use management::setup::balancer::{Live, LiveServer, Requirement, TestedServer, checklist};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -12,10 +15,7 @@ use shared::conf::model::Conf;
 use shared::ids::{NodeName, ServiceName};
 
 use super::route::{Answer, OPERATOR, VIEWER, says};
-use crate::app::balancers::{Running, configs};
-use crate::app::{App, AppError};
 use crate::http::auth::{Route, get, post};
-use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

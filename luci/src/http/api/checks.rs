@@ -3,16 +3,16 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use backend::app::{App, Who, checks};
+use backend::clock;
+use backend::repo::checks::StoredFinding;
+use backend::repo::clusters::Cluster;
 use management::judgement::checks::{Check, Finding};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::route::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
-use crate::app::{App, Who, checks};
-use crate::clock;
 use crate::http::auth::{Route, delete, get, post};
-use crate::repo::checks::StoredFinding;
-use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

@@ -3,6 +3,9 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
+use backend::app::client_checks::{self, ClientCheckChange};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::conf::edit::Attributes;
@@ -13,10 +16,7 @@ use shared::sentence::Text;
 use super::bodies::resources::{newest, told};
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::client_checks::{self, ClientCheckChange};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, get, post};
-use crate::repo::clusters::Cluster;
 
 const PATH: &str = "/api/v1/clusters/{cluster}/services/{service}/client-checks";
 

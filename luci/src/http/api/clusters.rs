@@ -9,6 +9,13 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
+use backend::app::predictions::Told;
+use backend::app::setup::{Setup, Timeouts};
+use backend::app::{App, AppError, Who, tags};
+use backend::repo::clusters::Cluster;
+use backend::repo::events::{self, EventFilter};
+use backend::repo::users::Role;
+use backend::watcher::Link;
 use futures_util::Stream;
 use management::judgement::health::Problem;
 use schemars::JsonSchema;
@@ -16,21 +23,14 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, RequestId, ServiceName};
 use shared::status::{ClusterStatus, Command, ServiceStatus};
 use shared::why::{Assumption, Explanation, Prediction};
+use views::event_filter::Choice;
+use views::head::verdict;
 
 use super::bodies::clusters::{ActionBody, Begun, NewNodeBody, RequestBody, ask, begun, request_body};
 use super::route::{ADMINISTRATOR, Answer, Body, LUCI, OPERATOR, VIEWER, says};
-use crate::app::predictions::Told;
-use crate::app::setup::{Setup, Timeouts};
-use crate::app::{App, AppError, Who, tags};
 use crate::http::auth::{Asked, Route, Rule, delete, get, post, put};
 use crate::http::pages::snapshot;
 use crate::http::parts::services::Tagged;
-use crate::repo::clusters::Cluster;
-use crate::repo::events::{self, EventFilter};
-use crate::repo::users::Role;
-use crate::views::event_filter::Choice;
-use crate::views::head::verdict;
-use crate::watcher::Link;
 
 /// Maximum number of requests and events in a response.
 const LINES: i64 = 100;

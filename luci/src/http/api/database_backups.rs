@@ -3,6 +3,10 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
+use backend::app::databases::model;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use management::setup::databases::Review;
 use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, RestoreReview};
 use schemars::JsonSchema;
@@ -15,11 +19,7 @@ use super::bodies::clusters::{Begun, begun};
 use super::bodies::versions::{ChangedBody, changed};
 use super::databases::{DatabaseRemoval, refusal};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::databases::model;
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
 
 type Service = Path<(String, String)>;
 

@@ -6,6 +6,12 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use backend::app::conf::Changed;
+use backend::app::databases::{Accepted, Repair, model};
+use backend::app::{App, AppError, FieldError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
+use management::formats::secret_marks::{MASK, is_secret_setting};
 use management::setup::databases::edits::{self, Change};
 use management::setup::databases::{NewDatabase, Review};
 use schemars::JsonSchema;
@@ -18,13 +24,7 @@ use shared::sentence::Text;
 use super::bodies::clusters::{ActionBody, Begun, ask, begun};
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::conf::Changed;
-use crate::app::databases::{Accepted, Repair, model};
-use crate::app::{App, AppError, FieldError, Who};
 use crate::http::auth::{Route, Rule, get, post};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::secrets::{MASK, is_secret_setting};
 
 type Service = Path<(String, String)>;
 

@@ -2,14 +2,14 @@
 
 use axum::Json;
 use axum::extract::State;
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
 use shared::pauses::Detection;
+use views::detection::detection;
 
 use super::route::{Answer, VIEWER, says};
-use crate::app::{App, AppError};
 use crate::http::auth::{Route, get};
 use crate::http::pages::snapshot;
-use crate::repo::clusters::Cluster;
-use crate::views::detection::detection;
 
 pub(super) fn routes() -> Vec<Route> {
     let doc = says("Get how soon a failed node is noticed, and the advised token timeout", 200).gives::<Detection>();

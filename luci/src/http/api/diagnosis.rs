@@ -2,13 +2,13 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
+use backend::app::App;
+use backend::app::diagnosis::ClusterDiagnosis;
+use backend::repo::clusters::Cluster;
 use shared::ids::ServiceName;
 
 use super::route::{Answer, VIEWER, says};
-use crate::app::App;
-use crate::app::diagnosis::ClusterDiagnosis;
 use crate::http::auth::{Route, get};
-use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     let cluster = says("Find out why nodes have not joined or services do not run", 200).gives::<ClusterDiagnosis>();

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
+use backend::app::import::{Files, Format};
+use backend::app::{App, Who};
 use imports::Import;
 use imports::heartbeat::{self, Answers, Folder, HeartbeatFiles};
 use schemars::JsonSchema;
@@ -14,8 +16,6 @@ use shared::ids::NodeName;
 use super::bodies::clusters::{Begun, NewNodeBody, begun};
 use super::bodies::heartbeat::{PreviewBody, SourceBody, entries};
 use super::route::{Answer, Body, LUCI, says};
-use crate::app::import::{Files, Format};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, post};
 
 pub(super) fn routes() -> Vec<Route> {

@@ -2,16 +2,16 @@
 
 use axum::Json;
 use axum::extract::{Query, State};
+use backend::app::{App, AppError};
+use backend::clock;
+use backend::incidents::Incident;
+use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use views::availability::{DAYS_MAX, days_since};
 
 use super::route::{Answer, VIEWER, says};
-use crate::app::{App, AppError};
-use crate::clock;
 use crate::http::auth::{Asked, Route, get};
-use crate::incidents::Incident;
-use crate::repo::clusters::Cluster;
-use crate::views::availability::{DAYS_MAX, days_since};
 
 /// Maximum number of incidents in a response.
 const LISTED_MAX: i64 = 1_000;

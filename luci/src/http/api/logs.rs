@@ -3,10 +3,10 @@
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
+use backend::app::logs::{ClusterLog, LogChoice};
+use backend::app::{App, Who};
 
 use super::route::{Answer, OPERATOR, says};
-use crate::app::logs::{ClusterLog, LogChoice};
-use crate::app::{App, Who};
 use crate::http::auth::{Asked, Route, get, post};
 use crate::http::parts::logs::saved;
 

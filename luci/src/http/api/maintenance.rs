@@ -3,6 +3,10 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
+use backend::app::maintenance::{Maintenance, failure};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::nodes::Node;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,11 +14,7 @@ use shared::ids::NodeName;
 
 use super::bodies::clusters::{Begun, begun};
 use super::route::{ADMINISTRATOR, Answer, Body, says};
-use crate::app::maintenance::{Maintenance, failure};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, get, post};
-use crate::repo::clusters::Cluster;
-use crate::repo::nodes::Node;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

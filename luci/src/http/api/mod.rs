@@ -41,13 +41,13 @@ use std::sync::LazyLock;
 
 use axum::Json;
 use axum::extract::State;
+use backend::app::App;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use self::route::{Answer, says};
 use super::auth::{Route, Rule, get};
-use crate::app::App;
 
 pub(super) fn routes() -> Vec<Route> {
     let mut routes = vec![

@@ -4,6 +4,9 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use backend::app::nodes::NodeOrder;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use management::wire::api::FenceKey;
@@ -15,12 +18,9 @@ use shared::status::Command;
 
 use super::bodies::clusters::{ActionBody, Begun, NewNodeBody, NodeBody, ask, begun, node_bodies};
 use super::route::{ADMINISTRATOR, Answer, Body, OPERATOR, VIEWER, says};
-use crate::app::nodes::NodeOrder;
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, delete, get, post};
 use crate::http::parts::fence_key::{FenceKeyBody, KeySentBody, fence_key_body, sent_body};
 use crate::http::parts::fence_tests::{FencingBody, fencing_body};
-use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

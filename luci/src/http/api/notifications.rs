@@ -4,16 +4,16 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use backend::app::notifications::{NewChannel, address};
+use backend::app::{App, Who};
+use backend::ids::ChannelId;
+use backend::repo::clusters::Cluster;
+use backend::repo::notifications::{Notice, Severity, Target};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::route::{Answer, Body, LUCI, OPERATOR, made, says};
-use crate::app::notifications::{NewChannel, address};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, delete, get, post, put};
-use crate::ids::ChannelId;
-use crate::repo::clusters::Cluster;
-use crate::repo::notifications::{Notice, Severity, Target};
 
 /// Maximum number of messages in a response.
 const LINES: i64 = 100;

@@ -6,14 +6,14 @@ use axum::extract::Request;
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use backend::app::{App, AppError, Who};
+use backend::repo::once::{Known, StoredAnswer};
+use backend::tokens;
 use tokio::time::timeout;
 
 use super::problem::ApiError;
-use crate::app::{App, AppError, Who};
 use crate::http::error::PageError;
 use crate::http::forms::BODY_WAIT;
-use crate::repo::once::{Known, StoredAnswer};
-use crate::tokens;
 
 /// Name of the request header.
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");

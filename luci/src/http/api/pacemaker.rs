@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
+use backend::app::import::{Files, Format, translate_pacemaker};
+use backend::app::{App, Who};
+use backend::repo::users::Role;
 use imports::pacemaker::{Input, PacemakerFiles};
 use imports::{Answers, Import};
 use schemars::JsonSchema;
@@ -14,10 +17,7 @@ use shared::ids::NodeName;
 use super::bodies::clusters::{Begun, NewNodeBody, begun};
 use super::bodies::heartbeat::{PreviewBody, SourceBody, entries};
 use super::route::{Answer, Body, LUCI, says};
-use crate::app::import::{Files, Format, translate_pacemaker};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, Rule, post};
-use crate::repo::users::Role;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

@@ -2,6 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::conf::placement::PlacementRule;
@@ -9,9 +11,7 @@ use shared::status::Command;
 use shared::why::PredictedChange;
 
 use super::route::{Answer, VIEWER, says};
-use crate::app::{App, AppError};
 use crate::http::auth::{Route, get};
-use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

@@ -3,13 +3,13 @@
 use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use backend::app::{AppError, FieldError};
+use backend::ricci_client::RicciError;
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::conf::Finding;
 
-use crate::app::{AppError, FieldError};
 use crate::http::error::{PageError, TOO_LARGE, tell};
-use crate::ricci_client::RicciError;
 
 /// An error as `application/problem+json`.
 #[derive(Debug)]

@@ -4,6 +4,11 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
+use backend::app::resources::tree::{self, TreeChange};
+use backend::app::resources::{AgentWord, Sketch, Verdict, users_of};
+use backend::app::{App, AppError, Who, client_checks};
+use backend::repo::clusters::Cluster;
+use management::formats::secret_marks::MASK;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::agents::metadata::{AgentClass, AgentSchema};
@@ -15,12 +20,7 @@ use shared::text::ocf_meaning;
 use super::bodies::resources::{newest, told};
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::resources::tree::{self, TreeChange};
-use crate::app::resources::{AgentWord, Sketch, Verdict, users_of};
-use crate::app::{App, AppError, Who, client_checks};
 use crate::http::auth::{Route, get, post};
-use crate::repo::clusters::Cluster;
-use crate::secrets::MASK;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

@@ -4,16 +4,16 @@ use axum::Json;
 use axum::extract::{FromRequest, Request};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use backend::repo::users::Role;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::problem::ApiError;
-use crate::app::App;
 use crate::http::auth::{Doc, Rule};
 use crate::http::error::PageError;
 use crate::http::forms::BODY_WAIT;
-use crate::repo::users::Role;
+use crate::http::state::RouterState;
 
 pub(super) const VIEWER: Rule = Rule::Cluster(Role::Viewer);
 pub(super) const OPERATOR: Rule = Rule::Cluster(Role::Operator);
@@ -31,11 +31,11 @@ pub(super) const fn says(summary: &'static str, status: u16) -> Doc {
 /// A JSON body; an invalid body is reported as a problem.
 pub(super) struct Body<T>(pub(super) T);
 
-impl<T: DeserializeOwned> FromRequest<App> for Body<T> {
+impl<T: DeserializeOwned> FromRequest<RouterState> for Body<T> {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, app: &App) -> Result<Self, ApiError> {
-        match timeout(BODY_WAIT, Json::<T>::from_request(request, app)).await {
+    async fn from_request(request: Request, state: &RouterState) -> Result<Self, ApiError> {
+        match timeout(BODY_WAIT, Json::<T>::from_request(request, state)).await {
             Ok(Ok(Json(body))) => Ok(Self(body)),
             Ok(Err(rejection)) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
                 Err(PageError::TooLarge.into())

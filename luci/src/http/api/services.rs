@@ -3,6 +3,11 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
+use backend::app::conf::Current;
+use backend::app::services::{self, CopyValues};
+use backend::app::{App, Who, tags};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,13 +17,8 @@ use shared::sentence;
 use super::bodies::clusters::{RequestBody, request_body};
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, says};
-use crate::app::conf::Current;
-use crate::app::services::{self, CopyValues};
-use crate::app::{App, Who, tags};
 use crate::http::auth::{Route, Rule, post, put};
 use crate::http::parts::requests::command_of;
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

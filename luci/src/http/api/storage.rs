@@ -3,16 +3,16 @@
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
+use backend::app::storage::{Begun, Warnings};
+use backend::app::{App, AppError, FieldError, Who};
+use backend::repo::clusters::Cluster;
 use management::setup::storage::{Finding, NodeStorage, Plan};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::NodeName;
 
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::storage::{Begun, Warnings};
-use crate::app::{App, AppError, FieldError, Who};
 use crate::http::auth::{Asked, Route, get, post};
-use crate::repo::clusters::Cluster;
 
 const PORTAL: &[Asked] = &[Asked::required("portal", "string", "Address of the iSCSI server")];
 

@@ -4,6 +4,10 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::drills::{DRILLS_MAX, Drill, DrillReport, DrillTarget};
+use backend::url::part;
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::forecast::Forecast;
@@ -11,11 +15,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::survival::{Fault, SurvivalQuery, WeakPoint};
 
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, made, says};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, get, post};
-use crate::repo::clusters::Cluster;
-use crate::repo::drills::{DRILLS_MAX, Drill, DrillReport, DrillTarget};
-use crate::url::part;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use backend::app::memory::tasks::PairSecret;
+use backend::app::{App, AppError, Who};
+use backend::ids::NodeRow;
+use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
+use backend::repo::users::Role;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use super::route::{Answer, Body, says};
-use crate::app::memory::tasks::PairSecret;
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
-use crate::ids::NodeRow;
-use crate::repo::tasks::{StepState, Task, TaskKind, TaskState};
-use crate::repo::users::Role;
 
 /// Maximum number of tasks in a response.
 const LINES: i64 = 100;

@@ -3,18 +3,18 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use backend::app::services::check_name as check_service_name;
+use backend::app::templates::{Created, Review, ServiceLogin, Wanted};
+use backend::app::{App, AppError, FieldError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::ids::ServiceName;
 use shared::sentence::Text;
 
 use super::route::{ADMINISTRATOR, Answer, Body, says};
-use crate::app::services::check_name as check_service_name;
-use crate::app::templates::{Created, Review, ServiceLogin, Wanted};
-use crate::app::{App, AppError, FieldError, Who};
 use crate::http::auth::{Route, Rule, get, post};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

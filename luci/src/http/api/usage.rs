@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::{Path, State};
+use backend::app::App;
+use backend::clock;
+use backend::repo::usage::UsagePoint;
 use management::wire::usage::NodeUsage;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::route::{Answer, VIEWER, says};
-use crate::app::App;
-use crate::clock;
 use crate::http::auth::{Route, get};
-use crate::repo::usage::UsagePoint;
 
 pub(super) fn routes() -> Vec<Route> {
     let now = says("Get processor, memory, disk, network and link latency of all nodes", 200).gives::<ClusterUsage>();

@@ -6,15 +6,15 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use backend::app::users::{Listed, Roles};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::{LoginBy, Role, User};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::route::{Answer, Body, LUCI, made, says};
-use crate::app::users::{Listed, Roles};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, delete, get, post, put};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::{LoginBy, Role, User};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

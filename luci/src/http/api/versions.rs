@@ -4,6 +4,10 @@
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::versions::{ConfEntry, Origin, StoredConf};
+use management::formats::secret_marks;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::conf::Finding;
@@ -13,11 +17,7 @@ use shared::ids::ConfVersion;
 
 use super::bodies::versions::{ChangedBody, changed};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Asked, Route, get, post, put};
-use crate::repo::clusters::Cluster;
-use crate::repo::versions::{ConfEntry, Origin, StoredConf};
-use crate::secrets;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -75,7 +75,7 @@ fn version_body(conf: ConfEntry, text: Option<&str>) -> VersionBody {
             Origin::Node => "node",
         },
         accepted: conf.accepted,
-        text: text.map(secrets::mark),
+        text: text.map(secret_marks::mark),
     }
 }
 
@@ -178,7 +178,7 @@ struct ConfigText {
 async fn replace(State(app): State<App>, who: Who, cluster: Cluster, Body(body): Body<ConfigText>) -> Answer<Response> {
     let base = stored(&app, &cluster, body.base).await?;
     // Files read from the API have masked secrets; they are restored from the version that was read.
-    let text = secrets::put_back(&body.text, &base.text).map_err(|error| AppError::field("text", error))?;
+    let text = secret_marks::put_back(&body.text, &base.text).map_err(|error| AppError::field("text", error))?;
     let done = app.put_text(&who, &cluster, base.version, &body.message, text).await?;
     Ok(changed(&cluster, &done))
 }

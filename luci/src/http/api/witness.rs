@@ -3,15 +3,15 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
+use backend::app::witness::{NewWitness, is_available_here};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::bodies::clusters::{Begun, begun};
 use super::route::{ADMINISTRATOR, Answer, Body, VIEWER, says};
-use crate::app::witness::{NewWitness, is_available_here};
-use crate::app::{App, Who};
 use crate::http::auth::{Route, delete, get, put};
-use crate::repo::clusters::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

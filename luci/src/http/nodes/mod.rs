@@ -4,19 +4,19 @@ pub(super) mod orders;
 pub(super) mod pairing;
 
 use axum::extract::{Path, Query, State};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use shared::conf::edit::{AttributeChanges, Edit};
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::nodes::NodesPage;
+use views::usage::UsagePanel;
 
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
 use super::parts::nodes::{graphs_panel, node_address, node_page, nodes_panel};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::nodes::NodesPage;
-use crate::views::usage::UsagePanel;
 
 pub(super) async fn nodes(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     let snapshot = snapshot(&app, &cluster);

@@ -2,23 +2,23 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
+use backend::app::nodes::NodeOrder;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use futures_util::future::join_all;
 use management::formats::commands;
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
 use shared::status::Command;
+use views::confirm::ConfirmPage;
 
-use crate::app::nodes::NodeOrder;
-use crate::app::{App, Who};
 use crate::http::bulk::{Tally, chosen};
 use crate::http::consequences::{consequences, of_joining};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, follow, form_shell, go, render, render_refused};
 use crate::http::parts::nodes::node_address;
 use crate::http::session::Posted;
-use crate::repo::clusters::Cluster;
-use crate::views::confirm::ConfirmPage;
 
 /// Explains the effect of each action, for its confirmation.
 fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {

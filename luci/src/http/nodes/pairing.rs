@@ -1,18 +1,18 @@
 //! The forms to add a node to a cluster and to pair a node with luci.
 
 use axum::extract::{Path, State};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::node_row::NodeRowForm;
+use views::nodes::NodeFormPage;
 
-use crate::app::{App, AppError, Who};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, at, form_shell, render};
 use crate::http::parts::nodes::node_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::node_row::NodeRowForm;
-use crate::views::nodes::NodeFormPage;
 
 async fn add_page(
     app: &App,

@@ -1,14 +1,13 @@
 //! The list of clusters.
 
+use backend::app::{App, AppError, Who, tags};
+use backend::repo::tasks::Task;
+use backend::repo::users::Role;
 use serde::Deserialize;
-
-use crate::app::{App, AppError, Who, tags};
-use crate::repo::tasks::Task;
-use crate::repo::users::Role;
-use crate::views::badge::Kind;
-use crate::views::clusters::{ClusterLine, ClustersPanel};
-use crate::views::search::Sought;
-use crate::views::tasks::TaskLine;
+use views::badge::Kind;
+use views::clusters::{ClusterLine, ClustersPanel};
+use views::search::Sought;
+use views::tasks::TaskLine;
 
 /// The search on the list of clusters.
 #[derive(Debug, Clone, Deserialize)]

@@ -1,10 +1,11 @@
 //! The panel of a drill.
 
-use crate::app::{App, AppError, Who};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
+use views::drills::DrillPanel;
+
 use crate::http::pages::at;
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::views::drills::DrillPanel;
 
 /// Number of incidents that are searched for that of the drill.
 const INCIDENTS: i64 = 400;

@@ -1,6 +1,6 @@
 //! The limit of downloaded lists.
 
-use crate::app::Who;
+use backend::app::Who;
 
 /// Maximum number of rows in an exported file, about one year of a busy cluster. All rows are held in memory.
 pub(in crate::http) const FILE_LINES: i64 = 20_000;

@@ -1,16 +1,16 @@
 //! The key of fence_xvm, for pages and the API.
 
+use backend::app::fence_key::{HostNeeds, KeySent};
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
+use backend::watcher::Snapshot;
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::conf::edit::Attributes;
+use views::fence_key::FenceKeyView;
 
-use crate::app::fence_key::{HostNeeds, KeySent};
-use crate::app::{App, AppError};
 use crate::http::conf::WorkingConf;
 use crate::http::pages::snapshot;
-use crate::repo::clusters::Cluster;
-use crate::views::fence_key::FenceKeyView;
-use crate::watcher::Snapshot;
 
 /// The agent that uses the key.
 pub(in crate::http) const AGENT: &str = "fence_xvm";

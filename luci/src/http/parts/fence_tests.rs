@@ -1,15 +1,15 @@
 //! The results of fencing tests, for pages and the API.
 
+use backend::app::fence_tests::PROOF_LIFE_MS;
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
+use backend::repo::fence_tests::{ProofVerdict, Rung, RungVerdict};
 use schemars::JsonSchema;
 use serde::Serialize;
 use shared::ids::NodeName;
+use views::fence_tests::{MethodLine, StandingsPanel};
 
-use crate::app::fence_tests::PROOF_LIFE_MS;
-use crate::app::{App, AppError};
 use crate::http::pages::{at, snapshot};
-use crate::repo::clusters::Cluster;
-use crate::repo::fence_tests::{ProofVerdict, Rung, RungVerdict};
-use crate::views::fence_tests::{MethodLine, StandingsPanel};
 
 /// The test status of the fence methods of one node, or of all.
 pub(in crate::http) async fn standings_panel(

@@ -1,10 +1,11 @@
 //! The steps of the set-up guide.
 
-use crate::app::App;
+use backend::app::App;
+use backend::repo::clusters::Cluster;
+use views::guide::Guide;
+
 use crate::http::error::PageError;
 use crate::http::pages::{at, known_conf, snapshot};
-use crate::repo::clusters::Cluster;
-use crate::views::guide::Guide;
 
 /// The setup state of the cluster, without any draft.
 pub(in crate::http) async fn guide_of(app: &App, cluster: &Cluster) -> Result<Guide, PageError> {

@@ -2,12 +2,11 @@
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-
-use crate::app::bundle::Archive;
-use crate::app::logs::LogChoice;
-use crate::app::{App, AppError};
-use crate::repo::clusters::Cluster;
-use crate::views::logs::LogsPanel;
+use backend::app::bundle::Archive;
+use backend::app::logs::LogChoice;
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
+use views::logs::LogsPanel;
 
 pub(in crate::http) async fn logs_panel(
     app: &App,

@@ -1,11 +1,12 @@
 //! The page of a form with one name or list of tags.
 
-use crate::app::{App, Who};
+use backend::app::{App, Who};
+use views::form_errors::FormErrors;
+use views::short_form::{ShortForm, ShortFormPage};
+
 use crate::http::conf::WorkingConf;
 use crate::http::error::PageError;
 use crate::http::pages::cluster_shell;
-use crate::views::form_errors::FormErrors;
-use crate::views::short_form::{ShortForm, ShortFormPage};
 
 /// The page of a form that changes the configuration of services.
 pub(in crate::http) async fn page(

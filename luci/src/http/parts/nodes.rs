@@ -1,23 +1,23 @@
 //! The panels and the page of a node.
 
+use backend::app::{App, Who};
+use backend::clock;
+use backend::repo::clusters::Cluster;
+use backend::repo::events::EventFilter;
+use backend::url::part;
+use backend::watcher::Snapshot;
 use shared::sentence;
 use shared::sentence::Text;
+use views::events::EventsPanel;
+use views::fence_methods::{DeviceChoice, methods};
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::nodes::{NodePage, NodePanel, NodesPanel};
+use views::usage::GraphsPanel;
 
 use super::fence_tests::standings_panel;
-use crate::app::{App, Who};
-use crate::clock;
 use crate::http::error::PageError;
 use crate::http::pages::{at, cluster_shell, known_conf, snapshot};
-use crate::repo::clusters::Cluster;
-use crate::repo::events::EventFilter;
-use crate::url::part;
-use crate::views::events::EventsPanel;
-use crate::views::fence_methods::{DeviceChoice, methods};
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::nodes::{NodePage, NodePanel, NodesPanel};
-use crate::views::usage::GraphsPanel;
-use crate::watcher::Snapshot;
 
 /// Number of events on a node's page.
 const EVENTS: i64 = 20;

@@ -1,8 +1,9 @@
 //! The panel of the notifications.
 
-use crate::app::{App, Who};
+use backend::app::{App, Who};
+use views::notifications::NotificationsPanel;
+
 use crate::http::error::PageError;
-use crate::views::notifications::NotificationsPanel;
 
 /// Number of messages on the page.
 const MESSAGES: i64 = 30;

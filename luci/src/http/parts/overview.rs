@@ -1,17 +1,18 @@
 //! The panels of the overview.
 
-use crate::app::{App, AppError, Who};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::events::EventFilter;
+use backend::watcher::Snapshot;
+use views::events::EventsPanel;
+use views::head::HeadPanel;
+use views::incidents::IncidentsPanel;
+use views::matrix::History;
+use views::requests::RequestsPanel;
+use views::tiles::{Sources, Tiles, TilesPanel, has_forecast};
+use views::trouble::TroublePanel;
+
 use crate::http::pages::at;
-use crate::repo::clusters::Cluster;
-use crate::repo::events::EventFilter;
-use crate::views::events::EventsPanel;
-use crate::views::head::HeadPanel;
-use crate::views::incidents::IncidentsPanel;
-use crate::views::matrix::History;
-use crate::views::requests::RequestsPanel;
-use crate::views::tiles::{Sources, Tiles, TilesPanel, has_forecast};
-use crate::views::trouble::TroublePanel;
-use crate::watcher::Snapshot;
 
 /// Number of requests on the overview page.
 const REQUESTS: i64 = 6;

@@ -1,18 +1,18 @@
 //! Predictions for forms and drafts.
 
+use backend::app::predictions::Told;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::conf::edit::Edit;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::why::{Assumption, Prediction};
+use views::predictions::{DraftPrediction, Predicted, WhatIf, effects};
 
 use super::requests::command_of;
-use crate::app::predictions::Told;
-use crate::app::{App, AppError, Who};
 use crate::http::error::PageError;
-use crate::repo::clusters::Cluster;
-use crate::views::predictions::{DraftPrediction, Predicted, WhatIf, effects};
 
 /// The answer, or the reason why there is none. Other errors fail the whole page.
 pub(in crate::http) fn spoken<T>(told: Result<T, AppError>) -> Result<Result<T, Text>, PageError> {

@@ -1,14 +1,14 @@
 //! Requests for services from the verbs of forms and the API.
 
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::requests::RequestState;
 use futures_util::future::join_all;
 use shared::ids::{NodeName, ServiceName};
 use shared::status::Command;
 
-use crate::app::{App, AppError, Who};
 use crate::http::bulk::Tally;
 use crate::http::pages::{Page, at, go};
-use crate::repo::clusters::Cluster;
-use crate::repo::requests::RequestState;
 
 /// The command for a verb; without a node, the failover domain decides.
 pub(crate) fn command_of(verb: &str, node: Option<NodeName>, service: ServiceName) -> Result<Command, AppError> {

@@ -1,14 +1,14 @@
 //! The choice of a resource.
 
+use backend::app::{App, AppError, Who};
 use shared::agents::metadata::AgentClass;
 use shared::conf::edit::{Attributes, ResourceSpec};
 use shared::conf::model::Conf;
+use views::resources::kinds::{KindsPage, agent_matches, kind_choices, kind_matches, kind_title};
 
-use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, frame};
 use crate::http::error::PageError;
 use crate::http::pages::at;
-use crate::views::resources::kinds::{KindsPage, agent_matches, kind_choices, kind_matches, kind_title};
 
 /// Shared resources for a select field: `kind:name` and label.
 pub(in crate::http) fn choices(conf: &Conf) -> Vec<(String, String)> {

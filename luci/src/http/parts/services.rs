@@ -3,34 +3,34 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backend::app::{App, AppError, Who};
+use backend::clock;
+use backend::repo::clusters::Cluster;
+use backend::repo::events::EventFilter;
+use backend::repo::users::Role;
+use backend::url::part;
+use backend::watcher::Snapshot;
 use serde::Deserialize;
 use shared::conf::compose::Application;
 use shared::conf::edit::ServiceSpec;
 use shared::ids::ServiceName;
 use shared::sentence;
+use views::availability::days_since;
+use views::events::EventsPanel;
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::requests::RequestsPanel;
+use views::resources::state::{StatePart, States, state_parts};
+use views::resources::tree::resource_nodes;
+use views::services::client_checks::CheckList;
+use views::services::containers::ContainersCard;
+use views::services::form::ServiceForm;
+use views::services::uptime::UptimePanel;
+use views::services::{ServicePage, ServicePanel, ServicesPanel};
 
-use crate::app::{App, AppError, Who};
-use crate::clock;
 use crate::http::conf::known;
 use crate::http::error::PageError;
 use crate::http::pages::{at, cluster_shell, known_conf, snapshot};
-use crate::repo::clusters::Cluster;
-use crate::repo::events::EventFilter;
-use crate::repo::users::Role;
-use crate::url::part;
-use crate::views::availability::days_since;
-use crate::views::events::EventsPanel;
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::requests::RequestsPanel;
-use crate::views::resources::state::{StatePart, States, state_parts};
-use crate::views::resources::tree::resource_nodes;
-use crate::views::services::client_checks::CheckList;
-use crate::views::services::containers::ContainersCard;
-use crate::views::services::form::ServiceForm;
-use crate::views::services::uptime::UptimePanel;
-use crate::views::services::{ServicePage, ServicePanel, ServicesPanel};
-use crate::watcher::Snapshot;
 
 /// Number of events on a service's page.
 const EVENTS: i64 = 20;
@@ -154,7 +154,7 @@ pub(in crate::http) async fn service_page(
     let panels = if containers.is_some() { format!("containers,{panels}") } else { panels };
     let newest = known_conf(app, &known.cluster).await?;
     let now = States::new(&snapshot, newest.as_deref(), &name);
-    let (resources, _) = crate::app::client_checks::split(&known.document, &name).unwrap_or_default();
+    let (resources, _) = backend::app::client_checks::split(&known.document, &name).unwrap_or_default();
     Ok(ServicePage {
         head: HeadPanel::new(&known.cluster.name, &snapshot, &who),
         service: service_panel(app, &who, &known.cluster, name.as_str(), &snapshot).await?,

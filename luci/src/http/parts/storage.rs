@@ -1,10 +1,11 @@
 //! The panel of the storage.
 
-use crate::app::{App, Who};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use views::storage::StoragePanel;
+
 use crate::http::error::PageError;
 use crate::http::pages::known_conf;
-use crate::repo::clusters::Cluster;
-use crate::views::storage::StoragePanel;
 
 /// The last reports of the nodes; never waits for a node.
 pub(in crate::http) async fn storage_panel(app: &App, who: &Who, cluster: &Cluster) -> Result<StoragePanel, PageError> {

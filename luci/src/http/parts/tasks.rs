@@ -1,16 +1,16 @@
 //! The panels of tasks.
 
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::tasks::{Task, TaskState};
+use backend::repo::users::Role;
 use shared::sentence::Text;
+use views::Shell;
+use views::guide::Guide;
+use views::tasks::{TaskLine, TaskPanel, TasksPanel};
 
-use crate::app::{App, AppError, Who};
 use crate::http::error::PageError;
 use crate::http::pages::{at, form_shell, shell, snapshot};
-use crate::repo::clusters::Cluster;
-use crate::repo::tasks::{Task, TaskState};
-use crate::repo::users::Role;
-use crate::views::Shell;
-use crate::views::guide::Guide;
-use crate::views::tasks::{TaskLine, TaskPanel, TasksPanel};
 
 /// The most recent tasks.
 pub(in crate::http) async fn tasks_panel(app: &App, who: &Who) -> Result<TasksPanel, AppError> {
@@ -30,7 +30,7 @@ pub(in crate::http) async fn task_panel(app: &App, who: &Who, id: &str) -> Resul
     let steps = app.repo.steps(id).await?;
     let mut nodes = Vec::new();
     for step in &steps {
-        if !nodes.iter().any(|node: &crate::repo::nodes::Node| node.id == step.node) {
+        if !nodes.iter().any(|node: &backend::repo::nodes::Node| node.id == step.node) {
             nodes.extend(app.repo.node(step.node).await?);
         }
     }

@@ -2,21 +2,21 @@
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
+use backend::app::services::check_name as check_service_name;
+use backend::app::templates::{Cloud, Created, Review, ServiceTemplate, Submitted, Wanted};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use shared::ids::NodeName;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::services::templates::{ENTRIES, ReviewPanel, ServiceTemplatePage, shared_disks, template_fields};
 
 use super::services::service_address;
-use crate::app::services::check_name as check_service_name;
-use crate::app::templates::{Cloud, Created, Review, ServiceTemplate, Submitted, Wanted};
-use crate::app::{App, AppError, Who};
 use crate::http::conf::{changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, form_errors, render, render_refused};
 use crate::http::session::Posted;
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::services::templates::{ENTRIES, ReviewPanel, ServiceTemplatePage, shared_disks, template_fields};
 
 fn found(id: &str) -> Result<ServiceTemplate, AppError> {
     ServiceTemplate::parse(id).ok_or_else(|| AppError::NoSuch { what: "template", name: id.to_owned() })

@@ -1,11 +1,12 @@
 //! The page of the users.
 
-use crate::app::users::Listed;
-use crate::app::{App, Who};
+use backend::app::users::Listed;
+use backend::app::{App, Who};
+use views::form_errors::FormErrors;
+use views::users::{NewUserForm, UserLine, UsersPage};
+
 use crate::http::error::PageError;
 use crate::http::pages::shell;
-use crate::views::form_errors::FormErrors;
-use crate::views::users::{NewUserForm, UserLine, UsersPage};
 
 pub(in crate::http) async fn users_page(
     app: &App,

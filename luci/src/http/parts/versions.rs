@@ -1,8 +1,7 @@
 //! The difference between two versions.
 
 use shared::conf::diff::{LineKind, line_diff};
-
-use crate::views::versions::DiffRow;
+use views::versions::DiffRow;
 
 /// Rows of a diff without context.
 pub(in crate::http) fn diff_rows(old: &str, new: &str) -> Vec<DiffRow> {

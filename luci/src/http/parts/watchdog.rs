@@ -1,12 +1,12 @@
 //! The panel of the watchdog.
 
 use askama::Template as _;
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
+use views::watchdog::WatchdogPanel;
 
-use crate::app::{App, AppError};
 use crate::http::error::PageError;
 use crate::http::pages::{at, snapshot};
-use crate::repo::clusters::Cluster;
-use crate::views::watchdog::WatchdogPanel;
 
 pub(in crate::http) async fn panel(app: &App, cluster: &Cluster) -> Result<WatchdogPanel, AppError> {
     let (conf, proofs) = (app.known_conf(cluster.id).await?, app.method_standings(cluster, None).await?);

@@ -1,17 +1,17 @@
 //! The live state of a load balancer on the page of its resource.
 
+use backend::app::balancers::configs;
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use backend::url::part;
 use shared::conf::ldirectord;
 use shared::ids::ServiceName;
+use views::resources::ResourcePage;
+use views::resources::balancer::{BalancerCard, BalancerNow, TestPanel};
 
 use super::form::Subject;
-use crate::app::balancers::configs;
-use crate::app::{App, Who};
 use crate::http::conf::WorkingConf;
 use crate::http::error::PageError;
-use crate::repo::clusters::Cluster;
-use crate::url::part;
-use crate::views::resources::ResourcePage;
-use crate::views::resources::balancer::{BalancerCard, BalancerNow, TestPanel};
 
 /// The state of a load balancer, based on the configuration that this user sees.
 pub(in crate::http) async fn balancer_now(

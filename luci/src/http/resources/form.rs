@@ -1,5 +1,7 @@
 //! The form of a resource: the same for shared resources and for resources in a service's tree.
 
+use backend::app::resources::{AgentWords, Sketch, Verdict, agent_of, nodes_of};
+use backend::app::{App, AppError, Who};
 use shared::agents::mapping;
 use shared::agents::metadata::{AgentClass, in_language};
 use shared::conf::edit::{AttributeChanges, Attributes};
@@ -7,22 +9,20 @@ use shared::conf::ldirectord::{self, VirtualService};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
+use views::fields::Words;
+use views::form_errors::FormErrors;
+use views::resources::balancer::BalancerForm;
+use views::resources::fields::{ISOLATION, isolation_fields};
+use views::resources::form::{self, AGENT};
+use views::resources::kinds::kind_title;
+use views::resources::{CheckedPanel, ResourcePage};
+use views::schema_form::{folded, language_of_agents};
 
 use super::virtuals::{self, Entered};
-use crate::app::resources::{AgentWords, Sketch, Verdict, agent_of, nodes_of};
-use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, frame};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
 use crate::http::pages::{at, form_errors};
-use crate::views::fields::Words;
-use crate::views::form_errors::FormErrors;
-use crate::views::resources::balancer::BalancerForm;
-use crate::views::resources::fields::{ISOLATION, isolation_fields};
-use crate::views::resources::form::{self, AGENT};
-use crate::views::resources::kinds::kind_title;
-use crate::views::resources::{CheckedPanel, ResourcePage};
-use crate::views::schema_form::{folded, language_of_agents};
 
 /// The subject of the form.
 #[derive(Debug, Clone, Default)]
@@ -135,7 +135,7 @@ pub(super) async fn page(
         form,
         hidden,
         reference: subject.reference.clone().map(|name| {
-            let address = format!("/resources/{}/{}", crate::url::part(kind), crate::url::part(&name));
+            let address = format!("/resources/{}/{}", backend::url::part(kind), backend::url::part(&name));
             (name, at(&known.cluster, &address))
         }),
         isolation: if subject.in_tree { isolation_fields(kind, attributes) } else { Vec::new() },

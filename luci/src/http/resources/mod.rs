@@ -7,12 +7,21 @@ pub(super) mod tree;
 mod virtuals;
 
 use axum::extract::{Path, Query, State};
+use backend::app::conf::{Changed, Current};
+use backend::app::resources::users_of;
+use backend::app::{App, AppError, Who, detach};
+use backend::repo::clusters::Cluster;
+use backend::url::part;
 use serde::Deserialize;
 use shared::agents::mapping;
 use shared::conf::edit::{Edit, ResourceSpec};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Sentence;
+use views::form_errors::FormErrors;
+use views::resources::kinds::kind_title;
+use views::resources::{ResourcePage, ResourcesPage};
+use views::thing_line::ThingLine;
 
 use self::form::{Subject, at_fields, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes};
 use super::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
@@ -22,15 +31,6 @@ use super::pages::{Page, at, render};
 use super::parts::resources::choice_page;
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::conf::{Changed, Current};
-use crate::app::resources::users_of;
-use crate::app::{App, AppError, Who, detach};
-use crate::repo::clusters::Cluster;
-use crate::url::part;
-use crate::views::form_errors::FormErrors;
-use crate::views::resources::kinds::kind_title;
-use crate::views::resources::{ResourcePage, ResourcesPage};
-use crate::views::thing_line::ThingLine;
 
 /// Services that refer to a shared resource.
 fn users(known: &WorkingConf, kind: &str, name: &str) -> Vec<String> {
@@ -45,7 +45,9 @@ pub(super) async fn list(State(app): State<App>, who: Who, known: WorkingConf) -
         detail: resource
             .attributes
             .iter()
-            .filter(|(name, value)| name != "name" && *value != resource.name && !crate::secrets::is_secret(name))
+            .filter(|(name, value)| {
+                name != "name" && *value != resource.name && !management::formats::secret_marks::is_secret(name)
+            })
             .filter(|(_, value)| !value.contains('\n'))
             .take(3)
             .map(|(name, value)| format!("{name} {value}"))

@@ -1,12 +1,12 @@
 //! The form for a load balancer's real servers, on the resource's page. It edits individual lines of the configuration,
 //! so settings that luci does not recognize are preserved.
 
+use backend::app::AppError;
 use shared::conf::edit::AttributeChanges;
 use shared::conf::ldirectord::{Change, change, parse};
 use shared::sentence;
 
 use super::form::Subject;
-use crate::app::AppError;
 use crate::http::forms::Fields;
 
 /// The attribute with the configuration.

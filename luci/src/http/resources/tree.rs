@@ -1,20 +1,25 @@
 //! The resource tree of a service: add, edit, move and remove resources. Every change is added to the user's draft.
 
 use axum::extract::{Path, Query, State};
+use backend::app::conf::Changed;
+use backend::app::resources::tree::{self, Direction, Place, TreeChange};
+use backend::app::{App, AppError, Who, client_checks};
+use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::conf::edit::{AttributeChanges, ResourceSpec};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
+use views::form_errors::FormErrors;
+use views::resources::ResourcePage;
+use views::resources::kinds::{KindsPage, kind_title};
+use views::resources::tree::{RemovePage, spec_name};
 
 use super::form::{
     self, Subject, at_fields, check_kind, checked, chosen_agent, may_be_sent, merged_actions, sent_actions,
     with_changes,
 };
 use super::{balancer, servers};
-use crate::app::conf::Changed;
-use crate::app::resources::tree::{self, Direction, Place, TreeChange};
-use crate::app::{App, AppError, Who, client_checks};
 use crate::http::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
@@ -23,11 +28,6 @@ use crate::http::parts::resources::{choice_page, choices, reference};
 use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::resources::ResourcePage;
-use crate::views::resources::kinds::{KindsPage, kind_title};
-use crate::views::resources::tree::{RemovePage, spec_name};
 
 fn gone() -> AppError {
     AppError::Conflict("this resource no longer exists; reload the page".into())

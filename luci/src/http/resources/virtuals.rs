@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use backend::app::AppError;
 use shared::conf::ldirectord::{METHODS, VirtualService, parse};
 use shared::sentence;
-
-use crate::app::AppError;
-use crate::views::resources::balancer::SCHEDULERS;
+use views::resources::balancer::SCHEDULERS;
 
 /// The fields of the form, by their names after `lb-`.
 pub(super) type Entered = BTreeMap<String, String>;

@@ -4,15 +4,21 @@
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
+use backend::app::applications::Reviewed;
+use backend::app::databases::Accepted;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use management::setup::applications::{ImageSource, NewApplication};
 use management::setup::folders::NewFolder;
 use serde::Deserialize;
 use shared::ids::ServiceName;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::services::containers::ContainerLogPage;
+use views::services::databases::ReviewPart;
+use views::services::reviewed::{Form, ReviewedPage, Subject};
 
-use crate::app::applications::Reviewed;
-use crate::app::databases::Accepted;
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
 use crate::http::conf::{frame, known};
 use crate::http::error::PageError;
@@ -21,12 +27,6 @@ use crate::http::pages::{Page, at, form_errors, render, render_refused};
 use crate::http::parts::services::service_address;
 use crate::http::resources::form::at_fields;
 use crate::http::session::Posted;
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::views::form_errors::FormErrors;
-use crate::views::services::containers::ContainerLogPage;
-use crate::views::services::databases::ReviewPart;
-use crate::views::services::reviewed::{Form, ReviewedPage, Subject};
 
 pub(in crate::http) fn routes() -> Vec<Route> {
     const ADMIN: Rule = Rule::Cluster(Role::Administrator);

@@ -3,6 +3,10 @@
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
+use backend::app::databases::{digest, model};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use management::formats::commands;
 use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, RestoreReview, words};
 use shared::conf::database::Database;
@@ -10,9 +14,11 @@ use shared::conf::model::Service;
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::form_errors::FormErrors;
+use views::services::backups::{BackupsPage, RepositoryFields, RestorePage, restore_fields, schedule_fields};
+use views::services::databases::ReviewPart;
 
-use crate::app::databases::{digest, model};
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
@@ -21,12 +27,6 @@ use crate::http::pages::{Page, form_errors, form_shell, render, render_refused, 
 use crate::http::parts::services::service_address;
 use crate::http::resources::form::at_fields;
 use crate::http::session::Posted;
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::views::confirm::ConfirmPage;
-use crate::views::form_errors::FormErrors;
-use crate::views::services::backups::{BackupsPage, RepositoryFields, RestorePage, restore_fields, schedule_fields};
-use crate::views::services::databases::ReviewPart;
 
 type Named = Path<(String, String)>;
 

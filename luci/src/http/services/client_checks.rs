@@ -1,24 +1,24 @@
 //! The form that adds, changes and removes a client check of a service.
 
 use axum::extract::{Path, Query, State};
+use backend::app::client_checks::{self, ClientCheckChange};
+use backend::app::{App, AppError, FieldError, Who, errors_of};
+use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::conf::Finding;
 use shared::conf::client_check::{CheckKind, ELEMENT, suggested_kind};
 use shared::conf::edit::Attributes;
 use shared::ids::ServiceName;
 use shared::sentence;
+use views::form_errors::{FormErrors, explain};
+use views::services::client_checks::{ClientCheckPage, form_fields};
 
-use crate::app::client_checks::{self, ClientCheckChange};
-use crate::app::{App, AppError, FieldError, Who, errors_of};
 use crate::http::conf::{WorkingConf, attribute_changes, frame, known, new_attributes};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, render};
 use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::{FormErrors, explain};
-use crate::views::services::client_checks::{ClientCheckPage, form_fields};
 
 /// An existing check, or the type of a new one.
 #[derive(Debug, Deserialize)]

@@ -4,23 +4,23 @@
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
+use backend::app::databases::{Repair, model};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use management::formats::commands;
 use management::setup::databases::{edits, words};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
 use shared::status::DatabaseStatus;
+use views::confirm::ConfirmPage;
+use views::services::databases::last_commit;
 
-use crate::app::databases::{Repair, model};
-use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed};
 use crate::http::error::PageError;
 use crate::http::pages::{Page, follow, form_shell, render, render_refused, snapshot};
 use crate::http::parts::services::{Chosen, service_address};
 use crate::http::session::Posted;
-use crate::repo::clusters::Cluster;
-use crate::views::confirm::ConfirmPage;
-use crate::views::services::databases::last_commit;
 
 pub(super) async fn remove_form(
     State(app): State<App>,

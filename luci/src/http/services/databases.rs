@@ -2,16 +2,22 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
+use backend::app::conf::Current;
+use backend::app::databases::{Accepted, model};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::users::Role;
 use management::setup::databases::edits::{self, Change};
 use management::setup::databases::{NewDatabase, OFFERS, Offer, Review};
 use shared::conf::database::DatabaseKind;
 use shared::ids::ServiceName;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::services::databases::{
+    DatabaseSettingsPage, NewCopyPage, NewDatabasePage, ReviewPart, new_fields, settings_fields,
+};
 
 use super::copies;
-use crate::app::conf::Current;
-use crate::app::databases::{Accepted, model};
-use crate::app::{App, AppError, Who};
 use crate::http::auth::{Route, Rule, get, post};
 use crate::http::conf::{WorkingConf, frame, known};
 use crate::http::error::PageError;
@@ -21,12 +27,6 @@ use crate::http::parts::services::{Chosen, service_address};
 use crate::http::resources::form::at_fields;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-use crate::repo::clusters::Cluster;
-use crate::repo::users::Role;
-use crate::views::form_errors::FormErrors;
-use crate::views::services::databases::{
-    DatabaseSettingsPage, NewCopyPage, NewDatabasePage, ReviewPart, new_fields, settings_fields,
-};
 
 pub(in crate::http) fn routes() -> Vec<Route> {
     const ADMIN: Rule = Rule::Cluster(Role::Administrator);

@@ -1,16 +1,21 @@
 //! Create, change and delete a service. For its resources see `resources::tree`.
 
 use axum::extract::{Path, Query, State};
+use backend::app::conf::Current;
+use backend::app::services::check_name as check_service_name;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use management::setup::databases;
 use serde::Deserialize;
 use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
 use shared::ids::ServiceName;
 use shared::sentence;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::form_errors::FormErrors;
+use views::services::form::{NewServicePage, ServiceForm};
+use views::services::tiles::tiles;
 
-use crate::app::conf::Current;
-use crate::app::services::check_name as check_service_name;
-use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, changed, frame, known};
 use crate::http::error::PageError;
 use crate::http::forms::Fields;
@@ -19,11 +24,6 @@ use crate::http::parts::resources::{choices, reference};
 use crate::http::parts::services::{service_address, service_page};
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-use crate::repo::clusters::Cluster;
-use crate::views::confirm::ConfirmPage;
-use crate::views::form_errors::FormErrors;
-use crate::views::services::form::{NewServicePage, ServiceForm};
-use crate::views::services::tiles::tiles;
 
 /// Rows for shared resources in the form of a new service.
 const SHARED_PLACES: usize = 5;

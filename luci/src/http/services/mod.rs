@@ -12,14 +12,14 @@ pub(super) mod tags;
 pub(super) mod templates;
 
 use axum::extract::{Path, Query, State};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
+use views::form_errors::FormErrors;
+use views::head::HeadPanel;
+use views::services::ServicesPage;
 
 use super::pages::{Page, cluster_shell, render, snapshot};
 use super::parts::services::{Tagged, service_page, services_panel};
-use crate::app::{App, Who};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::head::HeadPanel;
-use crate::views::services::ServicesPage;
 
 pub(super) async fn services(
     State(app): State<App>,
@@ -27,7 +27,7 @@ pub(super) async fn services(
     cluster: Cluster,
     Query(Tagged { tag }): Query<Tagged>,
 ) -> Page {
-    let panels = format!("head,services&tag={}", crate::url::encode(&tag));
+    let panels = format!("head,services&tag={}", backend::url::encode(&tag));
     let snapshot = snapshot(&app, &cluster);
     render(&ServicesPage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),

@@ -1,12 +1,15 @@
 //! Rename and copy a service.
 
 use axum::extract::{Path, State};
+use backend::app::services::{self, CopyValues};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use management::formats::commands;
 use shared::ids::ServiceName;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::short_form::{Group, Input, ShortForm};
 
-use crate::app::services::{self, CopyValues};
-use crate::app::{App, AppError, Who};
 use crate::http::conf::{WorkingConf, known};
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, render};
@@ -14,9 +17,6 @@ use crate::http::parts::naming::page;
 use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::short_form::{Group, Input, ShortForm};
 
 fn renaming(known: &WorkingConf, name: &ServiceName, to: &str) -> Result<ShortForm, AppError> {
     known.conf.service(name).ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })?;
@@ -112,7 +112,7 @@ pub(crate) async fn copy(
     }
     let message = sentence!("{name} copied to {to}", name = name.bare(), to);
     let result = async {
-        let copied = |current: &crate::app::conf::Current| {
+        let copied = |current: &backend::app::conf::Current| {
             services::copy(&current.loaded.document, &name, to, &values).map(|edit| vec![edit])
         };
         app.change_conf(&who, &cluster, fields.base()?, &message, copied).await

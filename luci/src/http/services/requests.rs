@@ -1,18 +1,18 @@
 //! Requests for services: from a service's page, from the overview, and for several services at once.
 
 use axum::extract::{Path, State};
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
 use shared::ids::{NodeName, ServiceName};
 use shared::status::Command;
+use views::services::effect::{Effect, EffectPage};
 
-use crate::app::{App, AppError, Who};
 use crate::http::consequences::{caution, of_request};
 use crate::http::forms::Fields;
 use crate::http::pages::{Page, at, cluster_shell, follow, render};
 use crate::http::parts::requests::{command_of, request_each};
 use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
-use crate::repo::clusters::Cluster;
-use crate::views::services::effect::{Effect, EffectPage};
 
 /// The command of a button.
 fn command(fields: &Fields, service: ServiceName) -> Result<Command, AppError> {

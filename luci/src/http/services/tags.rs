@@ -1,20 +1,20 @@
 //! The tags of one service, and of several at once.
 
 use axum::extract::{Path, State};
+use backend::app::conf::Current;
+use backend::app::{App, AppError, Who, tags};
+use backend::repo::clusters::Cluster;
 use shared::ids::ServiceName;
 use shared::sentence;
+use views::form_errors::FormErrors;
+use views::short_form::{Input, ShortForm};
 
-use crate::app::conf::Current;
-use crate::app::{App, AppError, Who, tags};
 use crate::http::conf::{WorkingConf, known};
 use crate::http::pages::{Page, at, render};
 use crate::http::parts::naming::page;
 use crate::http::parts::services::service_address;
 use crate::http::session::Posted;
 use crate::http::submit::{Next, respond};
-use crate::repo::clusters::Cluster;
-use crate::views::form_errors::FormErrors;
-use crate::views::short_form::{Input, ShortForm};
 
 const HELP: &str = "Separate tags with commas. Operators who are limited to a tag can start, stop and move the \
     services that have it.";

@@ -2,18 +2,18 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
+use backend::app::{App, Who};
+use backend::repo::clusters::Cluster;
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::Text;
+use views::confirm::ConfirmPage;
+use views::services::templates::ServiceLoginPage;
 
-use crate::app::{App, Who};
 use crate::http::pages::{Page, form_shell, render};
 use crate::http::parts::services::service_address;
 use crate::http::parts::tasks::task_shell;
 use crate::http::session::Posted;
-use crate::repo::clusters::Cluster;
-use crate::views::confirm::ConfirmPage;
-use crate::views::services::templates::ServiceLoginPage;
 
 pub(crate) async fn login(State(app): State<App>, who: Who, Path(task): Path<String>) -> Page {
     let login = app.service_login(&who, &task).await?;

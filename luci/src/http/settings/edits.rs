@@ -1,19 +1,19 @@
 //! Converts a submitted settings form to edits of cluster.conf.
 
+use backend::app::AppError;
+use backend::app::conf::Current;
 use shared::conf::duration::parse_duration_ms;
 use shared::conf::edit::{AttributeChanges, Edit, HeuristicSpec, TargetSpec};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Sentence;
-
-use super::sections::{LINKS, sent_targets};
-use crate::app::AppError;
-use crate::app::conf::Current;
-use crate::http::forms::Fields;
-use crate::views::settings::{
+use views::settings::{
     CMAN, CONNECTIVITY, FENCE_DAEMON, LINK, LOG_ALL, LOG_COROSYNC, LOG_LEVEL, LOG_RGMANAGER, PORT, QDEVICE, RM,
     Setting, TOTEM,
 };
+
+use super::sections::{LINKS, sent_targets};
+use crate::http::forms::Fields;
 
 /// Converts a value to the unit of cluster.conf: `10s` is accepted for milliseconds.
 fn in_unit(setting: &Setting, field: &str, text: &str) -> Result<String, AppError> {

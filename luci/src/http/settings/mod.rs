@@ -13,14 +13,14 @@ use super::forms::Fields;
 use super::pages::{Page, at, render, snapshot};
 use super::session::Posted;
 use super::submit::{Next, respond};
-use crate::app::{App, AppError, FieldError, Who, errors_of};
-use crate::repo::clusters::Cluster;
-use crate::views::detection::detection;
-use crate::views::fields::Group;
-use crate::views::form_errors::{FormErrors, explain};
-use crate::views::settings::{CMAN, FENCE_DAEMON, PAGES, QuorumCard, RM, SectionForm, SettingsPage, TOTEM};
+use backend::app::{App, AppError, FieldError, Who, errors_of};
+use backend::repo::clusters::Cluster;
 use edits::{edits, message};
 use sections::{addresses, connectivity, links, logging, qdevice, votes};
+use views::detection::detection;
+use views::fields::Group;
+use views::form_errors::{FormErrors, explain};
+use views::settings::{CMAN, FENCE_DAEMON, PAGES, QuorumCard, RM, SectionForm, SettingsPage, TOTEM};
 
 /// A page of settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,13 +3,13 @@
 use shared::conf::Document;
 use shared::conf::edit::Attributes;
 use shared::conf::model::Conf;
-
-use crate::http::forms::Fields;
-use crate::views::fields::Group;
-use crate::views::settings::{
+use views::fields::Group;
+use views::settings::{
     CONNECTIVITY, LINK, LOG_ALL, LOG_COROSYNC, LOG_LEVEL, LOG_RGMANAGER, PORT, QDEVICE, SUBSYSTEMS, SectionForm,
     TargetRow,
 };
+
+use crate::http::forms::Fields;
 
 /// Number of links that cluster.conf can describe: node names and altnames.
 pub(super) const LINKS: u32 = 2;

@@ -4,3 +4,4 @@ pub mod commands;
 pub mod masking;
 pub mod openmetrics;
 pub mod period;
+pub mod secret_marks;

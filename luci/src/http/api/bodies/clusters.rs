@@ -2,21 +2,21 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use backend::app::clusters::NodeEntry;
+use backend::app::memory::tasks::PairSecret;
+use backend::app::{App, AppError, Who};
+use backend::repo::clusters::Cluster;
+use backend::repo::nodes::Node;
+use backend::repo::requests::{RequestState, StoredRequest};
+use backend::watcher::Snapshot;
 use management::wire::api::NodeReport;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::status::{Command, NodeStatus};
 
-use crate::app::clusters::NodeEntry;
-use crate::app::memory::tasks::PairSecret;
-use crate::app::{App, AppError, Who};
 use crate::http::api::problem::ApiError;
 use crate::http::api::route::{Answer, made};
 use crate::http::pages::snapshot;
-use crate::repo::clusters::Cluster;
-use crate::repo::nodes::Node;
-use crate::repo::requests::{RequestState, StoredRequest};
-use crate::watcher::Snapshot;
 
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Node")]
@@ -71,7 +71,7 @@ pub(in crate::http::api) struct NewNodeBody {
 impl NewNodeBody {
     pub(in crate::http::api) fn entry(self) -> NodeEntry {
         let host = self.host.filter(|host| !host.is_empty()).unwrap_or_else(|| self.name.clone());
-        let node = crate::repo::nodes::NewNode {
+        let node = backend::repo::nodes::NewNode {
             name: self.name.into(),
             host,
             port: self.port.unwrap_or(management::wire::api::PORT),

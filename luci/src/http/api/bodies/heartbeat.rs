@@ -1,5 +1,9 @@
 //! The sources and the preview of an import in the API.
 
+use backend::app::clusters::NodeEntry;
+use backend::app::import::{Files, Format, Source};
+use backend::app::memory::tasks::PairSecret;
+use backend::app::{App, AppError, Who};
 use imports::{Import, ImportedGroup, Report};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,10 +12,6 @@ use shared::conf::{Document, Edit};
 use shared::ids::NodeName;
 
 use super::clusters::NewNodeBody;
-use crate::app::clusters::NodeEntry;
-use crate::app::import::{Files, Format, Source};
-use crate::app::memory::tasks::PairSecret;
-use crate::app::{App, AppError, Who};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

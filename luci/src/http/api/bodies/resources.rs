@@ -1,12 +1,11 @@
 //! The latest configuration and its resources, for the API.
 
+use backend::app::{App, AppError};
+use backend::repo::clusters::Cluster;
+use backend::repo::versions::StoredConf;
+use management::formats::secret_marks::{MASK, holds_secret};
 use shared::conf::edit::Attributes;
 use shared::conf::{Loaded, sealed};
-
-use crate::app::{App, AppError};
-use crate::repo::clusters::Cluster;
-use crate::repo::versions::StoredConf;
-use crate::secrets::{MASK, holds_secret};
 
 /// The latest version, without any draft.
 pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, Loaded), AppError> {

@@ -2,12 +2,12 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use backend::app::conf::Changed;
+use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::app::conf::Changed;
 use crate::http::api::route::made;
-use crate::repo::clusters::Cluster;
 
 /// A change that created a version.
 #[derive(Serialize, JsonSchema)]

@@ -1,0 +1,212 @@
+//! The operations of luci. Every operation writes the audit log and stores its data before it acts. `http::auth` has
+//! already checked the user's role. Called by `http` and `tasks`; calls `repo`, `ricci_client` and `watcher`.
+//! Independent of HTML and HTTP.
+
+pub mod access;
+pub mod agents;
+pub mod applications;
+pub mod availability;
+pub mod balancers;
+pub mod bundle;
+pub mod checks;
+pub mod client_checks;
+pub mod clusters;
+pub mod conf;
+mod conf_cache;
+mod database_backups;
+pub mod databases;
+mod destroy;
+pub mod detach;
+pub mod diagnosis;
+pub mod drafts;
+pub mod drills;
+mod enrolment;
+mod error;
+pub mod factors;
+mod fence_hardware;
+pub mod fence_key;
+pub mod fence_tests;
+pub mod health;
+pub mod import;
+pub mod incidents;
+pub(crate) mod journal;
+pub mod known_storage;
+pub mod login;
+pub mod logs;
+pub mod maintenance;
+pub mod memory;
+pub mod nodes;
+pub mod notifications;
+mod operators;
+pub mod predictions;
+pub mod reach;
+mod renames;
+pub mod requests;
+pub mod resources;
+pub mod secrets;
+pub mod services;
+mod sessions;
+pub mod setup;
+pub mod storage;
+pub mod survival;
+pub mod tags;
+pub mod take_over;
+pub mod task_inputs;
+pub mod tasks;
+pub mod templates;
+pub mod users;
+pub mod witness;
+mod work;
+
+use std::sync::Arc;
+
+use shared::sentence::Text;
+
+use self::memory::events::RecentEvents;
+use self::memory::factors::Pending;
+use self::memory::locks::{ConfLocks, OwnLeases};
+use self::memory::logins::{LoginLimits, PamLogin};
+use self::memory::storage::KnownStorage;
+use self::memory::survival::SurvivalCache;
+use self::memory::tasks::{Secrets, Woken};
+use crate::ids::ClusterId;
+use crate::proxies::Proxies;
+use crate::repo::audit::NewAudit;
+use crate::repo::clusters::Cluster;
+use crate::repo::retention::{KEEP_AUDIT_DAYS, KEEP_DAYS};
+use crate::repo::{Repo, RepoError};
+use crate::ricci_client::RicciClients;
+use crate::spawn::Background;
+use crate::watcher::Watchers;
+
+pub use access::Who;
+pub use error::{AppError, errors_of};
+pub use procedures::entries::FieldError;
+
+/// The application state; cheap to clone.
+#[derive(Clone)]
+pub struct App {
+    pub repo: Repo,
+    pub clients: RicciClients,
+    pub watchers: Watchers,
+    pub background: Background,
+    /// History retention in days; 0 means forever.
+    pub keep_days: u32,
+    /// Address of luci for links in messages; empty if unknown.
+    pub console: String,
+    /// Wakes the delivery of notifications.
+    pub(crate) outbox: Arc<tokio::sync::Notify>,
+    /// Wakes the checks of clusters.
+    pub(crate) check_requested: Arc<tokio::sync::Notify>,
+    /// Hour of the day, in local time, at which nightly checks begin.
+    pub check_hour: u8,
+    /// Expiry time of the certificate for browsers.
+    pub certificate_ends_at: Option<i64>,
+    /// Days to keep audit entries in the database; 0 means forever.
+    pub keep_audit_days: u32,
+    /// Reverse proxies that are trusted to report client addresses.
+    pub proxies: Proxies,
+    pub(crate) secrets: Secrets,
+    /// Wakes `tasks`.
+    pub(crate) woken: Woken,
+    pub(crate) leases: Arc<OwnLeases>,
+    /// Held from the search for a duplicate until the new task is stored.
+    pub(crate) starting: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) logins: Arc<LoginLimits>,
+    pub(crate) pending: Pending,
+    /// Verifies system passwords; `None` if PAM login is disabled.
+    pub(crate) pam: Option<Arc<PamLogin>>,
+    /// Allows one fence device test at a time, because many devices accept only one session.
+    pub(crate) fence_tests: Arc<tokio::sync::Mutex<()>>,
+    /// Allows one support bundle at a time, because it is held in memory.
+    pub(crate) bundling: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) conf_lock: Arc<ConfLocks>,
+    pub(crate) conf_cache: Arc<conf_cache::ConfCache>,
+    pub(crate) survival_cache: Arc<SurvivalCache>,
+    pub(crate) known_storage: Arc<KnownStorage>,
+    /// Key for the hashes that identify repeated requests.
+    pub repeat_key: [u8; 32],
+    pub(crate) recent_events: Arc<RecentEvents>,
+}
+
+impl App {
+    pub fn new(repo: Repo, clients: RicciClients) -> Self {
+        let background = Background::default();
+        let watchers = Watchers::new(repo.clone(), clients.clone(), background.clone());
+        let repeat_key = clients.identity().derive_key("repeated-requests");
+        Self {
+            repeat_key,
+            repo,
+            clients,
+            watchers,
+            background,
+            keep_days: KEEP_DAYS,
+            keep_audit_days: KEEP_AUDIT_DAYS,
+            proxies: Proxies::default(),
+            console: String::new(),
+            outbox: Arc::default(),
+            check_requested: Arc::default(),
+            check_hour: CHECK_HOUR,
+            certificate_ends_at: None,
+            secrets: Secrets::default(),
+            woken: Woken::default(),
+            leases: Arc::default(),
+            starting: Arc::default(),
+            logins: Arc::new(LoginLimits::new()),
+            pending: Pending::default(),
+            pam: None,
+            fence_tests: Arc::default(),
+            bundling: Arc::default(),
+            conf_lock: Arc::default(),
+            conf_cache: Arc::default(),
+            survival_cache: Arc::default(),
+            known_storage: Arc::default(),
+            recent_events: Arc::default(),
+        }
+    }
+
+    /// Writes the audit log; an operation fails if its entry cannot be written.
+    pub(crate) async fn audit(
+        &self,
+        who: &Who,
+        cluster: Option<&str>,
+        action: &str,
+        object: &str,
+        detail: impl Into<Text>,
+        result: impl Into<Text>,
+    ) -> Result<(), RepoError> {
+        let (user, detail, result): (_, Text, Text) = (who.audit_name(), detail.into(), result.into());
+        tracing::info!(user, cluster, action, object, detail = &*detail, result = &*result, "audit");
+        self.repo
+            .add_audit(NewAudit { user: &user, address: &who.address, cluster, action, object, detail, result })
+            .await
+    }
+
+    /// Like `audit`, for a user who is not logged in yet, for changes to the user's own account.
+    pub(crate) async fn audit_of(
+        &self,
+        user: &str,
+        address: &str,
+        action: &str,
+        object: &str,
+        result: impl Into<Text>,
+    ) -> Result<(), RepoError> {
+        let (detail, result): (Text, Text) = (Text::default(), result.into());
+        tracing::info!(user, action, object, result = &*result, "audit");
+        self.repo.add_audit(NewAudit { user, address, cluster: None, action, object, detail, result }).await
+    }
+
+    /// The cluster with this name.
+    pub async fn cluster(&self, name: &str) -> Result<Cluster, AppError> {
+        self.repo
+            .cluster_by_name(name)
+            .await?
+            .ok_or_else(|| AppError::NoSuch { what: "cluster", name: name.to_owned() })
+    }
+
+    pub(crate) fn touch(&self, cluster: ClusterId) {
+        self.watchers.touch(Some(cluster));
+    }
+}
+/// First hour of the nightly checks unless `LUCI_CHECK_HOUR` says otherwise.
+pub const CHECK_HOUR: u8 = 2;

@@ -1,0 +1,224 @@
+//! Incidents: which services were down although they should have run, since when, and what the time was spent on. An
+//! incident begins with the last sign of life and ends when everything has recovered.
+//!
+//! This file has incidents as they are stored. `scan` follows the events, `clients` adds the times of client checks,
+//! `assembly` joins failures to incidents, and `progress` decides when an incident is final. Pure functions.
+
+mod assembly;
+mod clients;
+mod missed;
+mod progress;
+mod scan;
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use shared::sentence;
+use shared::sentence::Text;
+
+use crate::repo::events::Event;
+pub use crate::repo::events::Timing;
+pub use clients::has_no_failing_checks;
+pub use missed::Break;
+pub use progress::{BATCH, Found, Progress};
+
+/// What a part of an outage was spent on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "OutagePhase")]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// The members noticed the failure.
+    Noticed,
+    /// A delay, or another node that had to be fenced first.
+    Waited,
+    Fenced,
+    /// The node returned without being fenced.
+    Returned,
+    /// Quorum was regained.
+    Quorum,
+    /// The remaining resources of the service were stopped.
+    Stopped,
+    /// A start that failed.
+    Failed,
+    Started,
+    /// A client check got a good answer again.
+    Answered,
+    /// An operator stopped or disabled the service.
+    Disabled,
+    /// Not over yet.
+    Ongoing,
+}
+
+impl Phase {
+    /// Its name on pages and in notifications.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Noticed => "noticed",
+            Self::Waited => "waited",
+            Self::Fenced => "fenced",
+            Self::Returned => "node returned",
+            Self::Quorum => "quorum regained",
+            Self::Stopped => "stopped",
+            Self::Failed => "start failed",
+            Self::Started => "started",
+            Self::Answered => "answered",
+            Self::Disabled => "waited until an operator stopped it",
+            Self::Ongoing => "still down",
+        }
+    }
+}
+
+/// A part of an outage; the phase completed at its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "OutagePart")]
+pub struct Part {
+    pub phase: Phase,
+    pub from: i64,
+    pub until: i64,
+}
+
+/// A node that failed, or the cluster without quorum.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "IncidentLoss")]
+pub struct Loss {
+    /// Empty for a loss of quorum.
+    pub node: String,
+    /// The last sign of life.
+    pub from: i64,
+    pub until: Option<i64>,
+    pub ended_by: Phase,
+    /// Absent for a loss of quorum, for a node that did not fail, and in records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detected: Option<Detected>,
+    /// How the node was fenced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fenced: Option<Text>,
+    /// An operator or a drill had the node fenced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requested: bool,
+}
+
+/// What revealed the failure of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LossDetected")]
+#[serde(rename_all = "kebab-case")]
+pub enum Detected {
+    /// The timeouts of corosync ended.
+    Timeout,
+    /// The fence device reported that the silent node was off.
+    PowerOff,
+    /// The node reported that its corosync had died.
+    CorosyncDied,
+    /// rgmanager ended and did not return, while corosync ran.
+    RgmanagerDied,
+}
+
+impl Loss {
+    /// How the failure was detected and the node was fenced, as far as that is known.
+    pub fn course(&self) -> Vec<Text> {
+        let node = &self.node;
+        let detected = self.detected.map(|detected| match detected {
+            Detected::Timeout => sentence!("The failure of {node} was detected by corosync's timeout", node),
+            Detected::PowerOff => sentence!("The fence device reported that {node} was off", node),
+            Detected::CorosyncDied => sentence!("{node} reported that its corosync had died", node),
+            Detected::RgmanagerDied => sentence!("rgmanager on {node} ended and did not restart in time", node),
+        });
+        detected.map(Text::from).into_iter().chain(self.fenced.clone()).collect()
+    }
+}
+
+/// A service that was down although it should have run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Outage {
+    pub service: String,
+    pub from: i64,
+    pub until: Option<i64>,
+    pub parts: Vec<Part>,
+    /// The first failure of a resource or client check during the outage, with its cause.
+    pub failure: Option<Text>,
+    /// Whether client checks gave the times.
+    pub by_clients: bool,
+    /// The times according to the events of the cluster; absent if only client checks failed.
+    pub reported: Option<Span>,
+}
+
+/// A period; without an end while it lasts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "OutageSpan")]
+pub struct Span {
+    pub from: i64,
+    pub until: Option<i64>,
+}
+
+/// Failures with a common cause, until everything has recovered.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Incident {
+    pub from: i64,
+    /// Absent while something is still down.
+    pub until: Option<i64>,
+    /// Nodes and quorum, in order.
+    pub losses: Vec<Loss>,
+    /// Services, the longest outage first.
+    pub outages: Vec<Outage>,
+    /// The IDs of its events.
+    events: BTreeSet<i64>,
+}
+
+impl Incident {
+    /// Whether the event belongs to this incident.
+    pub fn has(&self, event: &Event) -> bool {
+        self.events.contains(&event.id)
+    }
+
+    /// The ID of its first event.
+    pub fn id(&self) -> i64 {
+        self.events.first().copied().unwrap_or_default()
+    }
+
+    pub fn last_event(&self) -> i64 {
+        self.events.last().copied().unwrap_or_default()
+    }
+
+    /// Whether only client checks failed, and the cluster did nothing.
+    pub fn is_only_of_clients(&self) -> bool {
+        self.losses.is_empty() && self.outages.iter().all(|outage| outage.reported.is_none())
+    }
+
+    /// The incident for display. As stored, the last part of an ongoing outage has no end.
+    pub fn as_of(mut self, now: i64) -> Self {
+        for outage in self.outages.iter_mut().filter(|outage| outage.until.is_none()) {
+            outage.parts.retain(|part| part.from < now);
+            outage.parts.iter_mut().for_each(|part| part.until = part.until.min(now));
+        }
+        self
+    }
+}
+
+impl Outage {
+    pub fn duration_ms(&self, now: i64) -> i64 {
+        (self.until.unwrap_or(now) - self.from).max(0)
+    }
+}
+
+/// All incidents in these events, newest first, for tests here and in `views`. `timing` applies to events that have
+/// none stored.
+pub fn incidents(
+    newest_first: &[Event],
+    timing: Timing,
+    live: Option<&shared::status::ClusterStatus>,
+    now: i64,
+) -> Vec<Incident> {
+    let mut scan = scan::Scan::default();
+    for mut event in newest_first.iter().rev().cloned() {
+        event.data.timing.get_or_insert(timing);
+        scan.read(&event);
+    }
+    if let Some(status) = live {
+        scan.compare(status);
+    }
+    scan.incidents().into_iter().map(|incident| incident.as_of(now)).collect()
+}
+
+#[cfg(test)]
+mod tests;

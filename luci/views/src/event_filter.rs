@@ -1,0 +1,109 @@
+//! The timeline filter, as a form and as URL parameters. Pure functions.
+
+use backend::repo::event_kinds::{self, Kinds};
+use backend::repo::events::EventFilter;
+use shared::conf::model::Conf;
+
+/// Filter groups and their event kinds in the database.
+pub const GROUPS: &[(&str, &str, Kinds)] = &[
+    ("membership", "Membership and quorum", event_kinds::MEMBERSHIP),
+    ("fencing", "Fencing", event_kinds::FENCING),
+    ("services", "Services and resources", event_kinds::SERVICES),
+    ("requests", "Requests", event_kinds::REQUESTS),
+    ("configuration", "Configuration", event_kinds::CONFIGURATION),
+];
+
+/// The selected filter; empty fields match everything.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Choice {
+    /// `cluster`, `node:node1`, `service:service:web`.
+    pub about: String,
+    /// The first word of one of `GROUPS`.
+    pub group: String,
+    /// Text to search for in the event, its reason or its subject.
+    pub words: String,
+    /// Warnings and errors only.
+    pub problems: bool,
+}
+
+impl Choice {
+    /// The database filter; `None` for values that the form cannot produce.
+    pub fn filter(&self) -> Option<EventFilter> {
+        let subject = match self.about.split_once(':') {
+            None if self.about.is_empty() => None,
+            None if self.about == "cluster" => Some(("cluster", String::new())),
+            Some(("node", name)) => Some(("node", name.to_owned())),
+            Some(("service", name)) => Some(("service", name.to_owned())),
+            _ => return None,
+        };
+        let group = GROUPS.iter().find(|(word, ..)| *word == self.group);
+        if group.is_none() && !self.group.is_empty() {
+            return None;
+        }
+        let kinds = group.map(|(.., kinds)| kinds.names().map(str::to_owned).collect());
+        Some(EventFilter {
+            subject,
+            problems_only: self.problems,
+            kinds: kinds.unwrap_or_default(),
+            words: self.words.split_whitespace().map(str::to_owned).collect(),
+            before: None,
+        })
+    }
+
+    pub fn is_all(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// URL parameters of the filter; none if nothing is selected.
+    pub fn parts(&self) -> Vec<(&'static str, &str)> {
+        let problems = if self.problems { "1" } else { "" };
+        let (about, group) = (self.about.as_str(), self.group.as_str());
+        let all = [("about", about), ("group", group), ("words", self.words.trim()), ("problems", problems)];
+        all.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+    }
+
+    /// Nodes and services for a select field: value, name and whether the entry is selected. A selected entry stays in
+    /// the list even if it no longer exists.
+    pub fn subjects(&self, conf: Option<&Conf>) -> Vec<(String, String, bool)> {
+        let nodes = conf.iter().flat_map(|conf| &conf.nodes).map(|node| ("node", node.name.to_string()));
+        let services = conf.iter().flat_map(|conf| &conf.services).map(|service| ("service", service.name.to_string()));
+        let mut all: Vec<(String, String, bool)> = nodes
+            .chain(services)
+            .map(|(kind, name)| (format!("{kind}:{name}"), name))
+            .map(|(value, name)| (value.clone(), name, value == self.about))
+            .collect();
+        if let Some((_, name)) = self.about.split_once(':')
+            && !all.iter().any(|(.., chosen)| *chosen)
+        {
+            all.push((self.about.clone(), name.to_owned(), true));
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn filter_is_encoded_in_url_and_rejects_invalid_values() {
+        let choice = Choice {
+            about: "service:service:web".into(),
+            group: "fencing".into(),
+            words: " twice bmc".into(),
+            problems: true,
+        };
+        assert_eq!(
+            choice.parts(),
+            [("about", "service:service:web"), ("group", "fencing"), ("words", "twice bmc"), ("problems", "1")]
+        );
+        let filter = choice.filter().unwrap();
+        assert_eq!(filter.words, ["twice", "bmc"]);
+        assert_eq!(filter.subject, Some(("service", "service:web".to_owned())));
+        assert!(filter.problems_only && filter.kinds.contains(&"fenced".to_owned()));
+        assert!(Choice::default().is_all() && Choice::default().parts().is_empty());
+        for (about, group) in [("host:web", ""), ("web", ""), ("", "weather")] {
+            assert!(Choice { about: about.into(), group: group.into(), ..Choice::default() }.filter().is_none());
+        }
+    }
+}

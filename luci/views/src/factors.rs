@@ -1,0 +1,93 @@
+//! The page for two-factor authentication. The QR code is drawn here, so no external resource is loaded.
+
+use askama::Template;
+use backend::app::factors::Enrolment;
+use backend::language::filters;
+use qrcodegen::{QrCode, QrCodeEcc};
+
+use super::Shell;
+use super::form_errors::FormErrors;
+
+/// Quiet zone of a QR code in modules; scanners need it (ISO/IEC 18004).
+const QUIET: i32 = 4;
+
+/// A QR code as the path of an SVG picture.
+#[derive(Debug)]
+pub struct Picture {
+    /// Modules on one side, including the quiet zone.
+    pub side: i32,
+    pub path: String,
+}
+
+impl Picture {
+    /// `None` if the text is too long for a QR code. A secret and a name are never that long.
+    fn of(text: &str) -> Option<Self> {
+        let code = QrCode::encode_text(text, QrCodeEcc::Medium).ok()?;
+        let mut path = String::new();
+        for y in 0..code.size() {
+            for x in 0..code.size() {
+                if code.get_module(x, y) {
+                    path.push_str(&format!("M{} {}h1v1h-1z", x + QUIET, y + QUIET));
+                }
+            }
+        }
+        Some(Self { side: code.size() + 2 * QUIET, path })
+    }
+}
+
+/// The data for an authenticator app.
+#[derive(Debug)]
+pub struct Secret {
+    /// In groups of four characters, for manual entry.
+    pub text: String,
+    pub address: String,
+    pub picture: Option<Picture>,
+}
+
+impl From<&Enrolment> for Secret {
+    fn from(enrolment: &Enrolment) -> Self {
+        let letters: Vec<char> = enrolment.secret.chars().collect();
+        let groups: Vec<String> = letters.chunks(4).map(|group| group.iter().collect()).collect();
+        Self { text: groups.join(" "), address: enrolment.address.clone(), picture: Picture::of(&enrolment.address) }
+    }
+}
+
+/// State of the setup.
+#[derive(Debug)]
+pub enum FactorStep {
+    Off,
+    /// The user is adding the secret to an authenticator app.
+    Enrol(Secret),
+    /// The recovery codes; they are shown only once.
+    Codes(Vec<String>),
+    On {
+        since: String,
+        codes_left: i64,
+    },
+}
+
+#[derive(Debug, Template)]
+#[template(path = "account/factor.html")]
+pub struct FactorPage {
+    pub shell: Shell,
+    pub step: FactorStep,
+    /// The account must set up a second factor before it can do anything else.
+    pub demanded: bool,
+    pub errors: FormErrors,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn qr_code_has_finder_patterns_and_quiet_zone() {
+        let picture = Picture::of("otpauth://totp/luci:admin?secret=ABCDEFGHIJKLMNOPQRSTUVWXYZ234567&issuer=luci");
+        let picture = picture.expect("short enough");
+        let far = picture.side - QUIET - 1;
+        for (x, y) in [(QUIET, QUIET), (far, QUIET), (QUIET, far)] {
+            assert!(picture.path.contains(&format!("M{x} {y}h1")), "{x} {y}");
+        }
+        assert!(!picture.path.contains("M0 ") && !picture.path.contains("M3 "));
+    }
+}

@@ -1,0 +1,99 @@
+//! Forms for fence devices and for their use by a node. The fields come from the agent's metadata, or from a built-in
+//! list if no node has reported the metadata yet.
+
+use shared::agents::metadata::{AgentSchema, Given, Parameter};
+use shared::conf::edit::Attributes;
+
+use super::agents::{FENCE_FIELDS, PLUG, fence_agent};
+use crate::fields::{AttributeForm, Field, extras, field};
+use crate::schema_form::{Drawing, Place, language_of_agents};
+
+/// Parameters that nearly every device needs, in the order of the form. All others are collapsed.
+const FIRST: &[&str] = &[
+    "ip",
+    "ipaddr",
+    "username",
+    "login",
+    "password",
+    "passwd",
+    "lanplus",
+    "ssl_insecure",
+    "community",
+    "key_file",
+    "multicast_address",
+    "region",
+    "devices",
+];
+
+/// Fields of a device that several nodes share.
+pub fn device(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
+    let Some(schema) = schema else { return AttributeForm::device(agent, attributes) };
+    let rank = |name: &str| FIRST.iter().position(|first| *first == name);
+    let mut form = drawn(schema, attributes, &["name", "agent"], |parameter| match parameter.given {
+        Given::Once if rank(&parameter.name).is_some() => Place::Common,
+        Given::Once => Place::Advanced,
+        Given::PerNode | Given::PerRun => Place::Absent,
+    });
+    form.fields.sort_by_key(|field| rank(&field.name).unwrap_or(FIRST.len()));
+    form
+}
+
+/// Fields for one node's fence instance.
+pub fn instance(agent: &str, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
+    let Some(schema) = schema else { return AttributeForm::instance(agent, attributes) };
+    drawn(schema, attributes, &[], |parameter| match parameter.given {
+        Given::PerNode => Place::Common,
+        // In a two-node cluster, a delay on one device prevents both nodes from fencing each other.
+        Given::Once if parameter.name == "delay" => Place::Common,
+        Given::Once | Given::PerRun => Place::Absent,
+    })
+}
+
+fn drawn(
+    schema: &AgentSchema,
+    attributes: &Attributes,
+    elsewhere: &[&str],
+    place: impl Fn(&Parameter) -> Place,
+) -> AttributeForm {
+    let mut form = Drawing { schema, attributes, elsewhere, language: language_of_agents(), kind: None }.form(place);
+    for field in form.fields.iter_mut().chain(&mut form.advanced).chain(&mut form.older) {
+        give_label(schema, field);
+    }
+    form
+}
+
+/// The label from RHEL 6, if there was one.
+fn give_label(schema: &AgentSchema, field: &mut Field) {
+    let known = names(schema, &field.name).find_map(|name| FENCE_FIELDS.iter().find(|row| row.0 == name));
+    if let Some((_, label, ..)) = known {
+        (*label).clone_into(&mut field.label);
+        field.label_lang = None;
+    }
+}
+
+/// The name of a parameter and its deprecated names.
+fn names<'s>(schema: &'s AgentSchema, name: &'s str) -> impl Iterator<Item = &'s str> {
+    let older = schema.parameters.iter().filter(move |older| older.replaced_by.as_deref() == Some(name));
+    std::iter::once(name).chain(older.map(|older| older.name.as_str()))
+}
+
+impl AttributeForm {
+    /// The form for a fence device with this agent.
+    pub fn device(agent: &str, attributes: &Attributes) -> Self {
+        let names = fence_agent(agent).map_or(&["ipaddr", "login", "passwd"][..], |known| known.device);
+        let fields: Vec<Field> = names.iter().map(|name| field(FENCE_FIELDS, name, attributes, false)).collect();
+        Self {
+            extras: extras(attributes, &fields, &["name", "agent"]),
+            advanced: Vec::new(),
+            older: Vec::new(),
+            fields,
+        }
+    }
+
+    /// The form for a node's fence instance.
+    pub fn instance(agent: &str, attributes: &Attributes) -> Self {
+        let names = fence_agent(agent).map_or(PLUG, |known| known.instance);
+        let fields: Vec<Field> = names.iter().map(|name| field(FENCE_FIELDS, name, attributes, false)).collect();
+        Self { extras: extras(attributes, &fields, &[]), advanced: Vec::new(), older: Vec::new(), fields }
+    }
+}

@@ -1,0 +1,127 @@
+//! The types of resources, and the page to choose one.
+
+use askama::Template;
+use backend::app::agents::AgentChoice;
+use backend::language::filters;
+use backend::url::part;
+use shared::agents::kinds::Runs;
+use shared::agents::mapping;
+use shared::sentence::Text;
+
+use crate::Shell;
+use crate::head::HeadPanel;
+
+/// A resource type that can be added.
+#[derive(Debug, Clone)]
+pub struct KindChoice {
+    pub kind: &'static str,
+    pub title: &'static str,
+}
+
+/// The names of these elements have the versions of RHEL 6, but their agents run any version.
+fn title(kind: &str, title: &'static str) -> &'static str {
+    match kind {
+        "postgres-8" => "PostgreSQL",
+        "tomcat-5" | "tomcat-6" => "Tomcat",
+        _ => title,
+    }
+}
+
+/// All supported resource types, in the order of the table of kinds. `tomcat-5` is the same as `tomcat-6`.
+pub fn kind_choices() -> Vec<KindChoice> {
+    mapping::kinds()
+        .iter()
+        .filter(|kind| !matches!(kind.runs, Runs::Not { .. }) && !matches!(kind.name, "vm" | "service" | "tomcat-5"))
+        .map(|kind| KindChoice { kind: kind.name, title: title(kind.name, kind.title) })
+        .collect()
+}
+
+/// The display name of a resource type.
+pub fn kind_title(kind: &str) -> String {
+    mapping::kind(kind).map_or_else(|| kind.to_owned(), |row| title(row.name, row.title).to_owned())
+}
+
+/// Choices for a new resource: a shared resource, a RHEL 6 type or any agent installed on the nodes.
+#[derive(Debug, Template)]
+#[template(path = "resources/kinds.html")]
+pub struct KindsPage {
+    pub shell: Shell,
+    pub head: HeadPanel,
+    pub heading: Text,
+    /// The search text.
+    pub query: String,
+    pub kinds: Vec<KindChoice>,
+    pub agents: Vec<AgentChoice>,
+    /// Total number of agents without the search.
+    pub agents_all: usize,
+    /// Path of this page.
+    pub to: String,
+    pub back: String,
+    /// Existing shared resources: `kind:name` and label.
+    pub shared: Vec<(String, String)>,
+    /// Position of the parent; `None` for a shared resource.
+    pub parent: Option<String>,
+    /// Index among the children of the parent; `None` for the end.
+    pub at: Option<usize>,
+    /// Fingerprint of the resource at that position.
+    pub expected: String,
+    pub base: String,
+}
+
+impl KindsPage {
+    /// Path of the form for a type.
+    pub fn kind_address(&self, kind: &str) -> String {
+        format!("{}?{}kind={kind}", self.to, self.parent_query())
+    }
+
+    /// Path of the form for an agent.
+    pub fn agent_address(&self, agent: &str) -> String {
+        format!("{}?{}kind=ocf&agent={}", self.to, self.parent_query(), part(agent))
+    }
+
+    fn parent_query(&self) -> String {
+        let parent = self.parent.iter().map(|parent| format!("parent={parent}&"));
+        parent.chain(self.at.iter().map(|at| format!("at={at}&"))).collect()
+    }
+}
+
+/// Whether a type matches the search text.
+pub fn kind_matches(kind: &KindChoice, query: &str) -> bool {
+    let runs = mapping::kind(kind.kind).and_then(|row| match row.runs {
+        Runs::Ocf { agent, .. } => Some(agent),
+        _ => None,
+    });
+    let said = backend::language::plain_told(kind.title);
+    matches(query, &[kind.kind, kind.title, &said, runs.unwrap_or_default()])
+}
+
+/// Whether an agent matches the search text.
+pub fn agent_matches(agent: &AgentChoice, query: &str) -> bool {
+    matches(query, &[&agent.name, &agent.short])
+}
+
+/// Whether every word occurs in one of the texts.
+pub(super) fn matches(query: &str, texts: &[&str]) -> bool {
+    let texts: Vec<String> = texts.iter().map(|text| text.to_lowercase()).collect();
+    query.to_lowercase().split_whitespace().all(|word| texts.iter().any(|text| text.contains(word)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agents_are_found_by_every_word_in_name_or_description() {
+        let agent = AgentChoice {
+            name: "ocf:heartbeat:nginx".into(),
+            short: "Manages an Nginx web server".into(),
+            missing_on: Vec::new(),
+            problem: None,
+        };
+        for (query, found) in [("", true), ("NGINX", true), ("web server", true), ("web mail", false)] {
+            assert_eq!(agent_matches(&agent, query), found, "{query}");
+        }
+        let ip = KindChoice { kind: "ip", title: "IP address" };
+        assert!(kind_matches(&ip, "ipaddr2") && kind_matches(&ip, "address") && !kind_matches(&ip, "mount"));
+    }
+}

@@ -1,0 +1,333 @@
+//! Builds a form from an agent's metadata: a widget for each parameter type, defaults as placeholders and descriptions
+//! as help. Used for fence devices, their use by nodes, and resources. Pure functions from schema and attributes to
+//! fields.
+
+use backend::language::{Language, spoken};
+use management::formats::secret_marks::is_secret;
+use shared::agents::kinds::Kind;
+use shared::agents::mapping;
+use shared::agents::metadata::{AgentSchema, Parameter, ParameterType, in_language};
+use shared::conf::edit::Attributes;
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::fields::{AttributeForm, Field, Widget, Words, extras};
+
+/// Where a parameter appears in the form.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Place {
+    /// At the top, in the order of the schema, with required parameters first.
+    Common,
+    /// Collapsed, unless it has a value.
+    Advanced,
+    /// Not in the form; an existing value gets a generic row, so that it is not lost.
+    Absent,
+}
+
+/// The input for a form.
+#[derive(Debug, Clone, Copy)]
+pub struct Drawing<'a> {
+    pub schema: &'a AgentSchema,
+    /// Attributes from the configuration.
+    pub attributes: &'a Attributes,
+    /// Attributes that the page shows elsewhere.
+    pub elsewhere: &'a [&'a str],
+    /// Language of the agent's texts: `en`, `zh_CN` or `zh_TW`.
+    pub language: &'a str,
+    /// The element type, if some of its attributes have the same names as parameters of the agent.
+    pub kind: Option<&'a Kind>,
+}
+
+impl Drawing<'_> {
+    /// Builds the form; `place` decides where each parameter appears.
+    pub fn form(self, place: impl Fn(&Parameter) -> Place) -> AttributeForm {
+        let (mut required, mut common, mut advanced, mut older) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for parameter in &self.schema.parameters {
+            let set = self.is_set(&parameter.name);
+            let place = match place(parameter) {
+                Place::Absent => continue,
+                // If the configuration uses a deprecated name, the form edits that attribute.
+                _ if self.has_older_name(parameter) => continue,
+                place => place,
+            };
+            let field = self.field(parameter, &self.attribute(&parameter.name));
+            match place {
+                _ if parameter.deprecated && !set => older.push(field),
+                _ if parameter.required => required.push(field),
+                Place::Advanced if !set => advanced.push(field),
+                _ => common.push(field),
+            }
+        }
+        required.append(&mut common);
+        let fields = required.iter().chain(&advanced).chain(&older);
+        let extras = extras(self.attributes, fields, self.elsewhere);
+        AttributeForm { fields: required, advanced, older, extras }
+    }
+
+    /// The attribute that sets a parameter.
+    fn attribute(self, parameter: &str) -> String {
+        self.kind.and_then(|kind| mapping::attribute_for(kind, parameter)).unwrap_or_else(|| parameter.to_owned())
+    }
+
+    /// The field for a parameter, named after the attribute in cluster.conf.
+    pub fn field(self, parameter: &Parameter, attribute: &str) -> Field {
+        let value = self.attributes.get(attribute).cloned().unwrap_or_default();
+        let (widget, choices) = widget(parameter, &value);
+        let value = match (&parameter.kind, widget) {
+            (ParameterType::Boolean, Widget::Options) => choices_value(&choices, &value),
+            _ => value,
+        };
+        let (label, words) = self.words(parameter);
+        Field {
+            name: attribute.to_owned(),
+            label,
+            label_lang: Some("en"),
+            words,
+            notes: notes(parameter),
+            unit: if widget == Widget::Text && parameter.kind == ParameterType::Seconds { "s" } else { "" },
+            deprecated: parameter.deprecated,
+            placeholder: placeholder(parameter),
+            widget,
+            choices,
+            value,
+            required: parameter.required,
+            ..Field::default()
+        }
+    }
+
+    fn is_set(self, name: &str) -> bool {
+        self.attributes.get(&self.attribute(name)).is_some_and(|value| !value.is_empty())
+    }
+
+    fn has_older_name(self, parameter: &Parameter) -> bool {
+        let older = |one: &&Parameter| one.replaced_by.as_deref() == Some(&parameter.name);
+        !self.is_set(&parameter.name)
+            && self.schema.parameters.iter().filter(older).any(|older| self.is_set(&older.name))
+    }
+
+    /// Label and help: the agent's short description is the label if it is short enough, the long description is the
+    /// help.
+    fn words(self, parameter: &Parameter) -> (String, Words) {
+        let short = in_language(&parameter.short, self.language);
+        let long = in_language(&parameter.long, self.language);
+        let lang = if parameter.long.contains_key(self.language) { tag(self.language) } else { "en" };
+        let short = one_line(short);
+        let short = short.trim_end_matches('.');
+        let is_label = !short.is_empty() && short.chars().count() <= LABEL_CHARS_MAX;
+        let label = if is_label { short } else { &parameter.name };
+        let help = match is_label {
+            true if one_line(long).trim_end_matches('.') == short => String::new(),
+            true => long.to_owned(),
+            false if one_line(long).contains(short) => long.to_owned(),
+            false => format!("{short}. {long}"),
+        };
+        (label.to_owned(), folded(lang, &help))
+    }
+}
+
+/// Longer descriptions are used as help.
+const LABEL_CHARS_MAX: usize = 48;
+/// Shorter help is shown in full.
+const HELP_CHARS_MAX: usize = 200;
+
+/// The user's language as a locale name of agent metadata.
+pub fn language_of_agents() -> &'static str {
+    spoken().locale()
+}
+
+/// The language as a tag for pages.
+fn tag(locale: &str) -> &'static str {
+    Language::ALL.into_iter().find(|language| language.locale() == locale).unwrap_or(Language::English).tag()
+}
+
+fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Help text; everything after the first sentence of a long text is collapsed.
+pub fn folded(lang: &'static str, text: &str) -> Words {
+    let text = text.replace("\r\n", "\n");
+    let mut paragraphs: Vec<String> =
+        text.split("\n\n").map(one_line).filter(|paragraph| !paragraph.is_empty()).collect();
+    if paragraphs.is_empty() {
+        return Words::default();
+    }
+    let first = paragraphs.remove(0);
+    let length = |text: &str| text.chars().count();
+    if length(&first) + paragraphs.iter().map(|one| length(one)).sum::<usize>() <= HELP_CHARS_MAX {
+        let first = std::iter::once(first).chain(paragraphs).collect::<Vec<_>>().join(" ");
+        return Words { lang, first, rest: Vec::new() };
+    }
+    match first.split_once(". ") {
+        Some((sentence, rest)) if length(sentence) <= HELP_CHARS_MAX => {
+            paragraphs.insert(0, rest.to_owned());
+            Words { lang, first: format!("{sentence}."), rest: paragraphs }
+        }
+        _ if length(&first) <= HELP_CHARS_MAX => Words { lang, first, rest: paragraphs },
+        _ => {
+            paragraphs.insert(0, first);
+            Words { lang, first: String::new(), rest: paragraphs }
+        }
+    }
+}
+
+/// Limits of the value, and the replacement of a deprecated name.
+fn notes(parameter: &Parameter) -> Vec<Text> {
+    let bounds = match &parameter.kind {
+        ParameterType::Integer { min: Some(min), max: Some(max) } => Some(sentence!("{min} to {max}.", min, max)),
+        ParameterType::Integer { min: Some(min), max: None } => Some(sentence!("{min} or more.", min)),
+        ParameterType::Integer { min: None, max: Some(max) } => Some(sentence!("{max} or less.", max)),
+        ParameterType::Seconds => Some(sentence!("Seconds, or a value with a unit: 30, 2m.")),
+        _ => None,
+    };
+    let older = match (&parameter.replaced_by, parameter.deprecated) {
+        (Some(newer), _) => Some(sentence!("Deprecated; use {newer}.", newer)),
+        (None, true) => Some(sentence!("Deprecated.")),
+        (None, false) => None,
+    };
+    [bounds, older].into_iter().flatten().map(Text::from).collect()
+}
+
+fn placeholder(parameter: &Parameter) -> Text {
+    match &parameter.default {
+        // Never show the default of a secret in the form.
+        Some(default) if !default.is_empty() && !parameter.secret => sentence!("default: {default}", default).into(),
+        _ => Text::default(),
+    }
+}
+
+fn widget(parameter: &Parameter, value: &str) -> (Widget, Vec<(String, Text)>) {
+    let sounds_secret = parameter.kind == ParameterType::String && is_secret(&parameter.name);
+    if parameter.secret || sounds_secret {
+        return (Widget::Secret, Vec::new());
+    }
+    let none = match &parameter.default {
+        Some(default) if parameter.kind == ParameterType::Boolean && truth(default).is_some() => {
+            if truth(default) == Some(true) { "default (on)".into() } else { "default (off)".into() }
+        }
+        Some(default) if !default.is_empty() => sentence!("default ({default})", default).into(),
+        _ => Text::from("default"),
+    };
+    let mut choices = vec![(String::new(), none)];
+    match &parameter.kind {
+        ParameterType::String | ParameterType::Seconds => return (Widget::Text, Vec::new()),
+        ParameterType::Integer { .. } => return (Widget::Number, Vec::new()),
+        ParameterType::Boolean => {
+            let (on, off) = spelling(parameter.default.as_deref());
+            choices.extend([(on.to_owned(), "on".into()), (off.to_owned(), "off".into())]);
+        }
+        ParameterType::Select { options } => {
+            choices.extend(options.iter().map(|option| (option.clone(), option.into())));
+        }
+    }
+    // Keep a value that the agent does not list; otherwise submitting the form would remove it.
+    let known = choices.iter().any(|(option, _)| option == value) || truth(value).is_some();
+    if !known {
+        choices.push((value.to_owned(), sentence!("{value} (not supported by the agent)", value).into()));
+    }
+    (Widget::Options, choices)
+}
+
+/// The agent's spelling of true and false: some agents accept only their own spelling.
+fn spelling(default: Option<&str>) -> (&'static str, &'static str) {
+    match default.map(str::to_ascii_lowercase).as_deref() {
+        Some("true" | "false") => ("true", "false"),
+        Some("yes" | "no") => ("yes", "no"),
+        Some("on" | "off") => ("on", "off"),
+        _ => ("1", "0"),
+    }
+}
+
+fn truth(value: &str) -> Option<bool> {
+    match value.to_ascii_lowercase().as_str() {
+        "1" | "true" | "yes" | "on" | "y" => Some(true),
+        "0" | "false" | "no" | "off" | "n" => Some(false),
+        _ => None,
+    }
+}
+
+/// The option that is equivalent to the value.
+fn choices_value(choices: &[(String, Text)], value: &str) -> String {
+    let same = |option: &str| option == value || truth(option).is_some() && truth(option) == truth(value);
+    choices.iter().find(|(option, _)| same(option)).map_or_else(|| value.to_owned(), |(option, _)| option.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use shared::agents::metadata::{AgentClass, parse};
+
+    use super::*;
+
+    const METADATA: &str = r#"<resource-agent name="fence_x"><parameters>
+<parameter name="ip" required="1" obsoletes="ipaddr"><content type="string"/><shortdesc lang="en">IP address</shortdesc></parameter>
+<parameter name="ipaddr" required="1" deprecated="1"><content type="string"/></parameter>
+<parameter name="password"><content type="string" default="admin"/></parameter>
+<parameter name="lanplus"><content type="boolean" default="false"/></parameter>
+<parameter name="cipher"><content type="integer" default="3"/></parameter>
+<parameter name="method"><content type="select" default="onoff"><option value="onoff"/><option value="cycle"/></content></parameter>
+</parameters><actions><action name="off"/></actions></resource-agent>"#;
+
+    fn render(attributes: &[(&str, &str)]) -> AttributeForm {
+        let schema = parse(AgentClass::Fence, METADATA).unwrap();
+        let attributes = attributes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let drawing =
+            Drawing { schema: &schema, attributes: &attributes, elsewhere: &["name"], language: "en", kind: None };
+        drawing.form(|parameter| match parameter.name.as_str() {
+            "lanplus" => Place::Common,
+            _ => Place::Advanced,
+        })
+    }
+
+    fn names(fields: &[Field]) -> Vec<&str> {
+        fields.iter().map(|field| field.name.as_str()).collect()
+    }
+
+    #[test]
+    fn required_fields_come_first_and_advanced_ones_are_collapsed() {
+        let form = render(&[]);
+        assert_eq!(names(&form.fields), ["ip", "lanplus"]);
+        assert_eq!(names(&form.advanced), ["password", "cipher", "method"]);
+        assert!(form.fields[0].required && form.fields[0].label == "IP address");
+        assert_eq!(names(&form.older), ["ipaddr"]);
+        assert_eq!(form.older[0].notes, ["Deprecated; use ip."]);
+        assert_eq!(form.advanced[1].placeholder, "default: 3");
+        assert_eq!(form.advanced[1].widget, Widget::Number);
+    }
+
+    #[test]
+    fn set_fields_are_visible_and_deprecated_name_replaces_current_one() {
+        let form = render(&[("ipaddr", "10.0.0.1"), ("method", "cycle"), ("name", "bmc"), ("odd", "1")]);
+        assert_eq!(names(&form.fields), ["ipaddr", "lanplus", "method"]);
+        assert_eq!(form.extras[0].name, "odd");
+        assert!(form.extras.iter().all(|extra| extra.name != "name"));
+    }
+
+    #[test]
+    fn a_long_text_shows_its_first_sentence_and_folds_the_rest_away() {
+        let words = folded("en", "Short\n  text.");
+        assert_eq!((words.first.as_str(), words.rest.len()), ("Short text.", 0));
+        let words = folded("en", &format!("What it is. {}\n\nWARNING: more", "why ".repeat(80)));
+        assert_eq!(words.first, "What it is.");
+        assert_eq!(words.rest.last().map(String::as_str), Some("WARNING: more"));
+        assert_eq!(words.warnings(), ["WARNING: more"], "is seen without opening anything");
+        assert!(folded("en", " \n ").is_empty());
+    }
+
+    #[test]
+    fn switch_uses_agent_spelling_and_maps_equivalent_values() {
+        let form = render(&[("lanplus", "1")]);
+        let options = form.fields[1].options().unwrap();
+        let options = Vec::from_iter(options.iter().map(|(value, text, chosen)| (*value, text.as_str(), *chosen)));
+        assert_eq!(options, [("", "default (off)", false), ("true", "on", true), ("false", "off", false)]);
+    }
+
+    #[test]
+    fn a_value_that_is_not_offered_stays_visible_and_a_secret_does_not() {
+        let form = render(&[("method", "other"), ("password", "geheim")]);
+        let method = form.fields.iter().find(|field| field.name == "method").unwrap();
+        let (value, text, chosen) = method.options().unwrap().pop().unwrap();
+        assert_eq!((value, text.as_str(), chosen), ("other", "other (not supported by the agent)", true));
+        let password = form.fields.iter().find(|field| field.name == "password").unwrap();
+        assert_eq!((password.shown(), password.placeholder.as_str()), ("", ""));
+    }
+}

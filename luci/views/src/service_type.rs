@@ -1,0 +1,86 @@
+//! What a service is, in a word: `PostgreSQL`, `nginx`, `Samba`.
+
+use backend::language;
+use shared::conf::model::{Resource, Service};
+
+use super::resources::kinds::kind_title;
+
+/// Resources that only support a program.
+const BASE: [&str; 8] = ["ip", "fs", "lvm", "netfs", "nfsclient", "drbd", "bind-mount", "clusterfs"];
+
+/// The names of units, init scripts, agents and resource types, with their product.
+const PRODUCTS: [(&[&str], &str); 15] = [
+    (&["apache", "apache2", "httpd"], "Apache"),
+    (&["bind9", "named"], "BIND"),
+    (&["compose", "docker-compose"], "Compose"),
+    (&["haproxy"], "HAProxy"),
+    (&["lvs"], "LVS"),
+    (&["mariadb"], "MariaDB"),
+    (&["mysql", "mysqld"], "MySQL"),
+    (&["nfs-server", "nfs-kernel-server", "nfsserver", "nfsexport", "exportfs"], "NFS"),
+    (&["nginx"], "nginx"),
+    (&["postfix"], "Postfix"),
+    (&["postgresql", "pgsql", "pgsqlms"], "PostgreSQL"),
+    (&["redis", "redis-server"], "Redis"),
+    (&["samba", "smb", "smbd"], "Samba"),
+    (&["valkey", "valkey-server"], "Valkey"),
+    (&["vm", "VirtualDomain"], "VM"),
+];
+
+/// All resources of a tree, parents first.
+pub(crate) fn flatten(tree: &[Resource]) -> Vec<&Resource> {
+    tree.iter().flat_map(|resource| [resource].into_iter().chain(flatten(&resource.children))).collect()
+}
+
+/// The database, else the last known product, else the last program. Empty for addresses and storage alone.
+pub(crate) fn service_type(service: &Service) -> String {
+    if let Some(database) = &service.database {
+        return database.kind.title().to_owned();
+    }
+    let mut programs = flatten(&service.tree);
+    programs.retain(|resource| !BASE.contains(&resource.kind.as_str()));
+    let product = programs.iter().rev().find_map(|resource| {
+        let name = program(resource).unwrap_or(&resource.kind);
+        PRODUCTS.iter().find(|(names, _)| names.contains(&name)).map(|(_, product)| *product)
+    });
+    let other = |resource: &&Resource| match program(resource) {
+        Some(name) if name != service.name.bare() => name.to_owned(),
+        _ => language::plain(&kind_title(&resource.kind)),
+    };
+    product.map(str::to_owned).or_else(|| programs.last().map(other)).unwrap_or_default()
+}
+
+/// The unit, script or agent, without its folder, provider, instance and suffix.
+fn program(resource: &Resource) -> Option<&str> {
+    let attribute = |name: &str| resource.attributes.get(name);
+    let whole = match resource.kind.as_str() {
+        "systemd" => attribute("unit"),
+        "script" => attribute("file"),
+        "ocf" | "replicated" => attribute("type").or_else(|| attribute("agent")),
+        _ => None,
+    };
+    whole?.rsplit(['/', ':']).next()?.split(['@', '.']).next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_is_named_after_its_program() {
+        for (resources, expected) in [
+            ("<systemd name='a' unit='postgresql@15-main.service'/>", "PostgreSQL"),
+            ("<systemd name='a' unit='smbd.service'/><systemd name='b' unit='wsdd.service'/>", "Samba"),
+            ("<script name='a' file='/etc/init.d/httpd'/>", "Apache"),
+            ("<systemd name='a' unit='gitea.service'/>", "gitea"),
+            ("<systemd name='a' unit='shop.service'/>", "Systemd unit"),
+            ("", ""),
+        ] {
+            let conf = shared::conf::load_view(&format!(
+                "<cluster name='c' config_version='1'><clusternodes><clusternode name='n' nodeid='1'/></clusternodes>\
+                 <rm><service name='shop'>{resources}<ip address='10.0.0.1'/></service></rm></cluster>"
+            ));
+            assert_eq!(service_type(&conf.unwrap().services[0]), expected);
+        }
+    }
+}

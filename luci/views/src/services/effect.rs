@@ -1,0 +1,78 @@
+//! The page that shows the effect of a request before it stops or moves a service.
+
+use askama::Template;
+use backend::language::filters;
+use shared::sentence;
+use shared::sentence::Text;
+use shared::status::Command;
+
+use crate::Shell;
+
+/// What requests of one kind do.
+#[derive(Debug)]
+pub struct Effect {
+    heading: Text,
+    text: &'static str,
+    /// The commands that do the same, one per line.
+    commands: String,
+}
+
+impl Effect {
+    /// `None` if the requests neither stop nor move a service, and need no confirmation.
+    pub fn of(commands: &[Command]) -> Option<Self> {
+        const MOVES: &str = "The service stops, then starts on the other node. Clients lose their connections.";
+        let names: Vec<&str> = commands.iter().filter_map(|command| Some(command.service()?.bare())).collect();
+        let services = names.join(", ");
+        let (heading, text) = match commands.first()? {
+            Command::Relocate { to: Some(node), .. } => {
+                (sentence!("Relocate {services} to {node}", services, node), MOVES)
+            }
+            Command::Relocate { to: None, .. } => (sentence!("Relocate {services}", services), MOVES),
+            Command::Migrate { to: node, .. } => {
+                let text = "The virtual machine keeps running while it moves.";
+                (sentence!("Migrate {services} to {node}", services, node), text)
+            }
+            Command::Restart { .. } => {
+                let text = "The service stops, then starts on the same node. Clients lose their connections.";
+                (sentence!("Restart {services}", services), text)
+            }
+            Command::Stop { .. } => {
+                let text = "The service stops. It may start again when a node joins or leaves.";
+                (sentence!("Stop {services}", services), text)
+            }
+            Command::Disable { .. } => {
+                let text = "The service stops and stays stopped until you start it.";
+                (sentence!("Disable {name}", name = services), text)
+            }
+            Command::Unfreeze { .. } => {
+                let text =
+                    "Checks and failover resume. If the service has failed meanwhile, it restarts or moves at once.";
+                (sentence!("Unfreeze {services}", services), text)
+            }
+            Command::Lock => {
+                let text = "Until you unlock them, no service starts or moves, even after a failure.";
+                (sentence!("Lock services"), text)
+            }
+            Command::Unlock => {
+                let text = "Services start and move again. Those that were held back by the lock do so at once.";
+                (sentence!("Unlock services"), text)
+            }
+            _ => return None,
+        };
+        let line = management::formats::commands::of_request;
+        Some(Self { heading: heading.into(), text, commands: commands.iter().map(line).collect::<Vec<_>>().join("\n") })
+    }
+}
+
+#[derive(Debug, Template)]
+#[template(path = "services/confirm.html")]
+pub struct EffectPage {
+    pub shell: Shell,
+    pub effect: Effect,
+    /// What the cluster predicts for each affected service.
+    pub changes: Vec<Text>,
+    /// Where the form goes, and its fields.
+    pub action: String,
+    pub hidden: Vec<(&'static str, String)>,
+    pub back: String,
+}

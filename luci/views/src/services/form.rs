@@ -1,0 +1,174 @@
+//! The form of a service.
+
+use askama::Template;
+use backend::language::filters;
+use shared::conf::edit::Attributes;
+use shared::conf::model::{Conf, Recovery, Service};
+
+use super::tiles::KindTile;
+use crate::Shell;
+use crate::form_errors::FormErrors;
+use crate::head::HeadPanel;
+
+/// Fields of a service.
+#[derive(Debug, Clone)]
+pub struct ServiceForm {
+    pub name: String,
+    pub autostart: bool,
+    pub exclusive: bool,
+    pub domain: String,
+    pub recovery: String,
+    pub max_restarts: String,
+    pub restart_expire_time: String,
+    /// Full names, like `after`.
+    pub depend: Vec<String>,
+    pub after: Vec<String>,
+    pub memory: String,
+    pub cpus: String,
+    /// Whether it runs on every node of its domain.
+    pub copies: bool,
+    /// A virtual machine cannot have copies.
+    pub is_vm: bool,
+    /// The services with copies that must run on its node, by their full names.
+    pub needs: Vec<String>,
+    /// The other services with copies.
+    pub needable: Vec<String>,
+    pub targets: String,
+    /// The cluster has connectivity targets.
+    pub has_targets: bool,
+    /// Names of the failover domains.
+    pub domains: Vec<String>,
+    /// Other services.
+    pub others: Vec<String>,
+}
+
+/// A list from which one other service is selected.
+#[derive(Debug)]
+pub struct Selector<'a> {
+    pub id: String,
+    pub field: &'static str,
+    pub caption: &'static str,
+    chosen: &'a str,
+}
+
+impl Selector<'_> {
+    pub fn is_chosen(&self, name: &str) -> bool {
+        self.chosen == name
+    }
+}
+
+impl ServiceForm {
+    /// Attributes that differ from another form. Stored values stay in this form, so submitting it again does not undo
+    /// changes that others made in the meantime.
+    pub fn differing(&self, other: &Self) -> Vec<(&'static str, String)> {
+        let flag = |set: bool| if set { "1" } else { "0" }.to_owned();
+        let rows = [
+            ("autostart", flag(self.autostart), flag(other.autostart)),
+            ("exclusive", flag(self.exclusive), flag(other.exclusive)),
+            ("domain", self.domain.clone(), other.domain.clone()),
+            ("recovery", self.recovery.clone(), other.recovery.clone()),
+            ("max_restarts", self.max_restarts.clone(), other.max_restarts.clone()),
+            ("restart_expire_time", self.restart_expire_time.clone(), other.restart_expire_time.clone()),
+            ("depend", self.depend.join(", "), other.depend.join(", ")),
+            ("after", self.after.join(", "), other.after.join(", ")),
+            ("memory", self.memory.clone(), other.memory.clone()),
+            ("cpus", self.cpus.clone(), other.cpus.clone()),
+            ("copies", flag(self.copies), flag(other.copies)),
+            ("needs", self.needs.join(", "), other.needs.join(", ")),
+            ("targets", self.targets.clone(), other.targets.clone()),
+        ];
+        rows.into_iter().filter(|(_, own, theirs)| own != theirs).map(|(name, _, theirs)| (name, theirs)).collect()
+    }
+
+    /// For a new service.
+    pub fn empty(conf: &Conf) -> Self {
+        Self {
+            name: String::new(),
+            autostart: true,
+            exclusive: false,
+            domain: String::new(),
+            recovery: "relocate".into(),
+            max_restarts: String::new(),
+            restart_expire_time: String::new(),
+            depend: Vec::new(),
+            after: Vec::new(),
+            memory: String::new(),
+            cpus: String::new(),
+            copies: false,
+            is_vm: false,
+            needs: Vec::new(),
+            needable: conf.services.iter().filter(|other| other.copies).map(|other| other.name.to_string()).collect(),
+            targets: String::new(),
+            has_targets: !conf.connectivity.targets.is_empty(),
+            domains: conf.domains.iter().map(|domain| domain.name.to_string()).collect(),
+            others: conf.services.iter().map(|service| service.name.to_string()).collect(),
+        }
+    }
+
+    /// The service as configured.
+    pub fn of(service: &Service, attributes: &Attributes, conf: &Conf) -> Self {
+        let text = |name: &str| attributes.get(name).cloned().unwrap_or_default();
+        let mut form = Self::empty(conf);
+        form.others.retain(|other| *other != service.name.as_str());
+        form.needable.retain(|other| *other != service.name.as_str());
+        Self {
+            name: service.name.bare().to_owned(),
+            autostart: service.autostart,
+            exclusive: service.exclusive > 0,
+            domain: service.domain.as_ref().map_or_else(String::new, ToString::to_string),
+            recovery: service.recovery.name().into(),
+            max_restarts: text("max_restarts"),
+            restart_expire_time: text("restart_expire_time"),
+            depend: service.depend.iter().map(ToString::to_string).collect(),
+            after: service.rules.after.iter().map(ToString::to_string).collect(),
+            memory: text("memory"),
+            cpus: text("cpus"),
+            copies: service.copies,
+            is_vm: service.name.as_str().starts_with("vm:"),
+            needs: service.needs.iter().map(ToString::to_string).collect(),
+            targets: text("targets"),
+            ..form
+        }
+    }
+
+    /// A list for each service in `depend` and in `after`, and an empty one to add another.
+    pub fn selectors(&self) -> Vec<Selector<'_>> {
+        let mut all = Vec::new();
+        for (field, caption, names) in [("depend", "Depends on", &self.depend), ("after", "Starts after", &self.after)]
+        {
+            for (at, chosen) in names.iter().map(String::as_str).chain([""]).enumerate() {
+                let id = if at == 0 { field.to_owned() } else { format!("{field}-{at}") };
+                all.push(Selector { id, field, caption, chosen });
+            }
+        }
+        all
+    }
+
+    pub fn is_needed(&self, name: &str) -> bool {
+        self.needs.iter().any(|needed| needed == name)
+    }
+
+    pub fn recoveries(&self) -> Vec<(&'static str, &'static str, bool)> {
+        let choice = |policy: Recovery| (policy.name(), policy.title(), policy.name() == self.recovery);
+        Recovery::ALL.map(choice).into()
+    }
+}
+
+#[derive(Debug, Template)]
+#[template(path = "services/new.html")]
+pub struct NewServicePage {
+    pub shell: Shell,
+    pub head: HeadPanel,
+    pub cluster: String,
+    pub form: ServiceForm,
+    pub databases: Vec<KindTile>,
+    pub servers: Vec<KindTile>,
+    /// The unit of a program for every node; the page then has only that form.
+    pub unit: Option<String>,
+    /// Shared resources: reference (`kind:name`) and label.
+    pub shared: Vec<(String, String)>,
+    /// The selected ones in order; empty for a free row.
+    pub chosen: Vec<String>,
+    pub base: String,
+    pub errors: FormErrors,
+}

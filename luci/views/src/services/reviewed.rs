@@ -1,0 +1,158 @@
+//! The forms of Compose applications and replicated folders. They share one page: entries, a review, and a button that
+//! accepts it.
+
+use askama::Template;
+use backend::language::filters;
+use shared::conf::model::Conf;
+use shared::ids::{NodeName, ServiceName};
+use shared::sentence;
+use shared::sentence::Text;
+
+use super::databases::{ReviewPart, field};
+use crate::Shell;
+use crate::fields::{Field, Widget};
+use crate::form_errors::FormErrors;
+use crate::head::HeadPanel;
+
+const DATA: &[(&str, &str)] =
+    &[("replicated", "Replicated between two nodes"), ("shared", "On a file system that all nodes mount")];
+const IMAGES: &[(&str, &str)] = &[
+    ("pull", "Pull and build new ones"),
+    ("local", "Those that the owner has now"),
+    ("former", "Those before the last update"),
+    ("same", "The same ones, without a restart"),
+];
+pub(super) const SPACE_HELP: &str =
+    "NODE/GROUP, NODE/DISK or NODE/file. Default: a volume group with room, else an empty disk, else a file.";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    AddApplication,
+    UpdateApplication,
+    AddFolder,
+    GrowFolder,
+    RemoveFolder,
+}
+
+impl Form {
+    /// The last part of its path.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::AddApplication => "add-application",
+            Self::UpdateApplication => "update-application",
+            Self::AddFolder => "add-folder",
+            Self::GrowFolder => "grow-folder",
+            Self::RemoveFolder => "remove-folder",
+        }
+    }
+
+    pub fn parse(name: &str) -> Option<Self> {
+        let all =
+            [Self::AddApplication, Self::UpdateApplication, Self::AddFolder, Self::GrowFolder, Self::RemoveFolder];
+        all.into_iter().find(|form| form.name() == name)
+    }
+
+    pub fn introduction(self) -> &'static str {
+        match self {
+            Self::AddApplication => {
+                "Start the project with docker compose up on one node. The cluster takes it over, with its data and \
+                    images. Your Compose file is not changed."
+            }
+            Self::UpdateApplication => "Every node gets the images before the containers restart.",
+            Self::AddFolder => "Two nodes get a copy of the folder. A write is complete when both have it.",
+            Self::GrowFolder => "The service keeps running. A folder cannot shrink.",
+            Self::RemoveFolder => "One node keeps the files in a plain folder. The service then runs only there.",
+        }
+    }
+
+    /// The entries that are shown at once, and those under *Advanced*.
+    fn entries(self) -> [&'static [&'static str]; 2] {
+        match self {
+            Self::AddApplication => {
+                [&["name", "directory", "address", "data", "size"], &["source", "port", "local", "space", "erase"]]
+            }
+            Self::UpdateApplication => [&["images"], &[]],
+            Self::AddFolder => [&["name", "mountpoint", "size"], &["source", "space", "erase"]],
+            Self::GrowFolder => [&["size"], &[]],
+            Self::RemoveFolder => [&[], &[]],
+        }
+    }
+}
+
+/// A form, and what it is about.
+#[derive(Debug)]
+pub struct Subject {
+    pub form: Form,
+    pub service: ServiceName,
+    pub folder: String,
+}
+
+impl Subject {
+    pub fn heading(&self) -> Text {
+        let (name, folder) = (self.service.bare(), &self.folder);
+        match self.form {
+            Form::AddApplication => "Compose application".into(),
+            Form::UpdateApplication => sentence!("Update {name}", name).into(),
+            Form::AddFolder => sentence!("Add a replicated folder to {name}", name).into(),
+            Form::GrowFolder => sentence!("Grow the folder {folder}", folder).into(),
+            Form::RemoveFolder => sentence!("Stop replicating the folder {folder}", folder).into(),
+        }
+    }
+
+    /// The nodes to choose from. Two nodes need no choice.
+    pub fn nodes(&self, conf: &Conf) -> Vec<NodeName> {
+        let asks = conf.nodes.len() > 2 && matches!(self.form, Form::AddApplication | Form::AddFolder);
+        conf.nodes.iter().filter(|_| asks).map(|node| node.name.clone()).collect()
+    }
+
+    /// The main and the advanced fields. `sent` reads a field of a submitted form.
+    pub fn fields(&self, conf: &Conf, sent: impl Fn(&str) -> Option<String>) -> [Vec<Field>; 2] {
+        self.form.entries().map(|names| names.iter().map(|name| self.field(name, conf, sent(name))).collect())
+    }
+
+    fn field(&self, name: &str, conf: &Conf, sent: Option<String>) -> Field {
+        let is_folder = self.form == Form::AddFolder;
+        let value = sent
+            .unwrap_or_else(|| if is_folder && name == "name" { self.service.bare().into() } else { String::new() });
+        let text = |label: &str, help, example| field(name, label, (help, example), value.clone());
+        let needed = |label: &str, help, example| Field { required: true, ..text(label, help, example) };
+        match name {
+            "name" => needed(if is_folder { "Name" } else { "Service name" }, "", ""),
+            "directory" => needed("Directory", "The folder with the Compose file.", "/srv/shop"),
+            "mountpoint" => needed("Mount point", "The files that are there now are copied.", "/srv/shop"),
+            "address" => needed("IP address", "It follows the application.", "192.0.2.80/24"),
+            "data" => Field { widget: Widget::Choice(DATA), ..text("Where is the data?", "", "") },
+            "images" => Field { widget: Widget::Choice(IMAGES), ..text("Images", "", "") },
+            "size" if self.form == Form::GrowFolder => needed("New size", "", "40G"),
+            "size" => {
+                Field { required: is_folder, ..text("Size of the replicated folder", "It can grow later.", "20G") }
+            }
+            "source" => {
+                let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.as_str().into()));
+                let choices = [(String::new(), "automatic".into())].into_iter().chain(nodes).collect();
+                Field { widget: Widget::Options, choices, ..text("Use the data of", "", "") }
+            }
+            "port" => text("Port", "The client check connects to it. Default: a published port.", ""),
+            "local" => text("Data that stays on each node", "Paths and external volumes outside of the directory.", ""),
+            "space" => text("Space for the copies", SPACE_HELP, ""),
+            _ => text("Disks to erase", "Type the ID of each disk whose data may be erased.", ""),
+        }
+    }
+}
+
+#[derive(Debug, Template)]
+#[template(path = "services/reviewed.html")]
+pub struct ReviewedPage {
+    pub shell: Shell,
+    pub head: HeadPanel,
+    pub subject: Subject,
+    /// The paths of the form, and of *Cancel*.
+    pub action: String,
+    pub back: String,
+    pub fields: Vec<Field>,
+    pub more: Vec<Field>,
+    /// Each node, and whether it is chosen.
+    pub nodes: Vec<(bool, NodeName)>,
+    pub review: Option<ReviewPart>,
+    pub errors: FormErrors,
+}

@@ -1,0 +1,199 @@
+//! The form of a service template with the review of the nodes, and the page with a generated password.
+
+use askama::Template;
+use backend::app::known_storage::SeenNode;
+use backend::app::templates::{Review, ServiceLogin, ServiceTemplate};
+use backend::language::filters;
+use management::judgement::checks::Severity;
+use management::setup::storage::size_text;
+use shared::agents::mapping;
+use shared::conf::edit::Attributes;
+use shared::sentence::Text;
+
+use crate::Shell;
+use crate::fields::{Field, Widget};
+use crate::form_errors::FormErrors;
+use crate::head::HeadPanel;
+use crate::resources::fields::resource_field;
+
+/// The entries of a template: the field of `Wanted`, the name in the form without `a-`, and the type of resource whose
+/// form has the label.
+pub const ENTRIES: &[(&str, &str, &str)] = &[
+    ("address", "ip-address", "ip"),
+    ("interface", "ip-interface", ""),
+    ("cloud", "ip-cloud", ""),
+    ("route_table", "ip-route-table", ""),
+    ("probe_port", "ip-probe-port", ""),
+    ("device", "fs-device", "fs"),
+    ("size", "fs-size", ""),
+    ("space", "folder-space", ""),
+    ("mountpoint", "fs-mountpoint", "fs"),
+    ("unit", "program-unit", "systemd"),
+    ("file", "program-file", "script"),
+    ("port", "program-port", ""),
+    ("target", "client-target", "nfsclient"),
+    ("options", "client-options", "nfsclient"),
+    ("xmlfile", "vm-xmlfile", "vm"),
+];
+
+/// Under *Advanced* in every template with an address.
+const CLOUD_ENTRIES: [&str; 4] = ["cloud", "interface", "route_table", "probe_port"];
+const CLOUDS: &[(&str, &str)] = &[
+    ("", "none"),
+    ("aws", "AWS"),
+    ("aws-role", "AWS with an instance role"),
+    ("azure", "Azure"),
+    ("google", "Google Cloud"),
+];
+
+/// The entries that a template shows at once, and those under *Advanced*.
+fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
+    use ServiceTemplate::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Script, Systemd, Vm};
+    match template {
+        Apache | Nginx | Mariadb | Samba => [&["address", "device", "size"], &["mountpoint", "space"]],
+        Postgresql | Redis => [&["address", "device", "size"], &["mountpoint", "space", "unit"]],
+        Nfs => [&["address", "device", "size", "target"], &["mountpoint", "space", "options"]],
+        Systemd => [&["unit", "address", "port", "device", "size", "mountpoint"], &["space"]],
+        Script => [&["file", "address", "port", "device", "size", "mountpoint"], &["space"]],
+        Vm => [&["xmlfile"], &[]],
+    }
+}
+
+fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value: String) -> Field {
+    let is_server = template.server().is_some();
+    let required = match key {
+        "unit" | "file" => !is_server,
+        "address" => template == ServiceTemplate::Nfs,
+        _ => false,
+    };
+    let mut field = match mapping::kind(kind).and_then(|kind| kind.attribute(key)) {
+        Some(row) => resource_field(row, &Attributes::new(), required),
+        None => {
+            let (label, widget) = match key {
+                "cloud" => ("Cloud", Widget::Choice(CLOUDS)),
+                "interface" => ("Network interface", Widget::Text),
+                "size" => ("Size of the replicated folder", Widget::Text),
+                "space" => ("Space for the copies", Widget::Text),
+                "route_table" => ("Route table", Widget::Text),
+                "probe_port" => ("Probe port", Widget::Number),
+                _ => ("Port", Widget::Number),
+            };
+            Field { label: label.into(), widget, ..Field::default() }
+        }
+    };
+    let (help, example) = match key {
+        "device" => {
+            field.label = "Shared disk".into();
+            ("A blank disk, or one with a file system, that all nodes reach.", "/dev/disk/by-id/wwn-0x6001405a1")
+        }
+        "size" => ("Instead of a shared disk: two nodes get a copy of the data.", "20G"),
+        "space" => (super::reviewed::SPACE_HELP, ""),
+        "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
+        "unit" if is_server => ("Default: the unit of the distribution.", ""),
+        "port" => ("The TCP port that clients use. The client check connects to it.", ""),
+        "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),
+        "interface" => ("Required in AWS and Google Cloud.", "eth0"),
+        "route_table" => {
+            ("AWS only: the route table of the overlay address. The nodes need /usr/bin/aws.", "rtb-0123456789abcdef0")
+        }
+        "probe_port" => {
+            ("Azure and Google Cloud only: the port of the load balancer's health probe. The nodes need nc.", "61000")
+        }
+        "target" => ("Default: all machines in the network of the address.", "10.0.0.0/24"),
+        _ => return Field { name: name.into(), hides_name: true, value, ..field },
+    };
+    Field { name: name.into(), hides_name: true, value, help: help.into(), placeholder: example.into(), ..field }
+}
+
+/// The main and the advanced fields of a template. `value` reads a field of the submitted form.
+pub fn template_fields(template: ServiceTemplate, value: impl Fn(&str) -> String) -> [Vec<Field>; 2] {
+    let [main, more] = entries(template);
+    let cloud = if main.contains(&"address") { &CLOUD_ENTRIES[..] } else { &[] };
+    [main.to_vec(), [more, cloud].concat()].map(|keys| {
+        let rows = keys.iter().filter_map(|key| ENTRIES.iter().find(|(own, ..)| own == key));
+        rows.map(|row| entry(template, *row, value(&format!("a-{}", row.1)))).collect()
+    })
+}
+
+/// The disks that every node reaches and none uses: path, and size with the model.
+pub fn shared_disks(nodes: &[SeenNode]) -> Vec<(String, Text)> {
+    let storages: Option<Vec<_>> = nodes.iter().map(|node| node.facts.storage.as_ref().ok()).collect();
+    let storages = storages.unwrap_or_default();
+    let is_free = |id: &str| storages.iter().all(|own| own.disks.iter().any(|it| it.id == id && it.users.is_empty()));
+    let disks = storages.first().into_iter().flat_map(|first| &first.disks).filter(|disk| is_free(&disk.id));
+    disks
+        .filter_map(|it| Some((it.link.clone()?, format!("{} {}", size_text(it.size_bytes), it.model).into())))
+        .collect()
+}
+
+/// The result of the checks, above the form.
+#[derive(Debug)]
+pub struct ReviewPanel {
+    /// Text and remedy.
+    pub errors: Vec<(Text, Text)>,
+    pub warnings: Vec<(Text, Text)>,
+    pub corrections: Vec<Text>,
+    /// What the nodes reported: label and value.
+    pub found: Vec<(&'static str, String)>,
+    /// The nodes whose data can be copied: name, size, and whether it is selected.
+    pub sources: Vec<(String, String, bool)>,
+    pub digest: String,
+}
+
+impl ReviewPanel {
+    pub fn new(review: &Review) -> Self {
+        let with = |is_error: bool| {
+            let findings = review.findings.iter().filter(|it| (it.severity == Severity::Error) == is_error);
+            findings.map(|finding| (finding.text.clone(), finding.remedy.clone())).collect()
+        };
+        let settings = review.settings.as_ref();
+        let found = [
+            ("Program", review.unit.clone()),
+            ("Configuration", settings.map(|settings| settings.config.clone())),
+            ("Data directory", settings.and_then(|settings| Some(settings.data.as_ref()?.directory.clone()))),
+            ("Port", settings.map(|settings| settings.port.to_string())),
+        ];
+        let size = |bytes: u64| if bytes < 1 << 20 { format!("{} kB", bytes.div_ceil(1024)) } else { size_text(bytes) };
+        let sources = review.sources.iter();
+        Self {
+            errors: with(true),
+            warnings: with(false),
+            corrections: review.corrections.clone(),
+            found: found.into_iter().filter_map(|(label, value)| Some((label, value?))).collect(),
+            sources: sources
+                .map(|(node, bytes)| (node.to_string(), size(*bytes), review.source.as_ref() == Some(node)))
+                .collect(),
+            digest: review.digest(),
+        }
+    }
+}
+
+#[derive(Debug, Template)]
+#[template(path = "services/template.html")]
+pub struct ServiceTemplatePage {
+    pub shell: Shell,
+    pub head: HeadPanel,
+    pub cluster: String,
+    pub template: ServiceTemplate,
+    pub name: String,
+    pub domain: String,
+    pub domains: Vec<String>,
+    pub main: Vec<Field>,
+    /// The answer to "Where is the data?"; empty for a virtual machine.
+    pub data: Vec<Field>,
+    pub more: Vec<Field>,
+    pub base: String,
+    /// The button that led to the review.
+    pub save: String,
+    pub errors: FormErrors,
+    pub review: Option<ReviewPanel>,
+}
+
+/// The login that a template has created.
+#[derive(Template)]
+#[template(path = "services/login.html")]
+pub struct ServiceLoginPage {
+    pub shell: Shell,
+    pub task: String,
+    pub login: ServiceLogin,
+}

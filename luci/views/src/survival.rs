@@ -1,0 +1,143 @@
+//! Weak points: their page, and their part of a draft's review.
+
+use askama::Template;
+use backend::app::survival::WeakPointChanges;
+use backend::language::filters;
+use backend::url::part;
+use shared::forecast::Forecast;
+use shared::sentence::Text;
+use shared::survival::{Fault, Survival, WeakPoint, Weakness};
+
+use super::Shell;
+use super::badge::{Badge, Kind};
+use super::head::HeadPanel;
+
+/// A weak point names at most this many services.
+const SERVICES_MAX: usize = 12;
+
+/// One weak point.
+#[derive(Debug)]
+pub struct WeakPointLine {
+    pub summary: Text,
+    /// Empty if the summary names the only service.
+    pub services: String,
+    pub cause: Text,
+    pub remedy: Text,
+    /// The page of the cluster that carries out the remedy, and the text of its button.
+    pub button: Option<(String, &'static str)>,
+}
+
+impl WeakPointLine {
+    pub fn new(point: &WeakPoint) -> Self {
+        let mut names: Vec<&str> = point.services.iter().take(SERVICES_MAX).map(|name| name.bare()).collect();
+        names.extend((point.services.len() > SERVICES_MAX).then_some("…"));
+        Self {
+            summary: point.summary().into(),
+            services: if names.len() > 1 { names.join(", ") } else { String::new() },
+            cause: point.why().into(),
+            remedy: point.remedy().into(),
+            button: match (&point.cause, &point.failure) {
+                (Weakness::NoQuorum { .. }, Fault::Link { .. }) => Some(("/nodes".into(), "Nodes")),
+                (Weakness::FencingFails { .. }, Fault::PlugPulled { .. }) => Some(("/watchdog".into(), "Add watchdog")),
+                (Weakness::OnlySbdDisk, _) => Some(("/storage".into(), "Storage")),
+                (Weakness::NoFenceMethod { node } | Weakness::FencingFails { node }, _) => {
+                    Some((format!("/nodes/{}", part(node.as_str())), "Add fence method"))
+                }
+                (Weakness::NoOtherNode { domain: Some(domain) }, _) => {
+                    Some((format!("/failover-domains/{}", part(domain.as_str())), "Edit failover domain"))
+                }
+                _ => None,
+            },
+        }
+    }
+}
+
+/// The result for single failures.
+#[derive(Debug)]
+pub struct Verdict {
+    pub badge: Badge,
+    pub headline: Text,
+}
+
+/// The time until recovery begins after one kind of failure.
+#[derive(Debug)]
+pub struct TimeLine {
+    pub failure: Text,
+    pub time: Text,
+    /// How the failure is detected and fenced.
+    pub how: Text,
+}
+
+impl TimeLine {
+    fn new(forecast: &Forecast) -> Self {
+        let how = forecast.recovery.as_ref().map(|recovery| recovery.how().into()).unwrap_or_default();
+        Self { failure: forecast.failure.title().into(), time: forecast.time().into(), how }
+    }
+}
+
+impl Verdict {
+    fn new(survival: &Survival) -> Self {
+        let first = survival.single().next();
+        let badge = match (first, survival.services) {
+            (Some(_), _) => Badge { kind: Kind::Warn, word: "weak point" },
+            (None, 0) => Badge { kind: Kind::Off, word: "nothing to try" },
+            (None, _) => Badge { kind: Kind::Ok, word: "protected" },
+        };
+        Self { badge, headline: survival.headline().into() }
+    }
+}
+
+/// The answer of a member.
+#[derive(Debug)]
+pub struct Tried {
+    pub verdict: Verdict,
+    pub single: Vec<WeakPointLine>,
+    pub pairs: Vec<WeakPointLine>,
+    pub survived: Vec<Text>,
+    /// By node.
+    pub times: Vec<(String, Vec<TimeLine>)>,
+}
+
+impl Tried {
+    pub fn new(survival: &Survival) -> Self {
+        let pairs = survival.weak_points.iter().filter(|point| matches!(point.failure, Fault::Pair { .. }));
+        let survived = survival.survived.iter().filter(|_| survival.services > 0);
+        let by_node = survival.forecasts.chunk_by(|one, next| one.node == next.node);
+        Self {
+            verdict: Verdict::new(survival),
+            single: survival.single().map(WeakPointLine::new).collect(),
+            pairs: pairs.map(WeakPointLine::new).collect(),
+            survived: survived.map(|fault| fault.sentence().into()).collect(),
+            times: by_node.map(|all| (all[0].node.to_string(), all.iter().map(TimeLine::new).collect())).collect(),
+        }
+    }
+}
+
+#[derive(Debug, Template)]
+#[template(path = "survival/survival.html")]
+pub struct SurvivalPage {
+    pub shell: Shell,
+    pub head: HeadPanel,
+    pub root: String,
+    /// Whether pairs of nodes were requested.
+    pub with_pairs: bool,
+    pub tried: Result<Tried, Text>,
+}
+
+/// The weak points that a draft creates and removes.
+#[derive(Debug, Template)]
+#[template(path = "survival/draft.html")]
+pub struct DraftWeakPoints {
+    pub is_known: bool,
+    pub created: Vec<WeakPointLine>,
+    pub removed: Vec<WeakPointLine>,
+}
+
+impl DraftWeakPoints {
+    pub fn new(changes: Option<WeakPointChanges>) -> Self {
+        let is_known = changes.is_some();
+        let WeakPointChanges { created, removed } = changes.unwrap_or_default();
+        let lines = |points: &[WeakPoint]| points.iter().map(WeakPointLine::new).collect();
+        Self { is_known, created: lines(&created), removed: lines(&removed) }
+    }
+}
