@@ -8,7 +8,7 @@ use std::fs;
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::run;
+use crate::{packages, run};
 
 const CARGO_LLVM_COV: &str = "0.9.1";
 const REPORT: &str = "target/coverage.json";
@@ -63,28 +63,28 @@ fn as_f64(count: u64) -> f64 {
 }
 
 pub(crate) fn everything() -> Result<()> {
-    let nightly = run::output("rustup", &["component", "list", "--toolchain", "nightly", "--installed"])
-        .is_ok_and(|components| components.contains("llvm-tools"));
+    let nightly = run::output("rustup", &["run", "nightly", "rustc", "--version"]).is_ok();
+    let toolchain = if nightly { "nightly" } else { "stable" };
+    let tools = llvm_tools(toolchain)?;
     if run::output("cargo", &["llvm-cov", "--version"]).is_err() {
         run::cargo(&["install", "cargo-llvm-cov", "--version", CARGO_LLVM_COV, "--locked"])?;
     }
     let branches = if nightly {
         "branches"
     } else {
-        println!(
-            "no nightly tools (rustup toolchain install nightly --component llvm-tools); counting regions, not branches"
-        );
+        println!("no nightly compiler (rustup toolchain install nightly); counting regions, not branches");
         "regions"
     };
     let cov = |words: &[&str]| {
-        let toolchain = if nightly { "nightly" } else { "stable" };
-        let mut all = vec!["CARGO_PROFILE_DEV_OPT_LEVEL=1", "rustup", "run", toolchain, "cargo", "llvm-cov"];
-        all.extend(words);
-        if nightly && !words.contains(&"clean") {
-            all.insert(7, "--branch");
+        let mut all: Vec<&str> = tools.iter().map(String::as_str).collect();
+        all.extend(["CARGO_PROFILE_DEV_OPT_LEVEL=1", "rustup", "run", toolchain, "cargo", "llvm-cov", words[0]]);
+        if nightly && words[0] != "clean" {
+            all.push("--branch");
         }
+        all.extend(&words[1..]);
         run::program("env", &all)
     };
+    fs::create_dir_all("target")?;
     cov(&["clean", "--profraw-only"])?;
     let packages = ["--package", "engine", "--package", "sim"];
     let tests = [
@@ -105,6 +105,19 @@ pub(crate) fn everything() -> Result<()> {
     cov(&[&["report", "--json", "--output-path", REPORT], &packages[..]].concat())?;
     let report: Value = serde_json::from_str(&fs::read_to_string(REPORT)?).context("the report is not JSON")?;
     print(&report, branches)
+}
+
+/// The variables that name the tools of the compiler's LLVM version in Debian; none if rustup has installed them.
+fn llvm_tools(toolchain: &str) -> Result<Vec<String>> {
+    if run::output("rustup", &["component", "list", "--toolchain", toolchain, "--installed"])?.contains("llvm-tools") {
+        return Ok(Vec::new());
+    }
+    let compiler = run::output("rustup", &["run", toolchain, "rustc", "--version", "--verbose"])?;
+    let version = compiler.lines().find_map(|line| line.strip_prefix("LLVM version: ")?.split('.').next());
+    let version = version.context("rustc does not name its version of LLVM")?;
+    packages::install(&[&[&format!("llvm-{version}")]])
+        .with_context(|| format!("run: rustup component add --toolchain {toolchain} llvm-tools"))?;
+    Ok(vec![format!("LLVM_COV=/usr/bin/llvm-cov-{version}"), format!("LLVM_PROFDATA=/usr/bin/llvm-profdata-{version}")])
 }
 
 /// One line per file and the sum.
