@@ -131,8 +131,9 @@ pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
     )
 }
 
+/// The rule of is_selinux_enabled(3). Debian's kernel has SELinux without a policy or tools when AppArmor is off.
 pub(super) fn has_selinux() -> bool {
-    Path::new("/sys/fs/selinux/enforce").exists()
+    ["/sys/fs/selinux/enforce", "/etc/selinux/config"].into_iter().all(|path| Path::new(path).exists())
 }
 
 /// Gives a folder the SELinux labels of its path. What this daemon creates has a label that servers may not write to.
