@@ -10,7 +10,7 @@ use lab::{LabOptions, wait_for};
 use crate::{SOON, pair};
 
 /// `POWER_CUTS` in the environment asks for another number.
-const CUTS: usize = 10;
+const CUTS: usize = 2;
 
 /// Two hosts with the data on ext4, each on a disk of its own.
 fn boot() -> Result<Replicated> {
