@@ -110,21 +110,22 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     wait_disks(&cluster, 2, "UpToDate/UpToDate");
 
     // The connection of DRBD fails: writes wait until node1 is fenced, whose data is now older.
-    let boots = || lab.state().unwrap().hosts[0].boots;
-    let boots_before = boots();
+    let boots = |host: usize| lab.state().unwrap().hosts[host - 1].boots;
+    let boots_before = boots(1);
     let writer = write_rows(&cluster, 2, "1000000");
     wait_rows(&cluster, 5);
     lab.cut(1, &[Nic::Ring1], Cut::Silent).unwrap();
-    wait_for("node1 to be fenced", SOON, || (boots() > boots_before).then_some(()))
+    wait_for("node1 to be fenced", SOON, || (boots(1) > boots_before).then_some(()))
         .unwrap_or_else(|error| panic!("{error:#}\n{}", journal(&cluster)));
     wait_rows(&cluster, 5);
     cluster.wait_members(1, &[1, 2], SOON).unwrap();
     lab.power_off(2).unwrap();
     drop(writer);
-    let refused =
-        || lab.journal(NODE1, "rgmanager").ok().filter(|log| log.contains("the other node may have newer data"));
-    wait_for("node1 to refuse the start", SOON, refused)
-        .unwrap_or_else(|error| panic!("{error:#}\n{}", journal(&cluster)));
+    let excluded = || lab.journal(NODE1, "rgmanager").ok().filter(|log| log.contains("node1 has no up-to-date copy"));
+    wait_for("node1 to be excluded", SOON, excluded).unwrap_or_else(|error| panic!("{error:#}\n{}", journal(&cluster)));
+    // The agent refuses by itself, too.
+    let by_hand = sh(&cluster, 1, "! OCF_RESKEY_resource=r0 /usr/lib/ocf/resource.d/ricci/drbd start 2>&1");
+    assert!(by_hand.contains("the other node may have newer data"), "{by_hand}");
     lab.sh_ok(NODE1, "! mountpoint -q /srv").unwrap();
 
     // node2 is back and has the newest data.
@@ -140,14 +141,20 @@ fn drbd_keeps_what_was_acknowledged_and_never_uses_older_data() {
     let cuts = power_cuts(&cluster);
     let _writer = write_rows(&cluster, owner, "2000000");
     wait_rows(&cluster, 5);
+    let before = [1, 2].map(boots);
     lab.partition(&[&[1], &[2]], &[Nic::Ring0, Nic::Ring1]).unwrap();
-    wait_for("a node to be fenced", SOON, || (power_cuts(&cluster) > cuts).then_some(())).unwrap();
+    // Either one: on emulated machines, a fence agent can take longer than the owner's head start.
+    let fenced =
+        wait_for("a node to be fenced", SOON, || (1..=2).find(|&host| boots(host) > before[host - 1])).unwrap();
+    let survivor = 3 - fenced;
+    wait_owner(&cluster, survivor);
+    let _writer = (survivor != owner).then(|| write_rows(&cluster, survivor, "3000000"));
     wait_rows(&cluster, 5);
     lab.heal().unwrap();
-    wait_disks(&cluster, owner, "UpToDate/UpToDate");
-    cluster.wait_members(3 - owner, &[1, 2], SOON).unwrap();
-    sh(&cluster, owner, "clusvcadm -r db");
-    assert_eq!(missing(&cluster, 3 - owner), Vec::<usize>::new());
+    wait_disks(&cluster, survivor, "UpToDate/UpToDate");
+    cluster.wait_members(fenced, &[1, 2], SOON).unwrap();
+    sh(&cluster, survivor, "clusvcadm -r db");
+    assert_eq!(missing(&cluster, fenced), Vec::<usize>::new());
     assert_eq!(power_cuts(&cluster), cuts + 1, "{}", journal(&cluster));
 }
 
