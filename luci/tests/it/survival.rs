@@ -160,8 +160,10 @@ async fn drill_continues_after_a_restart_of_luci_and_restores_the_placement() {
     let (luci, fake, mut browser) = cluster().await;
     let report = start_slow(&fake, &mut browser).await;
     assert!(browser.get("/clusters/alpha/drills").await.text().contains("another task"));
-    let luci = luci.restart().await;
+    // Until it recovers, the fake reports a service as running on a fenced node. The new luci must not see that.
+    luci.app.background.stop().await;
     fake.change(|world| world.recover("node1", "node2"));
+    let luci = luci.restart().await;
     let mut browser = luci.browser_with(&browser);
     let page = browser.wait_for(&report, "The cluster did what was predicted").await.text();
     assert_eq!(page.matches("moves to node2").count(), 2, "{page}");
