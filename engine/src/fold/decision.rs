@@ -87,6 +87,7 @@ impl Replicated {
                         ),
                         None,
                     );
+                    self.keep_configured_times(conf);
                     self.conf = offer.conf;
                     folded.switched = Some(at);
                 }

@@ -1,6 +1,7 @@
 //! Watchdogs in the shared state: the promises of members, and lost nodes that have reset.
 
 use shared::conf::model::Conf;
+use shared::feature::Feature;
 use shared::ids::{NodeId, Time};
 use shared::status::{FenceAttempt, FencedHow};
 
@@ -17,6 +18,17 @@ impl Replicated {
             Some(promise) => self.watchdogs.insert(node, promise),
             None => self.watchdogs.remove(&node),
         };
+    }
+
+    /// Called before `conf` is replaced. A lost node may use its times without having reported them, and keeps them.
+    pub(crate) fn keep_configured_times(&mut self, conf: &Conf) {
+        // Members of 0.3.0 and earlier would get another state.
+        if !self.supports(Feature::FenceDoubts) {
+            return;
+        }
+        for (node, promise) in self.watchdogs.iter_mut().filter(|(node, _)| self.lost.contains_key(node)) {
+            (promise.lease_ms, promise.device.timeout_ms) = promise.longest_times_ms(conf, *node);
+        }
     }
 
     /// A lost node is known to be down. If this ends a test of its watchdog, returns that it was the watchdog: the node

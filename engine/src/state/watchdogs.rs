@@ -21,14 +21,19 @@ pub struct Promise {
 }
 
 impl Promise {
-    /// How long the others wait. The node applies a new configuration before they receive its next promise, so the
-    /// longer of the promised and the configured times counts.
-    pub(crate) fn wait_ms(&self, conf: &Conf, node: NodeId) -> u64 {
-        let extra_ms = if self.restarting { RESTART_LEASE_MS } else { 0 };
-        let lease_ms = self.lease_ms.max(watchdog::lease_ms(conf)).saturating_add(extra_ms);
+    /// The lease and the timeout of the device. The node applies a new configuration before the others receive its next
+    /// promise, so the longer of the promised and the configured times counts.
+    pub(crate) fn longest_times_ms(&self, conf: &Conf, node: NodeId) -> (u64, u64) {
         let settings = conf.node_by_id(node).and_then(|node| node.watchdog());
         let timeout_ms = self.device.timeout_ms.max(settings.map_or(0, |settings| settings.timeout_s * 1000));
-        watchdog::wait_for_ms(conf, lease_ms, timeout_ms)
+        (self.lease_ms.max(watchdog::lease_ms(conf)), timeout_ms)
+    }
+
+    /// How long the others wait.
+    pub(crate) fn wait_ms(&self, conf: &Conf, node: NodeId) -> u64 {
+        let extra_ms = if self.restarting { RESTART_LEASE_MS } else { 0 };
+        let (lease_ms, timeout_ms) = self.longest_times_ms(conf, node);
+        watchdog::wait_for_ms(conf, lease_ms.saturating_add(extra_ms), timeout_ms)
     }
 }
 
