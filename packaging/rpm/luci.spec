@@ -43,6 +43,7 @@ Requires:       fence-agents-common
 Requires:       iproute
 Requires:       procps-ng
 Requires:       psmisc
+Requires:       rsync
 Recommends:     corosync-qdevice
 Recommends:     kmod
 Recommends:     nftables

@@ -67,6 +67,7 @@ const HOSTS: &[&str] = &[
     "util-linux",
     "procps",
     "psmisc",
+    "rsync",
     "curl",
     // A bus for tests that mock systemd.
     "dbus-daemon",
