@@ -54,6 +54,7 @@ const TOOLS: &[&str] = &[
     "corosync-qnetd",
     "curl",
     "e2fsprogs",
+    "haproxy",
     "iproute2",
     "iputils-ping",
     "ipmitool",
@@ -85,7 +86,7 @@ const TOOLS: &[&str] = &[
 ];
 
 /// The servers run only as services of the cluster, and the timers would take the processors away from tests.
-const DISABLED: &str = "apache2 apache-htcacheclean keepalived mariadb nginx postgresql redis-server fence_virtd \
+const DISABLED: &str = "apache2 apache-htcacheclean haproxy keepalived mariadb nginx postgresql redis-server fence_virtd \
     ldirectord iscsid.socket open-iscsi lvm2-monitor lvm2-lvmpolld.socket dm-event.socket blk-availability \
     nfs-server nfs-blkmap nfs-client.target rpcbind rpcbind.socket smbd nmbd samba-ad-dc \
     corosync-qdevice corosync-qnetd sbd ssh \
