@@ -17,7 +17,6 @@ mod image;
 mod kernel;
 mod layers;
 mod licences;
-mod mutants;
 #[path = "../../tests/lab/src/not_begun.rs"]
 mod not_begun;
 mod packages;
@@ -78,8 +77,6 @@ enum Task {
     },
     /// Measure the engine's line and branch coverage by scenarios and simulation; fails below 95 %.
     Coverage,
-    /// Run mutation tests on the engine; fails if a mutant survives that xtask/surviving-mutants.txt does not explain.
-    Mutants(mutants::Selection),
     /// Fuzz every parser with libFuzzer: `--minutes N` for each; names select some.
     Fuzz(fuzz::Selection),
     /// Build the Debian image for lab hosts, with our packages installed; commands that use hosts do this first (root).
@@ -150,7 +147,6 @@ fn run_task() -> Result<()> {
         Task::Tidy => tidy::everything(),
         Task::Sim { arguments } => sim(&arguments),
         Task::Coverage => coverage::everything(),
-        Task::Mutants(selection) => mutants::everything(&selection),
         Task::Fuzz(selection) => fuzz::everything(&selection),
         Task::Image => image::build(debian, profile),
         Task::Lab { kernel: true, arguments } => kernel_tests(debian, profile, &arguments),

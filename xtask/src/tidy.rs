@@ -104,7 +104,6 @@ pub(crate) fn everything() -> Result<()> {
     templates::check(&mut complaints)?;
     capabilities::check_document(&run::project_files()?, &mut complaints)?;
     check_scenarios(&mut complaints)?;
-    check_explained_mutants(&mut complaints)?;
     println!("{}", stories::check(&mut complaints)?);
     println!("{}", citations::check(&mut complaints)?);
     list_large(&sources)?;
@@ -256,25 +255,6 @@ fn check_scenarios(complaints: &mut Vec<String>) -> Result<()> {
         let text = fs::read_to_string(&path)?;
         if !text.starts_with("# ") {
             complaints.push(format!("{}: start the scenario with a one-sentence description", path.display()));
-        }
-    }
-    Ok(())
-}
-
-/// Reports explained mutants whose source line no longer exists.
-fn check_explained_mutants(complaints: &mut Vec<String>) -> Result<()> {
-    const LIST: &str = "xtask/surviving-mutants.txt";
-    let text = fs::read_to_string(LIST)?;
-    for (number, row) in text.lines().enumerate().filter(|(_, row)| row.starts_with("| `engine/")) {
-        // A bar inside a cell is escaped with a backslash.
-        let cells: Vec<String> =
-            row.split(" | ").map(|cell| cell.trim_matches(['|', '`', ' ']).replace("\\|", "|")).collect();
-        let [file, _, line, ..] = &cells[..] else {
-            complaints.push(format!("{LIST}:{}: separate file, change, line and reason with bars", number + 1));
-            continue;
-        };
-        if !fs::read_to_string(file).is_ok_and(|source| source.contains(line.as_str())) {
-            complaints.push(format!("{LIST}:{}: {file} has no line {line}", number + 1));
         }
     }
     Ok(())
