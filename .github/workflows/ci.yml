@@ -1,4 +1,5 @@
-# Tests every push. For a tag, also builds the release, installs it, and publishes it. See docs/releasing.md.
+# Tests every push, and makes the long run every night. For a tag, it makes the long run, builds the release, installs
+# it, and publishes it. See docs/releasing.md.
 name: CI
 
 on:
@@ -6,6 +7,9 @@ on:
     branches-ignore: [gh-pages]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -22,7 +26,7 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    container:
+    container: &with-hosts
       image: debian:12
       # The hosts of the tests are namespaces with their own systemd.
       options: --privileged --cgroupns=host --shm-size=8g --init
@@ -35,15 +39,54 @@ jobs:
           git config --global --add safe.directory '*'
           curl -fsS https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain "$RUST" -c clippy,rustfmt
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
-      - uses: actions/checkout@v4
+      - &check-out-history
+        uses: actions/checkout@v4
         with:
           fetch-depth: 0
           persist-credentials: false
-      - run: cargo xtask test
+      - &install-micromamba
+        name: Install micromamba, which installs the S3 server for the tests of backups
+        run: |
+          apt-get install -y --no-install-recommends bzip2
+          curl -fsSL https://micro.mamba.pm/api/micromamba/linux-64/latest | tar -xj -C /usr/local bin/micromamba
+      - run: .ci/run
+
+  long-run:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container: *with-hosts
+    steps:
+      - *install-rust
+      - *check-out-history
+      - *install-micromamba
+      - name: Continue the last run
+        uses: actions/cache/restore@v4
+        with:
+          path: &place |
+            target/long-run.json
+            target/passed-on-hosts.json
+          key: &place-key long-run-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: long-run-
+      - run: cargo xtask long-run --minutes 270
+        timeout-minutes: 345
+      - if: always()
+        uses: actions/cache/save@v4
+        with:
+          path: *place
+          key: *place-key
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: long-run
+          overwrite: true
+          path: |
+            target/long-run
+            target/tested
 
   release:
     if: github.ref_type == 'tag'
-    needs: test
+    needs: [test, long-run]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container: debian:12
@@ -53,6 +96,11 @@ jobs:
         with:
           path: source
           persist-credentials: false
+      - name: Get the list of tests
+        uses: actions/download-artifact@v4
+        with:
+          name: long-run
+          path: source/target
       - name: Get the earlier versions
         uses: actions/checkout@v4
         with:

@@ -6,7 +6,7 @@ use crate::{licences, packages, python, run, shell, tidy};
 
 type Step = (&'static str, fn() -> Result<()>);
 
-/// `cargo xtask test` runs these too. It gets the lints of Rust from its build.
+/// `cargo xtask test --slow` runs these too. It gets the lints of Rust from its build.
 pub(crate) const WITHOUT_COMPILER: [Step; 5] = [
     ("format", || run::cargo(&["fmt", "--all", "--check"])),
     ("house rules", tidy::everything),

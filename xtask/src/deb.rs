@@ -31,6 +31,12 @@ pub(crate) const COMMANDS: &str = "cluster-commands";
 const DAEMONS: [&str; 3] = ["luci", "ricci", "rgmanager"];
 
 impl Package {
+    /// Its control file, with the placeholders that depend on the build.
+    pub(crate) fn control(&self) -> Result<String> {
+        let agents = FENCE_AGENTS.map(|agent| format!("fence-agents-{agent} | fence-agents")).join(", ");
+        Ok(fs::read_to_string(format!("packaging/debian/{}/control", self.name))?.replace("${Fence agents}", &agents))
+    }
+
     /// The compiled files: name and path in the package.
     pub(crate) fn binaries(&self) -> Vec<(&'static str, String)> {
         let daemons = self.programs.iter().filter(|program| DAEMONS.contains(program));
@@ -365,16 +371,13 @@ fn write_control(package: &Package, tree: &Path, build: &Build) -> Result<()> {
     }
     // After the loop: dpkg-shlibdeps finds the package's root by its DEBIAN folder.
     let libraries = libraries(package, tree, &build.architecture)?;
-    let control = fs::read_to_string(source.join("control"))?
+    let control = package
+        .control()?
         .replace("${Version}", &build.version())
         .replace("${Maintainer}", &build.maintainer)
         .replace("${Architecture}", &build.architecture)
         .replace("${Installed-Size}", &size)
-        .replace("${Libraries}", &libraries)
-        .replace(
-            "${Fence agents}",
-            &FENCE_AGENTS.map(|agent| format!("fence-agents-{agent} | fence-agents")).join(", "),
-        );
+        .replace("${Libraries}", &libraries);
     fs::write(tree.join("DEBIAN/control"), control)?;
     Ok(())
 }

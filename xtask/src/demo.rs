@@ -1,7 +1,5 @@
 //! `cargo xtask demo` and `cargo xtask pictures`: the running product, to try and to show.
 
-use std::process::Command;
-
 use anyhow::Result;
 
 use crate::build::Profile;
@@ -25,24 +23,15 @@ pub(crate) struct Options {
 pub(crate) fn start(debian: Suite, options: &Options) -> Result<()> {
     let port = options.port.to_string();
     if !options.simulated {
-        let Some(obstacle) = obstacle() else {
+        let Some(obstacle) = image::obstacle() else {
             image::build(debian, Profile::Dev)?;
             return run::become_built("demo", &["--hosts", &options.hosts.to_string(), "--port", &port]);
         };
         println!("{obstacle}\nStarting the console with simulated nodes instead.");
     }
-    run::cargo(&["build", "--package", "luci", "--example", "simulated_demo"])?;
+    // With the features of the whole workspace, so that the tests share the build.
+    run::cargo(&["build", "--workspace", "--example", "simulated_demo"])?;
     run::become_built("examples/simulated_demo", &[&port])
-}
-
-/// Why this machine cannot run the hosts of the lab.
-fn obstacle() -> Option<&'static str> {
-    if packages::need_root("").is_err() {
-        return Some("A cluster of real hosts needs root.");
-    }
-    let namespaces = Command::new("unshare").args(["--net", "--mount", "--pid", "--uts", "--fork", "true"]).output();
-    (!namespaces.is_ok_and(|ended| ended.status.success()))
-        .then_some("A cluster of real hosts needs namespaces, and this machine or container does not allow them.")
 }
 
 /// Rewrites the pictures in docs/images. The tests that visit these pages take them.

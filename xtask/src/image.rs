@@ -9,15 +9,16 @@ use std::fs::{self, File, TryLockError};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 
-use crate::build::Profile;
+use crate::build::{Build, Profile};
 use crate::{deb, packages, run};
 
 /// A release of Debian.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
 pub(crate) enum Suite {
     #[default]
     Bookworm,
@@ -127,11 +128,40 @@ chroot "$new/root" systemctl disable --quiet sbd_remote
 [ ! -e "$new/root/usr/bin/podman" ] || rm -f "$new/root"/etc/systemd/system/*.wants/podman* "$new/root"/etc/systemd/system/*.wants/netavark*
 "#;
 
+/// Why this machine cannot run the hosts of the lab.
+pub(crate) fn obstacle() -> Option<&'static str> {
+    if packages::need_root("").is_err() {
+        return Some("A cluster of real hosts needs root.");
+    }
+    let namespaces = Command::new("unshare").args(["--net", "--mount", "--pid", "--uts", "--fork", "true"]).output();
+    (!namespaces.is_ok_and(|ended| ended.status.success()))
+        .then_some("A cluster of real hosts needs namespaces, and this machine or container does not allow them.")
+}
+
 /// Makes the image of this release, as far as it has changed, and lets new labs use it.
 pub(crate) fn build(suite: Suite, profile: Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
-    packages::install(packages::LAB)?;
-    install(suite, &deb::build(profile)?).map(drop)
+    let build = while_installing(packages::LAB, Some(suite), || Build::compile(profile, None))?;
+    install(suite, &deb::pack_built(&build)?).map(drop)
+}
+
+/// Installs packages on this machine, and Debian for the hosts, while the compiler works.
+pub(crate) fn while_installing<T>(
+    wanted: &[&[&str]],
+    suite: Option<Suite>,
+    compile: impl FnOnce() -> Result<T>,
+) -> Result<T> {
+    packages::install(packages::BUILD)?;
+    std::thread::scope(|scope| {
+        let installation = scope.spawn(|| {
+            packages::install(wanted)?;
+            let Some(suite) = suite else { return Ok(()) };
+            let (folder, _lock) = locked_folder()?;
+            base(&folder, suite).map(drop)
+        });
+        let compiled = compile();
+        run::join(installation).and(compiled)
+    })
 }
 
 /// For benchmarks and take-overs. Returns the path of the list.
@@ -164,14 +194,19 @@ pub(crate) fn install_with_docker(archives: &[PathBuf]) -> Result<PathBuf> {
     install_as(LIST_WITH_DOCKER, Suite::Trixie, archives, CONTAINERS)
 }
 
-/// `extra`: more packages of Debian.
-fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<PathBuf> {
+/// One process at a time changes the layers.
+fn locked_folder() -> Result<(PathBuf, File)> {
     let folder = std::path::absolute(run::target())?.join("lab");
     fs::create_dir_all(&folder)?;
-    // One at a time.
     let lock = File::create(folder.join("lock"))?;
     lock.lock()?;
-    let base = base(&folder, suite, archives)?;
+    Ok((folder, lock))
+}
+
+/// `extra`: more packages of Debian.
+fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<PathBuf> {
+    let (folder, _lock) = locked_folder()?;
+    let base = base(&folder, suite)?;
     let ours = packages_on(&folder, &base, &[archives, &download(&base, extra)?].concat())?;
     let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
     fs::write(folder.join("image.new"), list)?;
@@ -184,13 +219,23 @@ fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) ->
 }
 
 /// The layer of Debian.
-fn base(folder: &Path, suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
-    let needed = needed_by(archives, &["Pre-Depends", "Depends"])?;
-    let recommended = needed_by(archives, &["Recommends"])?;
-    let layer = folder.join(format!("{}-{}", suite.name(), key(&(TOOLS, DISABLED, COMPLETE, &needed, &recommended))));
-    if layer.exists() {
+fn base(folder: &Path, suite: Suite) -> Result<PathBuf> {
+    let needed = relations(&["Pre-Depends", "Depends"])?;
+    let recommended = relations(&["Recommends"])?;
+    let layer_with = |needed: &[String]| {
+        folder.join(format!("{}-{}", suite.name(), key(&(TOOLS, DISABLED, COMPLETE, needed, &recommended))))
+    };
+    // A layer also suits if its list names further libraries.
+    let suits = |layer: &PathBuf| {
+        let list = fs::read_to_string(layer.join("needed")).unwrap_or_default();
+        let its: Vec<String> = list.split(", ").map(str::to_owned).collect();
+        *layer == layer_with(&its)
+            && its.iter().filter(|one| needed.contains(one) || !one.starts_with("lib")).eq(&needed)
+    };
+    if let Some(layer) = fs::read_dir(folder)?.flatten().map(|entry| entry.path()).find(suits) {
         return Ok(layer);
     }
+    let layer = layer_with(&needed);
     println!("installing Debian {} for the lab's hosts; this takes some minutes", suite.name());
     let new = begin(&layer)?;
     // How this machine reaches the packages. mmdebstrap would leave it in the image.
@@ -260,13 +305,16 @@ fn packages_on(folder: &Path, base: &Path, archives: &[PathBuf]) -> Result<PathB
     finish(&new, &layer)
 }
 
-/// What the archives depend on or recommend, without each other, as they write it.
-fn needed_by(archives: &[PathBuf], fields: &[&str]) -> Result<Vec<String>> {
+/// What our packages depend on or recommend, without each other, as they write it. The libraries of the programs are
+/// unknown before the build; Debian and corosync bring all of them.
+fn relations(fields: &[&str]) -> Result<Vec<String>> {
     let mut needed = BTreeSet::new();
-    for (archive, field) in archives.iter().flat_map(|archive| fields.iter().map(move |field| (archive, field))) {
-        let list = run::output("dpkg-deb", &["-f", &archive.to_string_lossy(), field])?;
-        needed.extend(list.trim().split(',').map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()));
+    for package in &deb::PACKAGES {
+        let control = package.control()?.replace("\n ", " ");
+        let lists = control.lines().filter_map(|line| line.split_once(':')).filter(|(field, _)| fields.contains(field));
+        needed.extend(lists.flat_map(|(_, list)| list.split(',')).map(|one| one.trim().to_owned()));
     }
+    needed.remove("${Libraries}");
     // The last two are among the tools.
     needed.retain(|one| {
         !["ricci", "luci", "corosync-qdevice", "corosync-qnetd"].contains(&one.split(' ').next().unwrap_or_default())

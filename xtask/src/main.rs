@@ -16,7 +16,10 @@ mod gate;
 mod image;
 mod kernel;
 mod layers;
+#[path = "../../ricci/node/libraries.rs"]
+mod libraries;
 mod licences;
+mod long_run;
 #[path = "../../tests/lab/src/not_begun.rs"]
 mod not_begun;
 mod packages;
@@ -64,8 +67,10 @@ enum Task {
     Demo(demo::Options),
     /// Take the pictures of the documents from the running product (root, Chromium).
     Pictures,
-    /// Run the checks, the tests that need no host, and the main story on hosts (root).
+    /// Run the quick tests and, as root, the main story on hosts.
     Test(selection::Selection),
+    /// Run new seeds of the simulator and of chaos, and the tests on hosts that have waited longest (root).
+    LongRun(long_run::Options),
     /// Check formatting, lints, documentation and project conventions; does not need root.
     Check,
     /// Check only the project conventions: dependency table, module docs, leftovers.
@@ -91,7 +96,7 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Inject random faults on three hosts while monitoring their resources: `--minutes N`, `--seed S` (root).
+    /// Inject random faults on hosts, or run generated `--operations`: `--minutes N`, `--seed S` (root).
     Chaos {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
@@ -143,6 +148,7 @@ fn run_task() -> Result<()> {
         Task::Demo(options) => demo::start(debian, &options),
         Task::Pictures => demo::pictures(debian),
         Task::Test(selection) => test::everything(debian, &selection),
+        Task::LongRun(options) => long_run::everything(debian, &options),
         Task::Check => check::everything(),
         Task::Tidy => tidy::everything(),
         Task::Sim { arguments } => sim(&arguments),
@@ -170,7 +176,12 @@ fn setup() -> Result<()> {
 
 fn chaos(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
     image::build(debian, profile)?;
-    run::cargo(&["build", "--package", "lab", "--bins"])?;
+    let has = |option| arguments.iter().any(|word| word.split('=').next() == Some(option));
+    if has("--operations") || has("--script") || has("--kernel") {
+        // A script can ask for true kernels itself.
+        long_run::prepare_chaos(&deb::build(profile)?, has("--kernel") || has("--script"))?;
+    }
+    run::cargo(&["build", "--workspace", "--bin", "lab", "--bin", "chaos"])?;
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     run::become_built("chaos", &words)
 }

@@ -19,8 +19,11 @@ pub(crate) const LAB: &[&[&str]] = &[TOOLCHAIN, HOSTS];
 pub(crate) const KERNEL: &[&[&str]] =
     &[&["qemu-system-x86", "busybox-static", "cpio", "kmod", "libnfs-utils", "tgt", "xz-utils"]];
 
+/// Needed for `cargo xtask test`.
+pub(crate) const QUICK: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS];
+
 /// All packages, including the browser.
-pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS, LINTERS];
+pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, HOSTS, SERVERS, BROWSER, READERS, LINTERS, SLOW];
 
 /// libFuzzer is written in C++.
 pub(crate) const FUZZ: &[&[&str]] = &[TOOLCHAIN, &["g++"]];
@@ -72,22 +75,16 @@ const HOSTS: &[&str] = &[
     // A bus for tests that mock systemd.
     "dbus-daemon",
     "passwd",
-    "ansible-core",
     "openssh-client",
 ];
 
 /// Servers that the tests run as services.
 const SERVERS: &[&str] = &["ldirectord", "mariadb-server", "nginx-light", "postgresql", "redis-server"];
 
-const BROWSER: &[&str] = &[
-    "chromium",
-    "chromium-driver",
-    "chromium-headless-shell",
-    "fonts-dejavu-core",
-    "fonts-noto-cjk",
-    "openssl",
-    "prometheus",
-];
+const BROWSER: &[&str] = &["chromium", "chromium-driver", "chromium-headless-shell", "fonts-dejavu-core", "openssl"];
+
+/// Only slow tests need these.
+const SLOW: &[&str] = &["ansible-core", "fonts-noto-cjk", "prometheus"];
 
 /// Needed to check Python and shell code.
 pub(crate) const CHECKS: &[&[&str]] = &[LINTERS];

@@ -1,24 +1,34 @@
 //! Compiles the workspace for `cargo xtask test`, and runs its test programs.
-//!
-//! clippy is the compiler of our own crates, so one pass gives the programs and the lints.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::run;
 use crate::scratch::Scratch;
-use crate::tally::Counts;
+use crate::tally::{Counts, LEFT_OUT};
+use crate::{image, run};
 
 /// The programs that have tests in their own files. Those of others would not run: see `tidy`.
 pub(crate) const PROGRAMS_WITH_TESTS: [&str; 2] = ["xtask", "bench"];
 
 /// Its tests only compute, so they run optimised, with this profile.
 pub(crate) const SIMULATOR: &str = "sim";
-pub(crate) const SIMULATOR_PROFILE: &str = "checked";
+const SIMULATOR_PROFILE: &str = "checked";
+
+/// A program of tests without hosts hangs after this time.
+const LIMIT: Duration = Duration::from_mins(40);
+
+/// What compiles our own crates.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Compiler {
+    /// As for the demo and the other commands, which share the build.
+    Rustc,
+    /// One pass gives the programs and the lints.
+    Clippy,
+}
 
 /// A built program of tests.
 #[derive(Clone)]
@@ -37,13 +47,13 @@ pub(crate) struct Built {
 }
 
 /// Builds the programs that the hosts install. Their warnings are counted with those of the tests.
-pub(crate) fn build_product() -> Result<()> {
-    compile(linting().args(["build", "--workspace", "--bins"])).map(drop)
+pub(crate) fn build_product(compiler: Compiler) -> Result<()> {
+    compile(cargo_with(compiler).args(["build", "--workspace", "--bins"])).map(drop)
 }
 
 /// Builds all tests and examples.
-pub(crate) fn build_tests() -> Result<Built> {
-    let mut cargo = linting();
+pub(crate) fn build_tests(compiler: Compiler) -> Result<Built> {
+    let mut cargo = cargo_with(compiler);
     cargo.args(["test", "--no-run", "--workspace", "--lib", "--examples", "--test", "*"]);
     compile(cargo.args(PROGRAMS_WITH_TESTS.iter().flat_map(|program| ["--bin", program])))
 }
@@ -55,9 +65,16 @@ pub(crate) fn build_simulator() -> Result<Vec<Program>> {
     Ok(compile(&mut cargo)?.programs)
 }
 
-fn linting() -> Command {
+/// The program that [`build_simulator`] makes.
+pub(crate) fn simulator() -> Command {
+    Command::new(run::target().join(SIMULATOR_PROFILE).join(SIMULATOR))
+}
+
+fn cargo_with(compiler: Compiler) -> Command {
     let mut cargo = Command::new(run::cargo_path());
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", Path::new(&run::cargo_path()).with_file_name("clippy-driver"));
+    if compiler == Compiler::Clippy {
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", Path::new(&run::cargo_path()).with_file_name("clippy-driver"));
+    }
     cargo
 }
 
@@ -85,8 +102,12 @@ impl Program {
     }
 
     pub(crate) fn command(&self) -> Command {
-        let mut command = Command::new(&self.path);
-        // As cargo starts it.
+        self.in_folder(&self.path)
+    }
+
+    /// As cargo starts it.
+    fn in_folder(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
         command
     }
@@ -114,11 +135,20 @@ impl Program {
     /// What it prints is shown when it has ended.
     fn run(&self, arguments: &[&str], scratch: Option<&Scratch>) -> Result<Counts> {
         let began = Instant::now();
-        let (mut counts, mut printed) = (Counts::default(), String::new());
-        let succeeded = run::heard(self.command().args(arguments).envs(scratch.map(Scratch::environment)), |line| {
-            counts.read(line);
-            printed.extend([line, "\n"]);
-        })?;
+        let mut command = self.command();
+        if image::obstacle().is_some() {
+            command = self.in_folder(&run::root().join(".cargo/runner"));
+            command.arg(&self.path);
+        }
+        let limit = if arguments.contains(&"--include-ignored") { LIMIT * 6 } else { LIMIT };
+        let (succeeded, printed) =
+            run::limited(command.args(arguments).envs(scratch.map(Scratch::environment)), limit)?;
+        let mut counts = Counts::default();
+        printed.lines().for_each(|line| counts.read(line));
+        if succeeded {
+            // The programs that tests start also print errors.
+            counts.messages.retain(|line| line.starts_with(LEFT_OUT));
+        }
         println!("== {} {}: {:.0} s\n{printed}", self.package(), self.name, began.elapsed().as_secs_f64());
         counts.note_bad_end(succeeded);
         Ok(counts)

@@ -8,22 +8,34 @@ use anyhow::{Context, Result, bail};
 
 use crate::run;
 
-/// The commits of 0.1.0, 0.2.0 and 0.3.0.
-const RELEASES: [&str; 3] = ["0862cde", "7efc9eb8", "0402d2d9"];
+/// The version as the names of tests spell it, and the commit.
+const RELEASES: [(&str, &str); 4] =
+    [("0_1_0", "0862cde"), ("0_2_0", "7efc9eb8"), ("0_3_0", "0402d2d9"), ("0_4_0", "535cb9a9")];
 
-/// Of this one, the package for nodes is built as well.
-const PACKAGED: &str = RELEASES[2];
+/// Of these, the package for nodes is built as well.
+const PACKAGED: [&str; 2] = [RELEASES[2].1, RELEASES[3].1];
 
 /// Leaves `rgmanager` and `ricci.deb` in `target/releases/COMMIT`, unless they are there already.
 pub(crate) fn build() -> Result<()> {
-    RELEASES.into_iter().try_for_each(build_release)
+    RELEASES.into_iter().try_for_each(|(_, commit)| build_release(commit))
 }
 
-fn build_release(commit: &str) -> Result<()> {
+/// The commits of the releases that the name of a test mentions, or else all.
+pub(crate) fn needed_by(test: &str) -> impl Iterator<Item = &'static str> {
+    let names_none = RELEASES.iter().all(|(version, _)| !test.contains(version));
+    RELEASES.into_iter().filter(move |(version, _)| names_none || test.contains(version)).map(|(_, commit)| commit)
+}
+
+pub(crate) fn is_built(commit: &str) -> bool {
+    let folder = run::target().join("releases").join(commit);
+    folder.join("rgmanager").exists() && (!PACKAGED.contains(&commit) || folder.join("ricci.deb").exists())
+}
+
+pub(crate) fn build_release(commit: &str) -> Result<()> {
     let target = std::path::absolute(run::target())?;
     let folder = target.join("releases").join(commit);
-    let (is_packaged, package) = (commit == PACKAGED, folder.join("ricci.deb"));
-    if folder.join("rgmanager").exists() && (!is_packaged || package.exists()) {
+    let (is_packaged, package) = (PACKAGED.contains(&commit), folder.join("ricci.deb"));
+    if is_built(commit) {
         return Ok(());
     }
     let (source, archive) = (folder.join("source"), folder.join("source.tar"));

@@ -1,6 +1,6 @@
 //! Starting other programs. Output goes straight to the terminal unless it has to be counted.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Seek};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -82,8 +82,34 @@ pub(crate) fn heard(program: &mut Command, mut line: impl FnMut(&str)) -> Result
     Ok(child.wait()?.success())
 }
 
+/// Runs a program and kills it at the limit. Returns whether it succeeded, and all that it printed.
+pub(crate) fn limited(command: &mut Command, limit: Duration) -> Result<(bool, String)> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    // A pipe would stay open in the children of a killed program.
+    let mut log = tempfile::tempfile()?;
+    let started = command.stdout(log.try_clone()?).stderr(log.try_clone()?).spawn();
+    let mut child = started.with_context(|| format!("{name} could not be started"))?;
+    let mut remark = String::new();
+    if !ends_within(&child, limit)? {
+        child.kill()?;
+        remark = format!("\nHANGS: {name} did not end within {} minutes\n", limit.as_secs() / 60);
+    }
+    let succeeded = child.wait()?.success();
+    let mut bytes = Vec::new();
+    log.rewind()?;
+    log.read_to_end(&mut bytes)?;
+    Ok((succeeded, String::from_utf8_lossy(&bytes).into_owned() + &remark))
+}
+
+/// Replaces a file, which stays whole if xtask is interrupted.
+pub(crate) fn save_json(path: &Path, value: &impl serde::Serialize) -> Result<()> {
+    let new = path.with_extension("new");
+    std::fs::write(&new, serde_json::to_vec_pretty(value)?)?;
+    Ok(std::fs::rename(new, path)?)
+}
+
 /// Waits for the end of a program, without reaping it.
-pub(crate) fn ends_within(child: &Child, limit: Duration) -> Result<bool> {
+fn ends_within(child: &Child, limit: Duration) -> Result<bool> {
     let process = rustix::process::pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
     let limit = Timespec::try_from(limit).ok();
     let mut ends = [PollFd::new(&process, PollFlags::IN)];

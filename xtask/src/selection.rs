@@ -1,13 +1,15 @@
 //! Which tests belong to `cargo xtask test`, and which to `cargo xtask test --slow` and its areas.
 
+use std::time::Instant;
+
 use clap::{Args, ValueEnum};
 
-use crate::programs::Program;
+use crate::programs::{Compiler, Program, SIMULATOR};
 
 /// A group of slow tests.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Area {
-    /// Many seeds, and the exhaustive search.
+    /// The optimised simulator: its tests, many seeds, and the exhaustive search.
     Simulation,
     /// luci in Chromium, with simulated nodes.
     Console,
@@ -25,12 +27,15 @@ pub(crate) enum Area {
 #[derive(Args, Clone, Default)]
 #[command(group = clap::ArgGroup::new("choice").args(["slow", "all", "capability", "matching"]))]
 pub(crate) struct Selection {
-    /// Run the slow tests instead, those on hosts until --minutes have passed; or all tests of one area.
+    /// Run the lints and the slow tests instead, those on hosts until --minutes have passed; or all tests of one area.
     #[arg(long, value_name = "AREA", num_args = 0..=1)]
     slow: Option<Option<Area>>,
     /// The time for --slow. The tests without hosts and the stories about safety always run.
     #[arg(long, default_value_t = 30, requires = "slow")]
     minutes: u64,
+    /// With --slow: also run the quick tests, from the same build.
+    #[arg(long, requires = "slow")]
+    with_quick: bool,
     /// Run the tests on hosts of one row of docs/reference/tested.md.
     #[arg(long, value_name = "NAME")]
     capability: Option<String>,
@@ -51,15 +56,14 @@ pub(crate) enum Hosts {
     MainStory,
     /// As many as fit into these minutes.
     Budget(u64),
+    /// Those that have waited longest, also ignored ones, until this time.
+    Waiting(Instant),
     Matching(String),
     Capability(String),
     All,
 }
 
-/// Package, test program, parts of the names of its slow tests, and their area.
-const SLOW: [(&str, &str, &[&str], Area); 2] =
-    [("sim", "simulated", &["exhaustive::"], Area::Simulation), ("luci", "it", IN_CHROMIUM, Area::Console)];
-
+/// Parts of the names of luci's slow tests.
 const IN_CHROMIUM: &[&str] = &[
     "actions::every_action",
     "building::",
@@ -77,7 +81,20 @@ const IN_CHROMIUM: &[&str] = &[
 
 impl Selection {
     pub(crate) fn has_quick(&self) -> bool {
-        !self.list && self.slow.is_none() && self.capability.is_none() && self.matching.is_none()
+        !self.list && (self.slow.is_none() || self.with_quick) && self.capability.is_none() && self.matching.is_none()
+    }
+
+    pub(crate) fn has_checks(&self) -> bool {
+        !self.list && (self.all || self.slow == Some(None))
+    }
+
+    pub(crate) fn compiler(&self) -> Compiler {
+        if self.has_checks() { Compiler::Clippy } else { Compiler::Rustc }
+    }
+
+    /// Whether it may pass on a machine that cannot run hosts. The merge gate must not.
+    pub(crate) fn works_without_hosts(&self) -> bool {
+        self.list || matches!(self.hosts(), Hosts::None | Hosts::MainStory)
     }
 
     pub(crate) fn has(&self, area: Area) -> bool {
@@ -102,13 +119,21 @@ impl Selection {
 
     /// The arguments that select the tests of a program without hosts; `None` if it has nothing to run.
     pub(crate) fn filter(&self, program: &Program) -> Option<Vec<&'static str>> {
-        let row = SLOW.iter().find(|(package, name, ..)| (*package, *name) == (program.package(), &program.name));
-        match row {
-            _ if program.needs_hosts() || self.list => None,
+        if program.needs_hosts() || self.list {
+            return None;
+        }
+        match (program.package(), program.name.as_str()) {
             _ if self.all => Some(vec!["--include-ignored"]),
-            None => self.has_quick().then(Vec::new),
-            Some((_, _, slow, _)) if self.has_quick() => Some(slow.iter().flat_map(|name| ["--skip", name]).collect()),
-            Some((_, _, slow, area)) => self.has(*area).then(|| slow.to_vec()),
+            (SIMULATOR, _) if self.has(Area::Simulation) => Some(Vec::new()),
+            // The others are too slow without the optimised build.
+            (SIMULATOR, "simulated") => self.has_quick().then(|| vec!["scenarios::"]),
+            ("luci", "it") => match (self.has_quick(), self.has(Area::Console)) {
+                (true, true) => Some(Vec::new()),
+                (true, false) => Some(IN_CHROMIUM.iter().flat_map(|name| ["--skip", name]).collect()),
+                (false, true) => Some(IN_CHROMIUM.to_vec()),
+                (false, false) => None,
+            },
+            _ => self.has_quick().then(Vec::new),
         }
     }
 }
@@ -118,14 +143,32 @@ mod tests {
     use super::*;
 
     #[test]
+    fn gate_runs_everything_from_one_build_and_insists_on_hosts() {
+        let (quick, gate) =
+            (Selection::default(), Selection { slow: Some(None), with_quick: true, ..Selection::default() });
+        assert_eq!(
+            (quick.compiler(), quick.has(Area::Simulation), quick.works_without_hosts()),
+            (Compiler::Rustc, false, true)
+        );
+        assert_eq!(
+            (gate.compiler(), gate.has(Area::Simulation), gate.works_without_hosts()),
+            (Compiler::Clippy, true, false)
+        );
+        for (package, name) in [("luci", "it"), ("sim", "simulated"), ("sim", "sim"), ("ricci", "cli")] {
+            let program = Program { name: name.into(), path: name.into(), folder: package.into() };
+            assert_eq!(gate.filter(&program), Some(Vec::new()), "{package} {name}");
+        }
+    }
+
+    #[test]
     fn quick_and_slow_tests_complement_each_other() {
         let quick = Selection::default;
         let slow = |area| Selection { slow: Some(area), ..quick() };
         for (package, name, selection, expected) in [
             ("shared", "it", quick(), Some("")),
             ("shared", "it", slow(None), None),
-            ("sim", "simulated", quick(), Some("--skip exhaustive::")),
-            ("sim", "simulated", slow(None), Some("exhaustive::")),
+            ("sim", "simulated", quick(), Some("scenarios::")),
+            ("sim", "simulated", slow(None), Some("")),
             ("sim", "simulated", slow(Some(Area::Console)), None),
             ("sim", "simulated", Selection { all: true, ..quick() }, Some("--include-ignored")),
             ("lab", "hosts", quick(), None),

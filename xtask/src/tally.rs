@@ -1,6 +1,6 @@
 //! Counts the results in the output of test programs.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 #[derive(Default)]
 pub(crate) struct Counts {
@@ -11,6 +11,9 @@ pub(crate) struct Counts {
     /// How many more lines of the last message are kept.
     lines_left: usize,
 }
+
+/// Begins a line about tests that this machine cannot run, also in .cargo/runner.
+pub(crate) const LEFT_OUT: &str = "left out, ";
 
 /// Lines that are kept of the message of a failed test.
 const MESSAGE_LINES: usize = 12;
@@ -32,6 +35,14 @@ impl Counts {
         self.messages.extend(other.messages);
     }
 
+    /// Prints the closing lines, and fails unless all tests passed.
+    pub(crate) fn conclude(&self) -> Result<()> {
+        self.messages.iter().for_each(|line| println!("{line}"));
+        println!("{} passed, {} failed", self.passed, self.failed);
+        ensure!(self.failed == 0 && self.passed > 0, "not everything holds");
+        Ok(())
+    }
+
     /// A program that was killed counts as a failure, too.
     pub(crate) fn note_bad_end(&mut self, succeeded: bool) {
         if !succeeded && self.failed == 0 {
@@ -43,6 +54,9 @@ impl Counts {
     /// Adds a line of one program, such as `test result: ok. 12 passed; 0 failed; 0 ignored; …`.
     pub(crate) fn read(&mut self, line: &str) {
         self.read_message(line);
+        if line.starts_with(LEFT_OUT) || line.starts_with("HANGS: ") {
+            self.messages.push(line.to_owned());
+        }
         let Some(rest) = line.trim().strip_prefix("test result:") else { return };
         // The program's own result is the last one.
         for part in rest.split([';', '.']) {
@@ -61,8 +75,9 @@ impl Counts {
 
     /// Keeps the beginning of the output below `---- its_name stdout ----`, and of the cause, which can follow long logs.
     fn read_message(&mut self, line: &str) {
-        let is_late_panic = self.lines_left == 0 && line.starts_with("thread '") && line.contains(" panicked at ");
-        if (line.starts_with("---- ") && line.ends_with(" ----")) || line == "Caused by:" || is_late_panic {
+        let is_panic = line.starts_with("thread '") && line.contains(" panicked at ");
+        let is_late_cause = self.lines_left == 0 && (is_panic || line.starts_with("Error: "));
+        if (line.starts_with("---- ") && line.ends_with(" ----")) || line == "Caused by:" || is_late_cause {
             self.messages.push(line.to_owned());
             self.lines_left = MESSAGE_LINES;
         } else if line.eq_ignore_ascii_case("stack backtrace:") || line == "failures:" {

@@ -1,23 +1,23 @@
 //! `cargo xtask test`: builds and runs the selected tests, and prints a closing line of counts.
 
 use std::fs;
+use std::path::PathBuf;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
 
 use crate::build::Build;
-use crate::gate::Gate;
+use crate::gate::{Checkout, Gate};
 use crate::image::{self, Suite};
-use crate::programs::{self, Program, SIMULATOR, SIMULATOR_PROFILE, Selected};
+use crate::programs::{self, Built, Compiler, Program, SIMULATOR, Selected};
 use crate::scratch::Scratch;
 use crate::selection::{Area, Hosts, Selection};
-use crate::tally::Counts;
-use crate::{axe, check, deb, packages, run};
+use crate::tally::{Counts, LEFT_OUT};
+use crate::{axe, check, deb, libraries, packages, run};
 
-/// Seeds of the simulator; `cargo xtask sim --seeds N` does more.
-const SEEDS_QUICK: &str = "300";
-const SEEDS_SLOW: &str = "5000";
+/// Always the same seeds of the simulator, so that a merge does not depend on luck. The long run takes new ones.
+const SEEDS: &str = "5000";
 
 /// Its tests mostly wait, for timeouts and programs. They run beside those that compute.
 const WAITING: &str = "ricci";
@@ -26,56 +26,78 @@ const WAITING: &str = "ricci";
 const BUSY: &str = "luci";
 
 pub(crate) fn everything(suite: Suite, selection: &Selection) -> Result<()> {
-    let began = Instant::now();
-    packages::need_root("the lab makes network namespaces and mounts; `cargo xtask check` and `cargo core` need none")?;
-    packages::install(packages::EVERYTHING)?;
-    axe::fetch()?;
+    let (began, checkout, hosts) = (Instant::now(), &Checkout::read(), selection.hosts());
+    let obstacle = image::obstacle();
+    if let Some(obstacle) = obstacle.filter(|_| !selection.works_without_hosts()) {
+        bail!("{obstacle} Without options, `cargo xtask test` runs the tests that need no hosts.");
+    }
+    let has_hosts = obstacle.is_none() && !selection.list && !matches!(hosts, Hosts::None);
+    let wanted = if matches!(hosts, Hosts::MainStory) { packages::QUICK } else { packages::EVERYTHING };
     let scratch = Scratch::new()?;
     let scratch = scratch.as_ref();
     let mut counts = Counts::default();
-    let (archives, programs) = std::thread::scope(|scope| -> Result<_> {
-        let simulates = selection.has_quick() || selection.has(Area::Simulation);
-        let simulator = simulates.then(|| in_idle_time(scope, || simulate(selection)));
-        let checks = selection.has_quick().then(|| in_idle_time(scope, run_checks));
-        let archives = timed("build and packages", || {
-            programs::build_product()?;
-            deb::pack_built(&Build::debug()?)
-        })?;
-        let built = timed("build of the tests, the hosts' system", || {
-            std::thread::scope(|scope| {
-                let needs_hosts = !selection.list && !matches!(selection.hosts(), Hosts::None);
-                let system = needs_hosts.then(|| scope.spawn(|| image::install(suite, &archives)));
-                let built = programs::build_tests();
-                system.map(run::join).transpose()?;
-                built
-            })
-        })?;
-        if selection.has_quick() {
-            counts.step("lints", without_warnings(built.warnings));
+    let Prepared { built, archives, image } = std::thread::scope(|scope| -> Result<_> {
+        let simulates = selection.has(Area::Simulation);
+        let simulator = simulates.then(|| in_idle_time(scope, simulate));
+        let prepared = prepare(wanted, has_hosts.then_some(suite), selection.compiler())?;
+        let checks = selection.has_checks().then(|| in_idle_time(scope, run_checks));
+        if selection.has_checks() {
+            counts.step("lints", without_warnings(prepared.built.warnings));
         }
-        counts.add(run_without_hosts(&built.programs, selection, scratch)?);
-        counts.add(timed("rest of the simulation and the checks", || {
-            simulator.into_iter().chain(checks).map(run::join).sum()
-        })?);
+        counts.add(run_without_hosts(&prepared.built.programs, selection, scratch)?);
+        if simulates {
+            counts.add(timed("rest of the simulation", || simulator.into_iter().map(run::join).sum())?);
+        }
+        counts.add(checks.into_iter().map(run::join).sum::<Result<_>>()?);
         if simulates {
             // Not in idle time, because the exhaustive search has a time limit.
             let programs = programs::build_simulator()?;
             let lane = selected(&programs, selection, |_| true);
             counts.add(timed("tests of the simulator", || programs::run_lanes(&[lane], None))?);
         }
-        Ok((archives, built.programs))
+        Ok(prepared)
     })?;
-    let gate = Gate { programs: &programs, archives: &archives, suite, scratch, began };
-    counts.add(timed("tests on hosts", || gate.run(selection))?);
+    let gate = Gate { programs: &built.programs, archives: &archives, suite, image: &image, scratch, checkout, began };
+    if selection.list {
+        return gate.list(&hosts);
+    }
+    if has_hosts {
+        counts.add(timed("tests on hosts", || gate.run(&hosts))?);
+    } else if let (Some(obstacle), Hosts::MainStory) = (obstacle, &hosts) {
+        counts.messages.push(format!("{LEFT_OUT}needs hosts: the failover of a real cluster. {obstacle}"));
+    }
     println!("total time: {:.0} s", began.elapsed().as_secs_f64());
-    for line in &counts.messages {
-        println!("{line}");
+    counts.conclude()
+}
+
+/// The test programs. With hosts, also our packages and the list of the layers of the hosts' system.
+#[derive(Default)]
+pub(crate) struct Prepared {
+    pub(crate) built: Built,
+    pub(crate) archives: Vec<PathBuf>,
+    pub(crate) image: PathBuf,
+}
+
+/// Builds everything. As root, also installs the packages `wanted`, and the system for `hosts`.
+pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<Suite>, compiler: Compiler) -> Result<Prepared> {
+    let compile = || {
+        timed("build of the programs", || programs::build_product(compiler))?;
+        timed("build of the tests", || programs::build_tests(compiler))
+    };
+    if !rustix::process::geteuid().is_root() {
+        libraries::check(tempfile::tempdir()?.path()).map_err(anyhow::Error::msg)?;
+        return Ok(Prepared { built: compile()?, ..Prepared::default() });
     }
-    println!("{} passed, {} failed", counts.passed, counts.failed);
-    if counts.failed > 0 || counts.passed == 0 {
-        bail!("not everything holds");
-    }
-    Ok(())
+    let built = image::while_installing(wanted, hosts, compile)?;
+    axe::fetch()?;
+    let Some(suite) = hosts else { return Ok(Prepared { built, ..Prepared::default() }) };
+    timed("our packages on the hosts", || {
+        let archives = deb::pack_built(&Build::debug()?)?;
+        let image = image::install(suite, &archives)?;
+        // Otherwise hosts read their programs while the machine is still writing.
+        rustix::fs::sync();
+        Ok(Prepared { built, archives, image })
+    })
 }
 
 fn without_warnings(warnings: usize) -> Result<()> {
@@ -103,19 +125,20 @@ fn selected<'a>(programs: &'a [Program], selection: &Selection, of: impl Fn(&str
 
 fn run_without_hosts(programs: &[Program], selection: &Selection, scratch: Option<&Scratch>) -> Result<Counts> {
     let of = |wanted: &str| selected(programs, selection, |package| package == wanted);
-    let computing = selected(programs, selection, |package| ![WAITING, BUSY, SIMULATOR].contains(&package));
+    let mut computing = selected(programs, selection, |package| ![WAITING, BUSY, SIMULATOR].contains(&package));
+    if !selection.has(Area::Simulation) {
+        computing.extend(of(SIMULATOR));
+    }
     let mut counts = timed("tests", || programs::run_lanes(&[computing, of(WAITING)], scratch))?;
     counts.add(timed("tests of the console", || programs::run_lanes(&[of(BUSY)], scratch))?);
     Ok(counts)
 }
 
 /// Builds the simulator and runs the seeds.
-fn simulate(selection: &Selection) -> Result<Counts> {
+fn simulate() -> Result<Counts> {
     programs::build_simulator()?;
-    let seeds = if selection.has(Area::Simulation) { SEEDS_SLOW } else { SEEDS_QUICK };
     let mut counts = Counts::default();
-    let simulator = run::target().join(SIMULATOR_PROFILE).join(SIMULATOR);
-    counts.step("simulation", run::program(&simulator.to_string_lossy(), &["--seeds", seeds]));
+    counts.step("simulation", run::command(programs::simulator().args(["--seeds", SEEDS])));
     Ok(counts)
 }
 

@@ -1,6 +1,7 @@
 //! `tests/capabilities.toml`: which tests on hosts prove each capability, and which sources it consists of. The table
 //! in `docs/reference/tested.md` is made from it.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -9,6 +10,10 @@ use serde::Deserialize;
 const SOURCE: &str = "tests/capabilities.toml";
 const DOCUMENT: &str = "docs/reference/tested.md";
 const HEADING: &str = "| capability | NAME | tested on | not tested |\n|---|---|---|---|\n";
+
+/// The beginnings of the paths of the product's files.
+const PRODUCT: [&str; 10] =
+    ["Cargo.", "engine/", "luci/", "migrations/", "packaging/", "pam/", "ricci/", "shared/", "static/", "templates/"];
 
 /// The file explains its keys.
 #[derive(Deserialize, Default)]
@@ -22,6 +27,8 @@ pub(super) struct Table {
     pub(super) with_docker: Vec<String>,
     pub(super) with_kernels: Vec<String>,
     pub(super) with_releases: Vec<String>,
+    #[serde(default)]
+    pub(super) minutes: BTreeMap<String, u64>,
     #[serde(rename = "capability")]
     pub(super) capabilities: Vec<Capability>,
 }
@@ -50,12 +57,7 @@ impl Table {
 
     /// The capabilities that a change to this file can break.
     pub(super) fn touched_by(&self, file: &str) -> Vec<&Capability> {
-        let is_text = file.starts_with("docs/") || file.starts_with("locales/") || file.ends_with(".md");
-        // Tests without hosts always run.
-        let is_for_hosts = file.starts_with("tests/lab/") || file.starts_with("tests/browser/");
-        let is_other_test =
-            !is_for_hosts && ["/tests/", "/tests.rs", "/fuzz/"].iter().any(|part| format!("/{file}").contains(part));
-        if is_text || is_other_test {
+        if needs_no_hosts(file) {
             return Vec::new();
         }
         let naming = |parts: fn(&Capability) -> &Vec<String>| -> Vec<&Capability> {
@@ -67,6 +69,10 @@ impl Table {
         Some(naming(|one| &one.sources))
             .filter(|found| !found.is_empty())
             .unwrap_or_else(|| naming(|one| &one.foundation))
+    }
+
+    fn overlooks(&self, file: &str) -> bool {
+        PRODUCT.iter().any(|start| file.starts_with(start)) && !needs_no_hosts(file) && self.touched_by(file).is_empty()
     }
 
     /// Fails if a test belongs to no capability, or if an entry names no test.
@@ -85,11 +91,18 @@ impl Table {
             &self.with_releases,
         ];
         let stories = self.capabilities.iter().filter_map(|one| one.debian13.as_ref());
-        let all = listed.into_iter().chain(lists.into_iter().flatten()).chain(stories);
+        let all = listed.into_iter().chain(lists.into_iter().flatten()).chain(stories).chain(self.minutes.keys());
         let unused: Vec<_> = all.filter(|one| !tests.iter().any(|test| test.starts_with(*one))).collect();
         ensure!(unused.is_empty(), "no test matches these entries of {SOURCE}: {unused:?}");
         Ok(())
     }
+}
+
+/// Texts, and the tests without hosts, which always run.
+fn needs_no_hosts(file: &str) -> bool {
+    let is_text = file.starts_with("docs/") || file.starts_with("locales/") || file.ends_with(".md");
+    let is_for_hosts = file.starts_with("tests/lab/") || file.starts_with("tests/browser/");
+    is_text || !is_for_hosts && ["/tests/", "/tests.rs", "/fuzz/"].iter().any(|part| format!("/{file}").contains(part))
 }
 
 /// `tests/lab/tests/hosts/split.rs` has the tests `lab/hosts/split`.
@@ -115,12 +128,16 @@ impl Capability {
     }
 }
 
-/// Checks that the document has the current table, and that every source exists. `UPDATE_EXPECT=1` rewrites the table.
+/// Checks that the document has the current table, that every source exists, and that every file of the product selects
+/// tests. `UPDATE_EXPECT=1` rewrites the table.
 pub(crate) fn check_document(files: &[String], complaints: &mut Vec<String>) -> Result<()> {
     let table = Table::read()?;
     let sources = table.capabilities.iter().flat_map(|one| one.sources.iter().chain(&one.foundation));
     for part in sources.filter(|part| !files.iter().any(|file| file.contains(*part))) {
         complaints.push(format!("{SOURCE}: no path contains {part}"));
+    }
+    for file in files.iter().filter(|file| table.overlooks(file)) {
+        complaints.push(format!("{file} selects no test on hosts; add it to a capability in {SOURCE}"));
     }
     let text = fs::read_to_string(DOCUMENT)?;
     let Some((before, rest)) = text.split_once(HEADING) else { bail!("{DOCUMENT} lacks the heading of its table") };
@@ -150,6 +167,10 @@ mod tests {
             ("packaging/witness/cluster-witness", "witness"),
             ("ricci/src/agent/storage/lvm.rs", "storage"),
             ("ricci/src/agent/storage/drbd.rs", "storage drbd"),
+            ("shared/procedures/src/hand_back.rs", "take-over"),
+            ("shared/procedures/src/template/review.rs", "templates"),
+            ("shared/pinning/src/lib.rs", "commands console"),
+            ("Cargo.lock", "failover console"),
             ("engine/src/law.rs", "failover"),
             ("tests/lab/tests/hosts/redis.rs", "redis"),
             ("docs/operating/mariadb.md", ""),
@@ -159,6 +180,14 @@ mod tests {
             let keys: Vec<&str> = table.touched_by(file).iter().map(|one| &*one.key).collect();
             assert_eq!(keys.join(" "), expected, "{file}");
         }
+    }
+
+    #[test]
+    fn product_file_without_a_capability_is_reported() {
+        let capability = Capability { foundation: vec!["engine/".into()], ..Capability::default() };
+        let table = Table { capabilities: vec![capability], ..Table::default() };
+        let files = ["shared/new/src/lib.rs", "engine/src/law.rs", "shared/tests/it/new.rs", "LICENSE"];
+        assert_eq!(files.map(|file| table.overlooks(file)), [true, false, false, false]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What git says has changed, and the record of the tests that passed on this machine.
+//! What git says has changed, and the record of the tests that ran on this machine.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,17 +16,35 @@ const COMMITS_MAX: &str = "300";
 /// For a test that has no record, the commits of this period before the newest one count as the change.
 const RECENT: Duration = Duration::from_hours(12);
 
-/// The last time that a test passed.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Passed {
+/// The last run of a test.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct LastRun {
     pub(super) at_s: u64,
+    /// When it last passed; 0 if it never has.
     pub(super) took_s: u64,
     pub(super) commit: String,
+    /// The files differed from the commit.
+    pub(super) is_edited: bool,
+    pub(super) has_failed: bool,
+}
+
+/// What the programs are built from. It is read before the build, because work in the checkout continues during a run.
+pub(crate) struct Checkout {
+    pub(crate) commit: String,
+    pub(super) is_edited: bool,
+}
+
+impl Checkout {
+    pub(crate) fn read() -> Self {
+        let is_edited = !git(&["status", "--porcelain", "--untracked-files=no"]).is_empty();
+        Self { commit: git(&["rev-parse", "HEAD"]).trim().to_owned(), is_edited }
+    }
 }
 
 /// By the ID of the test. It is kept in the build directory.
 #[derive(Clone, Default)]
-pub(super) struct Record(pub(super) BTreeMap<String, Passed>);
+pub(super) struct Record(pub(super) BTreeMap<String, LastRun>);
 
 impl Record {
     fn path() -> PathBuf {
@@ -38,13 +56,24 @@ impl Record {
         Self(fs::read(Self::path()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default())
     }
 
-    pub(super) fn note(&mut self, id: String, took: Duration) -> Result<()> {
-        let at_s = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
-        let commit = git(&["rev-parse", "HEAD"]).trim().to_owned();
-        self.0.insert(id, Passed { at_s, took_s: took.as_secs(), commit });
-        let new = Self::path().with_extension("new");
-        fs::write(&new, serde_json::to_vec_pretty(&self.0)?)?;
-        Ok(fs::rename(new, Self::path())?)
+    pub(super) fn save(&self) -> Result<()> {
+        run::save_json(&Self::path(), &self.0)
+    }
+
+    /// `took`: `None` for a failure, whose time says nothing about the next run.
+    pub(super) fn note(&mut self, id: String, took: Option<Duration>, checkout: &Checkout) {
+        let last = self.0.entry(id).or_default();
+        *last = LastRun {
+            at_s: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
+            took_s: took.map_or(last.took_s, |took| took.as_secs().max(1)),
+            commit: checkout.commit.clone(),
+            is_edited: checkout.is_edited,
+            has_failed: took.is_none(),
+        };
+    }
+
+    pub(super) fn has_failed(&self, id: &str) -> bool {
+        self.0.get(id).is_some_and(|last| last.has_failed)
     }
 }
 
@@ -74,6 +103,11 @@ impl History {
             changes: [Change { commit: "edited".into(), is_recent: true, files }].into_iter().chain(commits).collect(),
             record: record.clone(),
         }
+    }
+
+    /// Whether a test has passed with the change that has this index.
+    pub(super) fn is_tested_by(&self, age: usize, id: &str) -> bool {
+        self.record.0.get(id).is_some_and(|last| !last.has_failed) && age >= self.unseen_by(id)
     }
 
     /// How many of the changes a test has not seen.
@@ -109,7 +143,7 @@ mod tests {
     fn test_without_a_record_has_not_seen_the_recent_commits() {
         let changes = parse_log("\0c 100000\n\nthree.rs\n\0b 90000\n\none.rs\ntwo.rs\n\0a 10000\n\nold.rs\n");
         assert_eq!(changes[1].files, ["one.rs", "two.rs"]);
-        let passed = |commit: &str| (commit.to_owned(), Passed { at_s: 1, took_s: 1, commit: commit.into() });
+        let passed = |commit: &str| (commit.to_owned(), LastRun { commit: commit.into(), ..LastRun::default() });
         let record = Record([passed("c"), passed("b"), passed("rebased away")].into());
         let history = History { changes, record, head: "c".into() };
         assert_eq!(["c", "b", "rebased away", "never"].map(|id| history.unseen_by(id)), [0, 1, 2, 2]);

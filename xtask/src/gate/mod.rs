@@ -1,26 +1,29 @@
 //! The tests on hosts. They take hours together, so the merge gate runs those that matter most until its time ends.
 //!
 //! `capabilities` says which tests cover which sources, `history` what has changed and what has passed, `order` what
-//! comes first, and `schedule` runs them.
+//! comes first, `cost` how long it takes, and `schedule` runs them. `report` lists what has not passed.
 
 pub(crate) mod capabilities;
+mod cost;
 mod history;
 mod order;
+pub(crate) mod report;
 mod schedule;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
 use self::capabilities::Table;
-use self::history::Record;
+pub(crate) use self::history::Checkout;
+use self::history::{History, Record};
 use self::order::Reason;
-use self::schedule::Schedule;
+use self::schedule::{Deadline, Schedule};
 use crate::image::Suite;
 use crate::programs::Program;
 use crate::scratch::Scratch;
-use crate::selection::{Hosts, Selection};
+use crate::selection::Hosts;
 use crate::tally::Counts;
 
 /// One test on one release of Debian.
@@ -46,6 +49,19 @@ impl HostTest {
         }
     }
 
+    #[cfg(test)]
+    fn named(name: &str) -> Self {
+        let program = Program { name: "hosts".into(), path: "hosts".into(), folder: "lab".into() };
+        Self {
+            path: name.into(),
+            name: name.into(),
+            program,
+            suite: Suite::Bookworm,
+            is_ignored: false,
+            is_emulated: false,
+        }
+    }
+
     fn is_in(&self, patterns: &[String]) -> bool {
         patterns.iter().any(|pattern| self.path.starts_with(pattern))
     }
@@ -57,29 +73,52 @@ pub(crate) struct Gate<'a> {
     /// Our packages.
     pub(crate) archives: &'a [PathBuf],
     pub(crate) suite: Suite,
+    /// The list of the layers of that release, which are installed.
+    pub(crate) image: &'a Path,
     pub(crate) scratch: Option<&'a Scratch>,
+    pub(crate) checkout: &'a Checkout,
     /// When the command began.
     pub(crate) began: Instant,
 }
 
 impl Gate<'_> {
-    pub(crate) fn run(&self, selection: &Selection) -> Result<Counts> {
+    /// Prints the tests in their order.
+    pub(crate) fn list(&self, hosts: &Hosts) -> Result<()> {
+        let table = Table::read()?;
+        let tests = self.tests(&table)?;
+        let chosen = choose(&table, tests.clone(), hosts, &History::read(&Record::read()))?;
+        chosen.iter().for_each(|(test, reason)| println!("{}: {reason}", test.id()));
+        check(&table, &tests)
+    }
+
+    pub(crate) fn run(&self, hosts: &Hosts) -> Result<Counts> {
         let table = Table::read()?;
         let tests = self.tests(&table)?;
         let mut counts = Counts::default();
-        counts.step("table of capabilities", table.check(&tests.iter().map(|test| &*test.path).collect::<Vec<_>>()));
-        let record = Record::read();
-        let hosts = selection.hosts();
-        let deadline = match hosts {
-            Hosts::Budget(minutes) => Some(self.began + Duration::from_secs(minutes * 60)),
+        counts.step("table of capabilities", check(&table, &tests));
+        let history = History::read(&Record::read());
+        let deadline = match *hosts {
+            Hosts::Budget(minutes) => Some(Deadline::with_reserve(self.began, Duration::from_mins(minutes))),
+            Hosts::Waiting(end) => Some(Deadline::at(end)),
             _ => None,
         };
-        let chosen = choose(&table, tests, &hosts, &record)?;
-        if selection.list {
-            chosen.iter().for_each(|(test, reason)| println!("{}: {reason}", test.id()));
-            return Ok(counts);
+        let chosen = choose(&table, tests.clone(), hosts, &history)?;
+        let ids: Vec<String> = tests.iter().map(HostTest::id).collect();
+        let (mut record, mut ran) = (history.record.clone(), Vec::new());
+        counts.add(Schedule::new(self, &table, &history.record, deadline).run(chosen, |test, took| {
+            record.note(test.id(), took, self.checkout);
+            ran.push(test);
+            record.save()?;
+            report::write(self.checkout, &ids, &record)
+        })?);
+        if matches!(hosts, Hosts::Budget(_)) {
+            let untested = order::untested(&table, &tests, &history).into_iter();
+            for one in untested.filter(|one| !ran.iter().any(|test| test.is_in(&one.tests))) {
+                counts
+                    .messages
+                    .push(format!("NOT TESTED, although it changed: cargo xtask test --capability {}", one.key));
+            }
         }
-        counts.add(Schedule::new(self, &table, record, deadline).run(chosen)?);
         Ok(counts)
     }
 
@@ -110,8 +149,17 @@ impl Gate<'_> {
     }
 }
 
-fn choose(table: &Table, mut tests: Vec<HostTest>, hosts: &Hosts, record: &Record) -> Result<Vec<(HostTest, Reason)>> {
-    tests.retain(|test| !test.is_ignored || matches!(hosts, Hosts::All));
+fn check(table: &Table, tests: &[HostTest]) -> Result<()> {
+    table.check(&tests.iter().map(|test| &*test.path).collect::<Vec<_>>())
+}
+
+fn choose(
+    table: &Table,
+    mut tests: Vec<HostTest>,
+    hosts: &Hosts,
+    history: &History,
+) -> Result<Vec<(HostTest, Reason)>> {
+    tests.retain(|test| !test.is_ignored || matches!(hosts, Hosts::All | Hosts::Waiting(_)));
     let is_first = |test: &HostTest, patterns| test.is_in(patterns) && test.suite == tests[0].suite;
     let wanted: Vec<&HostTest> = match hosts {
         Hosts::None => Vec::new(),
@@ -122,10 +170,8 @@ fn choose(table: &Table, mut tests: Vec<HostTest>, hosts: &Hosts, record: &Recor
             let capability = table.capability(key)?;
             tests.iter().filter(|test| test.is_in(&capability.tests)).collect()
         }
-        Hosts::Budget(_) => {
-            let slow = tests.iter().filter(|test| !is_first(test, &table.quick));
-            return Ok(order::order(table, slow.cloned().collect(), &history::History::read(record)));
-        }
+        Hosts::Budget(_) => return Ok(order::order(table, tests, history)),
+        Hosts::Waiting(_) => return Ok(order::by_waiting_time(tests, history)),
     };
     anyhow::ensure!(!wanted.is_empty() || matches!(hosts, Hosts::None), "no test on hosts matches");
     Ok(wanted.into_iter().map(|test| (test.clone(), Reason::Selected)).collect())

@@ -1,46 +1,52 @@
 //! Runs tests on hosts in their order, each in a process of its own, until the time ends. Prints what ran and what is
-//! left.
+//! left. The deadline only decides which tests start: one that has started passes or fails.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Seek};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use super::capabilities::Table;
+use super::cost::Need;
 use super::history::Record;
 use super::order::Reason;
 use super::{Gate, HostTest};
-use crate::image::{self, Suite};
+use crate::image;
 use crate::not_begun::NOT_BEGUN;
 use crate::scratch::Scratch;
 use crate::tally::Counts;
-use crate::{kernel, releases};
+use crate::{kernel, releases, run};
 
-/// The expected time of a test that has no record.
-const USUAL: Duration = Duration::from_secs(90);
-const USUAL_EMULATED: Duration = Duration::from_mins(8);
+/// The last of so many parts of the gate's time is for failed tests and the first stories of changed capabilities. It
+/// also absorbs other tests that take longer than expected.
+const PARTS: u32 = 6;
 
-/// A test that takes longer hangs, and fails. Ignored tests have no limit.
-const LIMIT: Duration = Duration::from_mins(30);
+/// When tests are expected to have ended.
+#[derive(Clone, Copy)]
+pub(super) struct Deadline {
+    urgent: Instant,
+    others: Instant,
+}
 
-/// How long a running test may exceed the gate's time. It is then ended, and counts as left.
-const GRACE: Duration = Duration::from_mins(5);
+impl Deadline {
+    pub(super) fn at(end: Instant) -> Self {
+        Self { urgent: end, others: end }
+    }
 
-/// What some tests need beside the usual hosts. Each is made once, when the first test needs it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Need {
-    System(Suite),
-    Pacemaker,
-    Libvirt,
-    Docker,
-    Kernel,
-    PacemakerDisks,
-    DockerDisks,
-    Releases,
+    pub(super) fn with_reserve(began: Instant, time: Duration) -> Self {
+        Self { urgent: began + time, others: began + (time - time / PARTS) }
+    }
+
+    fn allows(self, reason: &Reason, end: Instant) -> bool {
+        match reason {
+            Reason::Always | Reason::Selected => true,
+            Reason::Failed | Reason::Story(_) => end <= self.urgent,
+            Reason::Changed(_) | Reason::Turn => end <= self.others,
+        }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -48,7 +54,6 @@ enum Outcome {
     Passed,
     /// With its output.
     Failed(String),
-    OutOfTime,
 }
 
 struct Ended {
@@ -61,8 +66,8 @@ struct Ended {
 pub(super) struct Schedule<'a> {
     gate: &'a Gate<'a>,
     table: &'a Table,
-    record: Record,
-    deadline: Option<Instant>,
+    record: &'a Record,
+    deadline: Option<Deadline>,
     /// With the list of its layers, if it is a system.
     prepared: BTreeMap<Need, Option<PathBuf>>,
     counts: Counts,
@@ -70,40 +75,56 @@ pub(super) struct Schedule<'a> {
 }
 
 impl<'a> Schedule<'a> {
-    pub(super) fn new(gate: &'a Gate<'a>, table: &'a Table, record: Record, deadline: Option<Instant>) -> Self {
+    pub(super) fn new(gate: &'a Gate<'a>, table: &'a Table, record: &'a Record, deadline: Option<Deadline>) -> Self {
         Self { gate, table, record, deadline, prepared: BTreeMap::new(), counts: Counts::default(), left: Vec::new() }
     }
 
-    pub(super) fn run(mut self, tests: Vec<(HostTest, Reason)>) -> Result<Counts> {
+    /// `note` gets each test that has ended, with its time if it passed.
+    pub(super) fn run(
+        mut self,
+        tests: Vec<(HostTest, Reason)>,
+        mut note: impl FnMut(HostTest, Option<Duration>) -> Result<()>,
+    ) -> Result<Counts> {
+        // Later, each preparation would wait until no test runs.
+        for (test, _) in tests.iter().filter(|(_, reason)| *reason == Reason::Always) {
+            self.missing(test).into_iter().try_for_each(|need| self.prepare(need))?;
+        }
         let slots = std::thread::available_parallelism()?.get().clamp(2, 8);
         let (sender, ended) = mpsc::channel();
         std::thread::scope(|scope| -> Result<()> {
             let mut used = 0;
             for (test, reason) in tests {
-                let deadline = self.deadline.filter(|_| reason != Reason::Always);
                 // A build or an installation would disturb running clusters.
-                let missing: Vec<Need> = self.needs(&test).filter(|need| !self.prepared.contains_key(need)).collect();
-                let weight = if test.is_emulated || test.is_in(&self.table.alone) { slots } else { 1 };
+                let missing = self.missing(&test);
+                let weight = if test.runs_alone(self.table) { slots } else { 1 };
                 let room = if missing.is_empty() { slots - weight } else { 0 };
-                while used > room && self.fits(&test, &missing, deadline) {
-                    used -= self.count(ended.recv()?)?;
+                while used > room && self.fits(&test, &reason) {
+                    used -= self.count(ended.recv()?, &mut note)?;
                 }
-                if !self.fits(&test, &missing, deadline) {
+                // Each preparation can take longer than expected.
+                for need in missing {
+                    if self.fits(&test, &reason) {
+                        self.prepare(need)?;
+                    }
+                }
+                if !self.fits(&test, &reason) {
+                    if reason == Reason::Failed {
+                        self.counts.messages.push(format!("NOT TESTED, although it failed last time: {}", test.id()));
+                    }
                     self.left.push(test.id());
                     continue;
                 }
-                missing.into_iter().try_for_each(|need| self.prepare(need))?;
-                let (command, sender) = (self.command(&test), sender.clone());
+                let (command, sender, limit) =
+                    (self.command(&test), sender.clone(), test.limit(self.table, self.record));
+                println!("start          {}", test.id());
                 used += weight;
                 scope.spawn(move || {
-                    let limit = if test.is_ignored { Duration::MAX } else { LIMIT };
-                    let end = run_test(command, limit, deadline.map(|deadline| deadline + GRACE));
                     // The receiver is gone only after an error.
-                    let _ = sender.send((test, reason, weight, end));
+                    let _ = sender.send((test, reason, weight, run_test(command, limit)));
                 });
             }
             while used > 0 {
-                used -= self.count(ended.recv()?)?;
+                used -= self.count(ended.recv()?, &mut note)?;
             }
             Ok(())
         })?;
@@ -112,34 +133,25 @@ impl<'a> Schedule<'a> {
         Ok(self.counts)
     }
 
-    fn needs(&self, test: &HostTest) -> impl Iterator<Item = Need> + use<> {
-        let with_pacemaker = test.is_in(&self.table.with_pacemaker);
-        let with_docker = test.is_in(&self.table.with_docker);
-        let needs = [
-            (true, Need::System(test.suite)),
-            (with_pacemaker, Need::Pacemaker),
-            (test.is_in(&self.table.with_libvirt), Need::Libvirt),
-            (with_docker, Need::Docker),
-            (test.is_emulated, Need::Kernel),
-            (test.is_emulated && with_docker, Need::DockerDisks),
-            (test.is_emulated && with_pacemaker, Need::PacemakerDisks),
-            (test.is_in(&self.table.with_releases), Need::Releases),
-        ];
-        needs.into_iter().filter_map(|(is_needed, need)| is_needed.then_some(need))
+    fn missing(&self, test: &HostTest) -> Vec<Need> {
+        let is_ready = |need: &Need| match *need {
+            Need::Release(commit) => releases::is_built(commit),
+            Need::System(suite) if suite == self.gate.suite => true,
+            _ => self.prepared.contains_key(need),
+        };
+        test.needs(self.table).into_iter().filter(|need| !is_ready(need)).collect()
     }
 
-    /// A preparation takes minutes on a fresh machine.
-    fn fits(&self, test: &HostTest, missing: &[Need], deadline: Option<Instant>) -> bool {
-        let usual = if test.is_emulated { USUAL_EMULATED } else { USUAL };
-        let own = self.record.0.get(&test.id()).map_or(usual, |passed| Duration::from_secs(passed.took_s));
-        let preparation = if missing.is_empty() { Duration::ZERO } else { GRACE };
-        deadline.is_none_or(|deadline| Instant::now() + preparation + own <= deadline)
+    fn fits(&self, test: &HostTest, reason: &Reason) -> bool {
+        let preparation: Duration = self.missing(test).into_iter().map(Need::expected).sum();
+        let end = Instant::now() + preparation + test.expected(self.table, self.record);
+        self.deadline.is_none_or(|deadline| deadline.allows(reason, end))
     }
 
     fn prepare(&mut self, need: Need) -> Result<()> {
         let Gate { suite, archives, .. } = *self.gate;
+        let began = Instant::now();
         let list = match need {
-            Need::System(wanted) if wanted == suite => Some(image::install(suite, archives)?),
             Need::System(other) => Some(image::install_beside(other, archives)?),
             Need::Pacemaker => Some(image::install_with_rivals(suite, archives)?),
             Need::Libvirt => Some(image::install_with_libvirt(suite, archives)?),
@@ -147,34 +159,42 @@ impl<'a> Schedule<'a> {
             Need::DockerDisks => kernel::make_disks(&image::install_with_docker(archives)?).map(|()| None)?,
             Need::Kernel => kernel::build().map(|()| None)?,
             Need::PacemakerDisks => kernel::make_disks(&image::install_with_rivals(suite, archives)?).map(|()| None)?,
-            Need::Releases => releases::build().map(|()| None)?,
+            Need::Release(commit) => releases::build_release(commit).map(|()| None)?,
         };
         // Otherwise hosts read their programs while the machine is still writing.
         rustix::fs::sync();
+        println!("made   {:4} s  {need:?}", began.elapsed().as_secs());
         self.prepared.insert(need, list);
         Ok(())
     }
 
     fn command(&self, test: &HostTest) -> Command {
         let mut command = test.program.command();
-        command.args(["--exact", "--include-ignored", &test.name]).envs(self.gate.scratch.map(Scratch::environment));
-        let list = self.prepared.get(&Need::System(test.suite)).and_then(Option::as_ref);
-        command.envs(list.map(|list| ("LAB_IMAGE", list)));
+        // Captured output would be lost with a test that hangs.
+        command
+            .args(["--exact", "--include-ignored", "--nocapture", &test.name])
+            .envs(self.gate.scratch.map(Scratch::environment));
+        let list = self.prepared.get(&Need::System(test.suite)).and_then(Option::as_deref);
+        command.env("LAB_IMAGE", list.unwrap_or(self.gate.image));
         command
     }
 
     /// Returns the slots that the test frees.
-    fn count(&mut self, (test, reason, weight, ended): (HostTest, Reason, usize, Result<Ended>)) -> Result<usize> {
+    fn count(
+        &mut self,
+        (test, reason, weight, ended): (HostTest, Reason, usize, Result<Ended>),
+        note: &mut impl FnMut(HostTest, Option<Duration>) -> Result<()>,
+    ) -> Result<usize> {
         let Ended { outcome, took, was_repeated } = ended?;
         let line = format!("{:4} s  {} ({reason})", took.as_secs(), test.id());
         if was_repeated {
             self.counts.messages.push(format!("repeated, because it had not begun: {}", test.id()));
         }
+        note(test, (outcome == Outcome::Passed).then_some(took))?;
         match outcome {
             Outcome::Passed => {
                 println!("ok     {line}");
                 self.counts.passed += 1;
-                self.record.note(test.id(), took)?;
             }
             Outcome::Failed(output) => {
                 println!("{output}FAILED {line}");
@@ -183,7 +203,6 @@ impl<'a> Schedule<'a> {
                 self.counts.failed += 1;
                 self.counts.messages.extend([format!("FAILED {line}")].into_iter().chain(counts.messages));
             }
-            Outcome::OutOfTime => self.left.push(format!("{} (ended after {} s)", test.id(), took.as_secs())),
         }
         Ok(weight)
     }
@@ -191,43 +210,32 @@ impl<'a> Schedule<'a> {
 
 /// Repeats the test once if it had not begun. Every other failure stands, because it may be a lost commit or a second
 /// owner that the next attempt would not show.
-fn run_test(mut command: Command, limit: Duration, deadline: Option<Instant>) -> Result<Ended> {
-    let first = attempt(&mut command, limit, deadline)?;
+fn run_test(mut command: Command, limit: Duration) -> Result<Ended> {
+    let first = attempt(&mut command, limit)?;
     match &first.outcome {
         Outcome::Failed(output) if output.contains(NOT_BEGUN) => {
             println!("{output}");
-            Ok(Ended { was_repeated: true, ..attempt(&mut command, limit, deadline)? })
+            Ok(Ended { was_repeated: true, ..attempt(&mut command, limit)? })
         }
         _ => Ok(first),
     }
 }
 
 /// A lab ends with the test that made it, also when the test is killed.
-fn attempt(command: &mut Command, limit: Duration, deadline: Option<Instant>) -> Result<Ended> {
-    let (began, mut log) = (Instant::now(), tempfile::tempfile()?);
-    let mut child = command.stdout(log.try_clone()?).stderr(log.try_clone()?).spawn().context("cannot start a test")?;
-    let rest = deadline.map_or(limit, |deadline| deadline.saturating_duration_since(began).min(limit));
-    let has_ended = crate::run::ends_within(&child, rest)?;
-    if !has_ended {
-        child.kill()?;
-    }
-    let succeeded = child.wait()?.success();
-    let mut bytes = Vec::new();
-    log.rewind()?;
-    log.read_to_end(&mut bytes)?;
-    let output = String::from_utf8_lossy(&bytes).into_owned();
-    let outcome = match has_ended {
-        true if succeeded && output.contains("test result: ok. 1 passed") => Outcome::Passed,
-        true => Outcome::Failed(output),
-        false if rest < limit => Outcome::OutOfTime,
-        false => Outcome::Failed(format!("{output}\nthe test did not end within {limit:?}\n")),
-    };
+fn attempt(command: &mut Command, limit: Duration) -> Result<Ended> {
+    let began = Instant::now();
+    let (succeeded, output) = run::limited(command, limit)?;
+    let has_passed = succeeded && output.contains("test result: ok. 1 passed");
+    let outcome = if has_passed { Outcome::Passed } else { Outcome::Failed(output) };
     Ok(Ended { outcome, took: began.elapsed(), was_repeated: false })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gate::Checkout;
+
+    const LIMIT: Duration = Duration::from_mins(5);
 
     /// A test that fails with this message, and passes if it runs again.
     fn failing_once(message: &str) -> Ended {
@@ -235,7 +243,7 @@ mod tests {
         let script = r#"if mkdir ran; then echo "$0"; exit 101; fi; echo 'test result: ok. 1 passed; 0 failed'"#;
         let mut command = Command::new("sh");
         command.args(["-c", script, message]).current_dir(folder.path());
-        run_test(command, LIMIT, None).unwrap()
+        run_test(command, LIMIT).unwrap()
     }
 
     #[test]
@@ -255,18 +263,52 @@ mod tests {
     }
 
     #[test]
-    fn hanging_test_fails_unless_the_time_of_the_gate_ends_first() {
-        let hanging = || {
-            let mut command = Command::new("sleep");
-            command.arg("600");
-            command
+    fn hanging_test_fails() {
+        let mut command = Command::new("sleep");
+        command.arg("600");
+        let outcome = run_test(command, Duration::ZERO).unwrap().outcome;
+        assert!(matches!(outcome, Outcome::Failed(output) if output.contains("did not end")));
+    }
+
+    /// The program of each test is `false`. Its name begins with its expected minutes, and the gate has 60.
+    #[test]
+    fn test_starts_only_if_it_fits_with_its_preparation_and_its_failure_is_noted() {
+        let table = Table {
+            minutes: [("55".into(), 55), ("58".into(), 58), ("70".into(), 70)].into(),
+            with_docker: vec!["58 docker".into()],
+            ..Table::default()
         };
-        assert!(matches!(run_test(hanging(), Duration::ZERO, None).unwrap().outcome, Outcome::Failed(_)));
-        assert_eq!(run_test(hanging(), LIMIT, Some(Instant::now())).unwrap().outcome, Outcome::OutOfTime);
+        let story = || Reason::Story("a".into());
+        let tests = [
+            ("70 always", Reason::Always),
+            ("70 failed", Reason::Failed),
+            ("58 docker", story()),
+            ("58 story", story()),
+            ("55 turn", Reason::Turn),
+            ("short", Reason::Turn),
+        ];
+        let tests = tests.map(|(name, reason)| {
+            let mut test = HostTest::named(name);
+            (test.program.path, test.program.folder) = ("false".into(), "/".into());
+            (test, reason)
+        });
+        let (checkout, began) = (&Checkout { commit: String::new(), is_edited: false }, Instant::now());
+        let (suite, image) = (image::Suite::Bookworm, "image".as_ref());
+        let gate = Gate { programs: &[], archives: &[], suite, image, scratch: None, checkout, began };
+        let (deadline, mut noted) = (Deadline::with_reserve(began, Duration::from_hours(1)), Vec::new());
+        let counts = Schedule::new(&gate, &table, &Record::default(), Some(deadline))
+            .run(tests.into(), |test, took| {
+                noted.push((test.name, took));
+                Ok(())
+            })
+            .unwrap();
+        noted.sort();
+        assert_eq!(noted, ["58 story", "70 always", "short"].map(|name| (name.to_owned(), None)));
+        assert!(counts.messages.contains(&"NOT TESTED, although it failed last time: 70 failed".to_owned()));
     }
 
     #[test]
     fn program_that_ran_no_test_has_not_passed() {
-        assert_eq!(run_test(Command::new("true"), LIMIT, None).unwrap().outcome, Outcome::Failed(String::new()));
+        assert_eq!(run_test(Command::new("true"), LIMIT).unwrap().outcome, Outcome::Failed(String::new()));
     }
 }

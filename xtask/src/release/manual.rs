@@ -42,6 +42,9 @@ fn notes(changes: &str) -> Option<&str> {
 pub(super) fn write_notices(folder: &Path) -> Result<()> {
     let changes = fs::read_to_string("CHANGELOG.md")?;
     fs::write(folder.join("NOTES.txt"), notes(&changes).context("CHANGELOG.md has no section")?)?;
+    let tests = crate::gate::report::read();
+    println!("{} See TESTS.txt.", tests.lines().next().unwrap_or_default());
+    fs::write(folder.join("TESTS.txt"), tests)?;
     let crates: Vec<String> = licences::list()?.iter().map(|(name, licence)| format!("{name}: {licence}\n")).collect();
     Ok(fs::write(folder.join("DEPENDENCIES.txt"), crates.concat() + FONT)?)
 }
@@ -128,6 +131,7 @@ fn downloads(url: &str, key: &Key) -> String {
 | [{file}]({url}/{file}) | the signing key, `{fingerprint}` |
 | [SHA256SUMS]({url}/SHA256SUMS) | all packages with their checksums; [signature]({url}/SHA256SUMS.asc) |
 | [NOTES.txt]({url}/NOTES.txt) | what has [changed](CHANGELOG.md) in the latest release |
+| [TESTS.txt]({url}/TESTS.txt) | the tests on hosts that have not passed on its commit |
 | [DEPENDENCIES.txt]({url}/DEPENDENCIES.txt) | the libraries in the programs, with their licences |
 "
     )
