@@ -6,6 +6,7 @@
 
 pub mod database;
 mod fault;
+pub mod operations;
 mod surroundings;
 
 use std::collections::BTreeMap;
@@ -48,6 +49,10 @@ impl Chance {
         let mut hasher = DefaultHasher::new();
         (self.seed, self.drawn).hash(&mut hasher);
         (hasher.finish() % bound as u64) as usize
+    }
+
+    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+        from[self.below(from.len())]
     }
 
     fn host(&mut self) -> usize {

@@ -1,0 +1,106 @@
+//! Turns a seed into a script.
+
+use super::script::{Operation, Part, SIGNALS, Script};
+use super::step::{Act, Harm, Role, Step};
+use super::steps::STEPS;
+use crate::chaos::Chance;
+
+/// Without creations and repairs.
+const LENGTH: usize = 20;
+/// Emulated hosts take minutes for a step.
+const LENGTH_ON_KERNELS: usize = 6;
+
+/// The script of a seed. If `wanted` names services, the cluster has no others.
+pub fn draw(seed: u64, wanted: &[Part]) -> Script {
+    let mut chance = Chance { seed, drawn: 0 };
+    let mut script = Script { parts: draw_parts(&mut chance, wanted), lines: Vec::new() };
+    let allowed = Vec::from_iter(STEPS.iter().filter(|step| script.allows(step)));
+    for step in allowed.iter().filter(|step| step.weight == 0 && step.needs.is_some()) {
+        script.lines.push(vec![operation(&mut chance, &script, step)]);
+    }
+    // Each seed leaves out half of the general steps, so that the others meet more often.
+    let kept = allowed.iter().filter(|step| step.service.is_some() || step.weight > 2 || chance.below(2) == 0);
+    let urn = Vec::from_iter(kept.flat_map(|step| std::iter::repeat_n(*step, step.weight)));
+    let (mut harm, mut previous) = (Harm::Nothing, None);
+    for _ in 0..if script.has(Part::Folder) { LENGTH_ON_KERNELS } else { LENGTH } {
+        let line = draw_line(&mut chance, &script, &urn, previous);
+        let is_disturbed = line.len() > 1 || line[0].interruption.is_some();
+        harm = harm.max(if is_disturbed { Harm::Outage } else { line[0].step.harm });
+        previous = Some(line[0]);
+        script.lines.push(line);
+        let repairs_in_four = match harm {
+            Harm::Nothing => 0,
+            Harm::Latent => 1,
+            Harm::Intended | Harm::Outage => 3,
+        };
+        if chance.below(4) < repairs_in_four {
+            script.lines.push(vec![Operation::REPAIR]);
+            (harm, previous) = (Harm::Nothing, None);
+        }
+    }
+    if previous.is_some() {
+        script.lines.push(vec![Operation::REPAIR]);
+    }
+    script
+}
+
+fn draw_parts(chance: &mut Chance, wanted: &[Part]) -> Vec<Part> {
+    use Part::{Application, Backups, Console, Database, Devices, Folder, Template, ThirdNode, Watchdogs};
+    let fencing: [&[Part]; 4] = [&[Devices], &[Devices], &[Watchdogs], &[Devices, Watchdogs]];
+    let mut parts = [wanted, chance.pick(&fencing)].concat();
+    if !wanted.contains(&Folder) {
+        parts.extend([ThirdNode, Console].into_iter().filter(|_| chance.below(3) == 0));
+    }
+    while parts.iter().all(|part| part.service().is_none()) {
+        parts.extend([Template, Database, Backups, Application].into_iter().filter(|_| chance.below(3) == 0));
+    }
+    parts.extend(parts.contains(&Backups).then_some(Database));
+    parts.sort_by_key(|part| *part as u8);
+    parts.dedup();
+    parts
+}
+
+fn draw_line(chance: &mut Chance, script: &Script, urn: &[&'static Step], last: Option<Operation>) -> Vec<Operation> {
+    // Latent damage shows when its service has to move.
+    if let Some(last) = last.filter(|last| last.step.harm == Harm::Latent && chance.below(2) == 0) {
+        let step = chance.pick(&Vec::from_iter(urn.iter().copied().filter(|step| step.failure.is_some())));
+        return vec![Operation { service: last.service, role: Role::Owner, ..operation(chance, script, step) }];
+    }
+    let [first, second] = [chance.pick(urn), chance.pick(urn)].map(|step| operation(chance, script, step));
+    // From 0.1 to 13 s, most of them early.
+    let moment_ms = ((100 + chance.below(100)) << chance.below(7)) as u64;
+    let is_ccs = matches!(first.step.act, Act::Command(line) if line.contains("ccs "));
+    match chance.below(8) {
+        0 | 1 if is_ccs => vec![Operation { interruption: Some((chance.pick(&SIGNALS), moment_ms)), ..first }],
+        2 => vec![first, Operation { after_ms: moment_ms / 2, ..second }],
+        _ => vec![first],
+    }
+}
+
+fn operation(chance: &mut Chance, script: &Script, step: &'static Step) -> Operation {
+    Operation {
+        step,
+        service: step.service.unwrap_or_else(|| chance.pick(&script.services())),
+        role: step.role.unwrap_or_else(|| chance.pick(&[Role::Owner, Role::Standby])),
+        number: chance.below(1000),
+        interruption: None,
+        after_ms: 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_draw_every_step_and_end_repaired() {
+        let scripts = Vec::from_iter((0..300).flat_map(|seed| [draw(seed, &[]), draw(seed, &[Part::Folder])]));
+        let operations = || scripts.iter().flat_map(|script| script.lines.iter().flatten());
+        for step in STEPS {
+            assert!(operations().any(|operation| operation.step.name == step.name), "{}", step.name);
+        }
+        assert!(operations().any(|operation| operation.interruption.is_some()));
+        assert!(operations().any(|operation| operation.after_ms > 0));
+        assert!(scripts.iter().all(|script| script.lines.last().unwrap()[0].is_repair()));
+    }
+}

@@ -1,0 +1,293 @@
+//! Runs the lines of a script, and remembers what they have left to repair and to retry.
+
+use std::collections::VecDeque;
+use std::thread::Scope;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use super::audits::{Audit, Finding};
+use super::clients::{Client, Service};
+use super::ledger::{Restore, Snapshot};
+use super::script::{Operation, Part, Script, text_of};
+use super::site::{Placed, Site, items};
+use super::step::{Act, Harm};
+use crate::{Finished, HolderWatch, Place, wait_for};
+
+/// The result of a script.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// Those that ran, with creations and repairs.
+    pub steps: usize,
+    pub findings: Vec<Finding>,
+}
+
+/// An operation, ready to run or finished.
+pub(super) struct Attempt {
+    pub placed: Placed,
+    /// `None` for a fault, and for a step that had nothing to act on.
+    line: Option<String>,
+    /// Of a restore.
+    target: Option<Snapshot>,
+    pub is_retry: bool,
+    pub done: Option<Finished>,
+}
+
+impl Attempt {
+    pub(super) fn is_refused(&self) -> bool {
+        self.done.as_ref().is_some_and(|done| !done.ok() && done.stdout.to_lowercase().contains("nothing was changed"))
+    }
+}
+
+/// A task of `ccs` that has not ended.
+pub(super) struct OpenTask {
+    id: String,
+    placed: Placed,
+    target: Option<Snapshot>,
+}
+
+pub(super) struct Run<'a> {
+    pub site: &'a Site,
+    pub say: &'a dyn Fn(&str),
+    pub clients: Vec<Client<'a>>,
+    pub watches: Vec<HolderWatch>,
+    /// At the last audit.
+    pub served: Vec<Service>,
+    /// The keys of the warnings that no repair has to remove.
+    pub first_warnings: Vec<Value>,
+    /// The harmful operations since the last repair.
+    pub damage: Vec<Placed>,
+    /// Since the last repair, a command has failed halfway, or steps have met.
+    pub is_disturbed: bool,
+    pub tasks: VecDeque<OpenTask>,
+    line: usize,
+    outcome: Outcome,
+}
+
+/// Runs a script on new hosts. After a finding, it repairs the cluster and continues if it can. `token_ms` replaces
+/// corosync's default on a busy machine. `say` gets a line for each step.
+pub fn play(script: &Script, token_ms: Option<u64>, say: &dyn Fn(&str)) -> Result<Outcome> {
+    say(script.to_string().lines().next().unwrap_or_default());
+    let site = Site::create(script, token_ms)?;
+    std::thread::scope(|scope| {
+        let mut run = Run::new(&site, say);
+        for (index, line) in script.lines.iter().enumerate() {
+            let (began, found) = (Instant::now(), run.outcome.findings.len());
+            run.line = index;
+            say(&text_of(line));
+            match line[..] {
+                [only] if only.is_repair() => run.repair()?,
+                [only] if only.is_creation() => run.create(scope, only)?,
+                _ => run.operate(line)?,
+            }
+            run.outcome.steps += line.len();
+            say(&format!("    # {:.0?}", began.elapsed()));
+            if run.outcome.findings.len() > found && !line[0].is_repair() {
+                run.repair()?;
+            }
+            if run.outcome.findings.iter().any(|finding| finding.audit == Audit::Recovery) {
+                break;
+            }
+        }
+        run.audit_owners();
+        Ok(run.outcome)
+    })
+}
+
+impl<'a> Run<'a> {
+    fn new(site: &'a Site, say: &'a dyn Fn(&str)) -> Self {
+        Self {
+            site,
+            say,
+            clients: Vec::new(),
+            watches: Vec::new(),
+            served: Vec::new(),
+            first_warnings: Vec::new(),
+            damage: Vec::new(),
+            is_disturbed: false,
+            tasks: VecDeque::new(),
+            line: 0,
+            outcome: Outcome::default(),
+        }
+    }
+
+    pub(super) fn report(&mut self, audit: Audit, text: String) {
+        (self.say)(&format!("    # FAILED {audit:?}: {}", text.replace('\n', "\n    # ")));
+        self.outcome.findings.push(Finding { audit, line: self.line, text, state: self.site.state() });
+    }
+
+    pub(super) fn harm(&self) -> Harm {
+        let harms = self.damage.iter().map(|placed| placed.operation.step.harm);
+        harms.chain(self.is_disturbed.then_some(Harm::Outage)).max().unwrap_or(Harm::Nothing)
+    }
+
+    pub(super) fn is_stopped(&self, service: Service) -> bool {
+        let mut operations = self.damage.iter().map(|placed| placed.operation);
+        operations.any(|operation| operation.step.harm == Harm::Intended && operation.service == service)
+    }
+
+    pub(super) fn services(&self) -> Vec<Service> {
+        self.clients.iter().map(|client| client.service).collect()
+    }
+
+    fn database(&self) -> Option<&Client<'a>> {
+        self.clients.iter().find(|client| client.service == Service::Db)
+    }
+
+    fn create(&mut self, scope: &'a Scope<'a, '_>, operation: Operation) -> Result<()> {
+        if operation.step.needs == Some(Part::Application) {
+            self.site.start_shop(operation.number)?;
+        }
+        let (conf, attempt) = (self.site.conf(), self.prepare(operation));
+        let attempt = self.attempt(vec![attempt])?.remove(0);
+        ensure!(attempt.done.as_ref().is_some_and(Finished::ok), "{operation} failed\n{}", self.site.state());
+        self.audit_command(&attempt, Harm::Nothing, true);
+        if operation.step.needs == Some(Part::Database) {
+            self.site.create_table()?;
+        }
+        let new = operation.step.service.filter(|service| !self.services().contains(service));
+        self.offer_undo(conf.filter(|_| operation.step.needs == Some(Part::Folder) && new.is_none()))?;
+        self.clients.extend(new.map(|service| Client::start(scope, &self.site.lab, service)));
+        self.audit_services(&self.services(), Audit::Served);
+        let problems = self.site.any_clustat(&["--problems"]).unwrap_or_default();
+        let warnings = items(&problems).filter(|problem| problem["severity"] == "warning");
+        self.first_warnings = warnings.map(|problem| problem["key"].clone()).collect();
+        Ok(())
+    }
+
+    fn operate(&mut self, line: &[Operation]) -> Result<()> {
+        let is_plain = line.len() == 1 && line[0].interruption.is_none();
+        self.is_disturbed |= !is_plain;
+        let attempts = Vec::from_iter(line.iter().map(|operation| self.prepare(*operation)));
+        let (harm, conf, promised) = (self.harm(), self.site.conf(), self.promised(&attempts[0].placed));
+        let attempts = self.attempt(attempts)?;
+        let has_changed_conf = self.site.conf() != conf;
+        if let [only] = &attempts[..] {
+            self.audit_command(only, harm, has_changed_conf);
+        }
+        if has_changed_conf {
+            self.offer_undo(conf.filter(|_| self.harm() == Harm::Nothing))?;
+        }
+        if harm == Harm::Nothing && self.harm() <= Harm::Latent {
+            self.audit_services(&self.services(), Audit::Served);
+        } else {
+            self.audit_services(&promised, Audit::Survival);
+        }
+        Ok(())
+    }
+
+    /// Leaves an earlier cluster.conf for the step `undo`, with the next version number.
+    pub(super) fn offer_undo(&self, earlier: Option<(u64, String)>) -> Result<()> {
+        let attribute = |version: u64| format!("config_version=\"{version}\"");
+        let renumbered = |((old, text), (now, _)): ((u64, String), (u64, String))| {
+            text.replace(&attribute(old), &attribute(now + 1))
+        };
+        let text = earlier.zip(self.site.conf()).map(renumbered).unwrap_or_default();
+        self.site.lab.exec(Place::Luci, &["sh", "-c", "printf %s \"$0\" >/root/earlier.conf", &text]).map(drop)
+    }
+
+    fn prepare(&mut self, operation: Operation) -> Attempt {
+        let placed = self.site.place(operation);
+        let empty = Attempt { placed, line: None, target: None, is_retry: false, done: None };
+        match operation.step.act {
+            Act::Command(line) if operation.step.restores => {
+                let target = self.restorable(operation.number);
+                Attempt {
+                    line: target.as_ref().map(|target| format!("time={}; {line}", target.at_ms)),
+                    target,
+                    ..empty
+                }
+            }
+            Act::OnNode(_) if !self.site.running().contains(&placed.node) => empty,
+            Act::Command(line) | Act::OnNode(line) => Attempt { line: Some(line.to_owned()), ..empty },
+            Act::Retry => self.next_retry().unwrap_or(empty),
+            Act::Fault(_) | Act::Repair => empty,
+        }
+    }
+
+    pub(super) fn next_retry(&mut self) -> Option<Attempt> {
+        let OpenTask { id, placed, target } = self.tasks.pop_front()?;
+        Some(Attempt { placed, line: Some(format!("ccs --retry {id}")), target, is_retry: true, done: None })
+    }
+
+    /// A snapshot within the periods that the cluster shows as restorable.
+    fn restorable(&self, number: usize) -> Option<Snapshot> {
+        let look = || {
+            let status: shared::status::ClusterStatus = serde_json::from_value(self.site.any_clustat(&[])?).ok()?;
+            let database = status.services.iter().find_map(|service| service.database.as_ref())?;
+            // The damage that a test has found leaves the periods when the repository is read next.
+            let tested = database.restore_test().map(|(_, test)| test.at).filter(|_| !self.damage.is_empty());
+            let periods = &database.backup().filter(|backup| backup.checked > tested)?.periods;
+            let is_shown = |at_ms| periods.iter().any(|period| (period.from.0..=period.until.0).contains(&at_ms));
+            let ledger = self.database()?.ledger();
+            let shown = Vec::from_iter(ledger.snapshots.iter().filter(|snapshot| is_shown(snapshot.at_ms)));
+            Some(shown[number.checked_rem(shown.len())?].clone())
+        };
+        // The archive follows the commits once a minute.
+        wait_for(
+            "a restorable time",
+            if self.harm() == Harm::Nothing { self.site.patience } else { Duration::ZERO },
+            look,
+        )
+        .ok()
+    }
+
+    /// Runs operations at once, and notes what they leave.
+    pub(super) fn attempt(&mut self, mut attempts: Vec<Attempt>) -> Result<Vec<Attempt>> {
+        let next_number = |run: &Self| run.database().map_or(0, |client| client.ledger().next);
+        let (site, first) = (self.site, next_number(self));
+        std::thread::scope(|scope| {
+            for attempt in &mut attempts {
+                scope.spawn(move || carry_out(site, attempt));
+            }
+        });
+        let during = first..next_number(self);
+        for attempt in &attempts {
+            let step = attempt.placed.operation.step;
+            self.damage.extend((step.harm > Harm::Nothing || step.repair.is_some()).then_some(attempt.placed));
+            let Some(done) = &attempt.done else { continue };
+            if let Some((client, target)) = self.database().zip(attempt.target.clone()) {
+                client.ledger().restores.push(Restore { target, during: during.clone(), has_succeeded: done.ok() });
+            }
+            self.note_end(done);
+            self.is_disturbed |= !done.ok() && !attempt.is_refused() && !done.stdout.is_empty();
+        }
+        // A killed command has not printed its ID. Of two failed ones, only a restore needs to be recognised later.
+        let failed = attempts.iter().filter(|attempt| attempt.done.as_ref().is_some_and(|done| !done.ok()));
+        if let Some(attempt) = failed.max_by_key(|attempt| attempt.target.is_some()) {
+            self.note_tasks(attempt)?;
+        }
+        Ok(attempts)
+    }
+
+    pub(super) fn note_end(&mut self, done: &Finished) {
+        if done.timed_out() {
+            self.report(Audit::Hang, format!("no end after {:.0?}: {}", done.took, done.stdout));
+        } else if !done.ok() {
+            (self.say)(&format!("    # exit {}: {}", done.code, done.stdout.trim().replace('\n', "\n    # ")));
+        }
+    }
+
+    fn note_tasks(&mut self, attempt: &Attempt) -> Result<()> {
+        let files = self.site.lab.sh(Place::Luci, "ls /root/.ccs")?.stdout;
+        for id in files.lines().filter_map(|file| file.strip_prefix("task-")?.strip_suffix(".json")) {
+            if self.tasks.iter().all(|task| task.id != id) {
+                let (placed, target) = (attempt.placed.uninterrupted(), attempt.target.clone());
+                self.tasks.push_back(OpenTask { id: id.to_owned(), placed, target });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A fault or a command can find its host without power. It then does nothing.
+fn carry_out(site: &Site, attempt: &mut Attempt) {
+    let placed = &attempt.placed;
+    std::thread::sleep(Duration::from_millis(placed.operation.after_ms));
+    if let Some(line) = &attempt.line {
+        attempt.done = site.run(placed, if attempt.is_retry { Place::Luci } else { placed.place() }, line).ok();
+    } else if let Act::Fault(strike) = placed.operation.step.act {
+        let _ = strike(&site.lab, placed.node);
+    }
+}

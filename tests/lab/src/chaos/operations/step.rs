@@ -1,0 +1,136 @@
+//! How a step is described: what it needs, what it runs where, what it may harm, and how it is repaired.
+
+use std::time::SystemTime;
+
+use anyhow::Result;
+
+use super::clients::Service;
+use super::script::Part;
+use crate::Lab;
+
+pub(super) type Fault = fn(&Lab, usize) -> Result<SystemTime>;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Act {
+    /// A shell line on the administrator's machine, with a command that may be refused or interrupted.
+    Command(&'static str),
+    /// A shell line on the node.
+    OnNode(&'static str),
+    Fault(Fault),
+    /// Continues the oldest task that has failed.
+    Retry,
+    /// Repairs what all earlier steps have left.
+    Repair,
+}
+
+/// What a step may do to clients until the next repair.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Harm {
+    /// They are served again without a command.
+    Nothing,
+    /// They are still served, but a later step may fail.
+    Latent,
+    /// The administrator has stopped or frozen the service, so its outage is no problem.
+    Intended,
+    /// Any service may be down, if that is shown as a problem.
+    Outage,
+}
+
+/// A node, by its part in the service of the step at the time of the step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Role {
+    Owner,
+    Standby,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Step {
+    pub name: &'static str,
+    pub act: Act,
+    pub needs: Option<Part>,
+    /// `None`: drawn.
+    pub service: Option<Service>,
+    /// `None`: drawn.
+    pub role: Option<Role>,
+    pub harm: Harm,
+    /// A shell line that must succeed on the node after the step has reported success.
+    pub effect: Option<&'static str>,
+    /// A shell line for the same machine as the step.
+    pub repair: Option<&'static str>,
+    /// The failure, as `clustat --survival` calls it.
+    pub failure: Option<&'static str>,
+    /// The step returns the database to `$time`, a moment that is shown as restorable.
+    pub restores: bool,
+    /// How often it is drawn. 0: it creates the part that it needs, once, at the beginning.
+    pub weight: usize,
+}
+
+pub(super) const fn step(name: &'static str, act: Act) -> Step {
+    Step {
+        name,
+        act,
+        needs: None,
+        service: None,
+        role: None,
+        harm: Harm::Nothing,
+        effect: None,
+        repair: None,
+        failure: None,
+        restores: false,
+        weight: 1,
+    }
+}
+
+pub(super) const fn command(name: &'static str, line: &'static str) -> Step {
+    step(name, Act::Command(line))
+}
+
+pub(super) const fn on_node(name: &'static str, line: &'static str) -> Step {
+    step(name, Act::OnNode(line))
+}
+
+pub(super) const fn on_owner(name: &'static str, line: &'static str) -> Step {
+    on_node(name, line).at(Role::Owner)
+}
+
+pub(super) const fn fault(name: &'static str, strike: Fault) -> Step {
+    step(name, Act::Fault(strike)).harms(Harm::Outage)
+}
+
+impl Step {
+    pub(super) const fn needs(self, part: Part) -> Self {
+        Self { needs: Some(part), service: part.service(), ..self }
+    }
+
+    pub(super) const fn creates(self, part: Part) -> Self {
+        self.needs(part).at(Role::Owner).weight(0)
+    }
+
+    pub(super) const fn at(self, role: Role) -> Self {
+        Self { role: Some(role), ..self }
+    }
+
+    pub(super) const fn harms(self, harm: Harm) -> Self {
+        Self { harm, ..self }
+    }
+
+    pub(super) const fn until(self, harm: Harm, repair: &'static str) -> Self {
+        Self { harm, repair: Some(repair), ..self }
+    }
+
+    pub(super) const fn effect(self, line: &'static str) -> Self {
+        Self { effect: Some(line), ..self }
+    }
+
+    pub(super) const fn predicted_as(self, failure: &'static str) -> Self {
+        Self { failure: Some(failure), ..self }
+    }
+
+    pub(super) const fn restores(self) -> Self {
+        Self { restores: true, ..self }
+    }
+
+    pub(super) const fn weight(self, weight: usize) -> Self {
+        Self { weight, ..self }
+    }
+}
