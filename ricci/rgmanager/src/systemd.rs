@@ -36,6 +36,9 @@ const QUEUE_WAIT: Duration = Duration::from_secs(90);
 /// Polling interval while a unit is restarted externally. D-Bus would report completion, but may not be running.
 const JOB_POLL: Duration = Duration::from_millis(250);
 
+/// How often a start or stop that has not finished checks whether it waits for the stop of this daemon.
+const HELD_POLL: Duration = Duration::from_secs(1);
+
 /// Attempts to start or stop a unit. systemd may be re-executing, or another job may replace ours, for example if an
 /// administrator restarts the unit.
 const TRIES: u32 = 3;
@@ -57,8 +60,8 @@ struct Shown {
     is_skipped: bool,
     /// Changes with each start.
     invocation: String,
-    /// A start, stop or restart is running or queued.
-    has_job: bool,
+    /// The ID of the start, stop or restart that is running or queued.
+    job: Option<u32>,
     /// `None`: no limit.
     start_limit: Option<Duration>,
     stop_limit: Option<Duration>,
@@ -81,7 +84,7 @@ impl Shown {
     fn state(&self) -> State {
         match self.active.as_str() {
             "active" | "reloading" | "refreshing" => State::Running,
-            _ if self.has_job => State::Changing,
+            _ if self.job.is_some() => State::Changing,
             "inactive" | "failed" if self.load == "not-found" => State::NotInstalled,
             "inactive" | "failed" => State::Stopped,
             _ => State::Unclear,
@@ -135,12 +138,12 @@ impl Unit<'_> {
         let (before, own) = tokio::try_join!(self.show(self.name), self.show(OWN_UNIT))?;
         // systemd would queue the start behind the stop of this daemon (`drop_ins`), which waits for the start.
         if own.active == "deactivating" && before.state() != State::Running {
-            return Err(exited(OCF_ERR_GENERIC, format!("cannot start {} while rgmanager is stopping", self.name)));
+            return Err(self.too_late());
         }
         let limit = before.limit(Operation::Start);
         let mut tries = 0;
         let ended = loop {
-            let ended = self.call(&["start", "--", self.name], self.left(begun, limit)).await;
+            let ended = self.job("start", self.left(begun, limit)).await.ok_or_else(|| self.too_late())?;
             match ended.how {
                 How::Exited(OCF_SUCCESS) => return self.started(ended).await,
                 How::Exited(_) => {}
@@ -159,6 +162,35 @@ impl Unit<'_> {
         // systemctl reports only that it failed; its status has the exit code and the last lines of the log.
         let output = [ended.output, self.status(ANSWER_WAIT).await].join("\n");
         Ok(Finished { output, ..ended })
+    }
+
+    pub(super) fn too_late(&self) -> Finished {
+        exited(OCF_ERR_GENERIC, format!("cannot start {} while rgmanager is stopping", self.name))
+    }
+
+    /// Runs a start or stop. `None`: it was canceled, see `cancel_held_job`.
+    async fn job(&self, verb: &str, limit: Option<Duration>) -> Option<Finished> {
+        self.unless_held(self.call(&[verb, "--", self.name], limit)).await
+    }
+
+    /// Like `job`, for any command that waits for a job of the unit.
+    pub(super) async fn unless_held<T>(&self, call: impl Future<Output = T>) -> Option<T> {
+        let (mut call, mut is_canceled) = (Box::pin(call), false);
+        loop {
+            match tokio::time::timeout(HELD_POLL, &mut call).await {
+                Ok(ended) => return Some(ended).filter(|_| !is_canceled),
+                Err(_) => is_canceled |= self.cancel_held_job().await.is_some(),
+            }
+        }
+    }
+
+    /// Once this daemon is stopping, a job of the unit that has not begun waits for that stop (`drop_ins`), which waits
+    /// for the job. `None`: there is no such job.
+    async fn cancel_held_job(&self) -> Option<()> {
+        self.show(OWN_UNIT).await.ok().filter(|own| own.active == "deactivating")?;
+        let shown = self.show(self.name).await.ok()?;
+        let job = shown.job.filter(|_| !matches!(shown.active.as_str(), "activating" | "deactivating"))?;
+        succeeds(self.systemctl, &["cancel", &job.to_string()]).await.then_some(())
     }
 
     /// systemctl also reports success if systemd skipped the start because a condition of the unit is not met.
@@ -198,7 +230,10 @@ impl Unit<'_> {
             }
             last = match self.is_leaving().await? {
                 true => self.stop_now(&shown, self.left(begun, limit)).await?,
-                false => self.call(&["stop", "--", self.name], self.left(begun, limit)).await,
+                false => match self.job("stop", self.left(begun, limit)).await {
+                    Some(ended) => ended,
+                    None => self.stop_now(&shown, self.left(begun, limit)).await?,
+                },
             };
             if !matches!(last.how, How::Exited(_)) {
                 return Ok(last);
@@ -247,6 +282,7 @@ impl Unit<'_> {
                 State::NotInstalled => OCF_ERR_INSTALLED,
                 State::Unclear => OCF_ERR_GENERIC,
                 State::Changing => {
+                    self.cancel_held_job().await;
                     let limit = shown.limit(Operation::Monitor);
                     if self.left(begun, limit).is_some_and(|left| left.is_zero()) {
                         return Err(Finished { how: How::TimedOut, ..exited(OCF_ERR_GENERIC, shown.text()) });
@@ -271,7 +307,7 @@ impl Unit<'_> {
     /// Whether this daemon is being stopped, by itself or with the machine.
     async fn is_leaving(&self) -> Result<bool, Finished> {
         let own = self.show(OWN_UNIT).await?;
-        Ok(own.active == "deactivating" || own.has_job)
+        Ok(own.active == "deactivating" || own.job.is_some())
     }
 
     async fn show(&self, name: &str) -> Result<Shown, Finished> {
@@ -341,7 +377,7 @@ fn read_shown(output: &str) -> Shown {
             "Result" => shown.result = value.to_owned(),
             "ConditionResult" => shown.is_skipped = value == "no",
             "InvocationID" => shown.invocation = value.to_owned(),
-            "Job" => shown.has_job = !matches!(value, "" | "0"),
+            "Job" => shown.job = value.parse().ok().filter(|id| *id != 0),
             "TimeoutStartUSec" => shown.start_limit = read_span(value),
             "TimeoutStopUSec" => shown.stop_limit = read_span(value),
             "RequiredBy" | "BoundBy" | "ConsistsOf" => {

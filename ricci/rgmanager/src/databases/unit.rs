@@ -16,7 +16,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::folder::text;
 use super::server::Outcome;
-use crate::systemd::OWN_UNIT;
+use crate::systemd::{OWN_UNIT, Unit};
 
 /// For commands that only read or change a few files.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
@@ -76,7 +76,10 @@ pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> 
         .extend(own.iter().map(String::as_str).chain(properties.iter().copied()).flat_map(|it| ["--property", it]));
     arguments.push("--");
     arguments.extend(command);
-    output("systemd-run", run("systemd-run", &arguments, "", COMMAND_WAIT).await?).map(drop)
+    let abort = tokio_util::sync::CancellationToken::new();
+    let queued = Unit { systemctl: Path::new("systemctl"), name: unit, timeout: None, abort: &abort };
+    let ended = Box::pin(queued.unless_held(run("systemd-run", &arguments, "", COMMAND_WAIT))).await;
+    output("systemd-run", ended.ok_or_else(|| queued.too_late().output)??).map(drop)
 }
 
 /// Whether the unit may have processes.

@@ -47,6 +47,7 @@ mod stalls;
 mod support;
 mod take_over;
 mod token;
+mod unit_jobs;
 mod upkeep;
 mod watchdog;
 mod witness;

@@ -1,0 +1,37 @@
+//! systemd orders the jobs of managed units behind the stop of rgmanager, which must not wait for them.
+
+use lab::cluster::{Cluster, ClusterOptions};
+
+use crate::advice::{SOON, sh, shows};
+
+/// Keeps the jobs of `job.service` waiting while /run/closed exists.
+const WAIT: &str = "/bin/sh -c 'while test -e /run/closed; do sleep 0.2; done'";
+
+#[test]
+fn rgmanager_stops_while_the_start_or_stop_of_a_unit_is_queued() {
+    let unit = |name: &str, text: String| (format!("/etc/systemd/system/{name}.service"), text, 0o644);
+    let sleeper = "[Service]\nExecStart=/bin/sleep infinity\n";
+    let files = vec![
+        unit("early", format!("[Service]\nType=oneshot\nExecStart={WAIT}\n")),
+        unit("job", format!("[Unit]\nWants=early.service\nAfter=early.service\n{sleeper}")),
+        unit("late", format!("[Unit]\nRequires=job.service\nAfter=job.service\n{sleeper}ExecStop={WAIT}\n")),
+    ];
+    let rm = r#"<service name="web"><systemd name="job" unit="job.service"/></service>"#.to_owned();
+    let cluster = Cluster::boot(ClusterOptions { rm, files, token_ms: 10_000, ..ClusterOptions::web(2) }).unwrap();
+    let owner = cluster.formed().unwrap();
+    let stop_during = |host: usize, job: &str| {
+        sh(&cluster, host, "touch /run/closed && clusvcadm --no-wait -r web");
+        shows(&cluster, host, "systemctl list-jobs | tr -s ' '", &format!("job.service {job} waiting"));
+        sh(&cluster, host, "systemctl stop --no-block rgmanager && rm /run/closed");
+        shows(&cluster, host, "systemctl is-active rgmanager job | xargs", "inactive inactive");
+        cluster.wait_owner(3 - host, "web", 3 - host, SOON).unwrap();
+        sh(&cluster, 3 - host, "systemctl is-active job");
+        sh(&cluster, host, "! systemctl is-active job && ! systemctl list-jobs | grep job.service");
+    };
+    stop_during(3 - owner, "start");
+    sh(&cluster, 3 - owner, "systemctl start rgmanager");
+    cluster.formed().unwrap();
+    sh(&cluster, owner, "systemctl start late");
+    stop_during(owner, "stop");
+    assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new());
+}
