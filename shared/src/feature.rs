@@ -7,8 +7,8 @@ use crate::conf::prerequisite::Prerequisite;
 use crate::conf::{backup, client_check};
 use crate::placement::rules;
 
-/// The protocol of this release. Earlier releases have 2, 7 and 8.
-pub const PROTOCOL: u8 = 9;
+/// The protocol of this release. Earlier releases have 2, 7, 8 and 9.
+pub const PROTOCOL: u8 = 10;
 
 /// A message, or a meaning of the shared state, that older members lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +51,8 @@ pub enum Feature {
     Databases,
     /// The roster of a database names its timeline, and copies report histories that the cluster did not create.
     StrayCopies,
+    /// Between two primaries, members remember the timeline that the last one has reported.
+    KeptTimeline,
     /// `<access>` below a database.
     AccessRules,
     /// The attribute `restart` of a database.
@@ -105,6 +107,7 @@ impl Feature {
             | Self::RecoveryMoves
             | Self::WeightedTargets
             | Self::Prerequisites => 9,
+            Self::KeptTimeline => 10,
         }
     }
 

@@ -12,7 +12,7 @@ use shared::sentence::Sentence;
 use shared::status::{Command, FactKind, FactSeverity, Failure, with_cause};
 use shared::text::ServiceState;
 
-use crate::database::{Condition, Roster, RosterVersion, SavedRoster};
+use crate::database::{Condition, Roster, RosterVersion, SavedRoster, Timeline};
 use crate::fold::membership::names;
 use crate::fold::step::{Folded, Step};
 use crate::message::{DatabaseNews, RosterChange};
@@ -265,6 +265,8 @@ enum Consequence {
     Departure,
     /// A member lacks `Feature::StrayCopies`.
     OlderMember,
+    /// The new value of `Vacancy::timeline`.
+    Timeline(Option<Timeline>),
     /// The primary has failed.
     Crash(Failure),
     Vacancy {
@@ -286,10 +288,13 @@ impl Consequence {
     fn next(view: DatabaseView<'_>) -> Option<(Time, Self)> {
         let replication = view.replication;
         let mut nodes = replication.disks.keys().chain(replication.reports.keys());
+        let timeline = replication.timeline_to_keep().filter(|_| view.state.supports(Feature::KeptTimeline));
         let consequence = if nodes.any(|node| !view.state.members.contains_key(node)) {
             Some(Self::Departure)
         } else if !view.state.supports(Feature::StrayCopies) && replication.tracks_strays() {
             Some(Self::OlderMember)
+        } else if replication.vacancy.as_ref().is_some_and(|vacancy| vacancy.timeline != timeline) {
+            Some(Self::Timeline(timeline))
         } else {
             Self::of_primary(view).or_else(|| Self::of_roster(view))
         };
@@ -354,6 +359,7 @@ impl Replication {
                 self.erasures.retain(|node, _| members.contains(node));
             }
             Consequence::OlderMember => self.forget_strays(),
+            Consequence::Timeline(timeline) => self.vacancy.iter_mut().for_each(|vacancy| vacancy.timeline = timeline),
             Consequence::Crash(_) => self.vacancy = Some(Vacancy { has_crashed: true, ..Vacancy::default() }),
             Consequence::Vacancy { has_crashed } => self.vacancy = Some(Vacancy { has_crashed, ..Vacancy::default() }),
             Consequence::Withdrawal => self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = false),
@@ -440,9 +446,11 @@ impl Replication {
                 roster.doubtful.extend((has_parted && !leads).then_some(from));
                 // It may have started terms without the others.
                 roster.timeline.take_if(|_| from == roster.primary);
+                self.vacancy.iter_mut().filter(|_| from == roster.primary).for_each(|vacancy| vacancy.timeline = None);
                 self.propose(roster);
             } else if *is_sole && roster.is_sole() && self.vacancy.is_some() && theirs.term > roster.term {
                 // A sole guarantor starts new terms without the others.
+                self.vacancy.iter_mut().for_each(|vacancy| vacancy.timeline = None);
                 self.propose(Roster { term: theirs.term, timeline: None, ..roster });
             }
         }

@@ -10,6 +10,7 @@ use shared::status::Reason;
 use shared::text::ServiceState;
 
 use crate::message::Decision;
+use crate::state::dependency;
 use crate::state::placement::{Load, situation};
 use crate::state::record::Record;
 use crate::state::replicated::Replicated;
@@ -36,6 +37,10 @@ pub(crate) fn evict(
     if !conf.rm.central_processing || service.exclusive == 0 {
         return None;
     }
+    // The service could not start without these, so an evicted one would return at once.
+    let needed = dependency::reachable(&service.name, |name| {
+        conf.service(name).into_iter().flat_map(|it| it.depend.iter().chain(&it.needs))
+    });
     let situation = situation(record, eligible_nodes);
     let legal = |node: &NodeId| level(conf, service, *node, situation);
     let mut nodes: Vec<NodeId> = eligible_nodes.iter().copied().filter(|node| legal(node) > Level::Illegal).collect();
@@ -48,7 +53,7 @@ pub(crate) fn evict(
         let name = load.only_other(node, &service.name)?;
         let (other, runs) = (conf.service(name)?, state.services.get(name)?);
         let reason = Reason::Evicted { by: service.name.clone() };
-        if other.exclusive <= service.exclusive || runs.frozen || runs.order.is_some() {
+        if other.exclusive <= service.exclusive || runs.frozen || runs.order.is_some() || needed.contains(name) {
             return None;
         }
         match runs.state {

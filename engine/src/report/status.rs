@@ -343,7 +343,7 @@ impl Engine {
             let no_quorum = (self.quorum_here() == QuorumHere::No).then_some(Reason::NotQuorate);
             let obstacle = obstacle(state, conf, name, record).filter(|it| !matches!(it, Reason::ClaimedBy { .. }));
             let has_copy = |node: &NodeId| match record.copies.nodes.get(node) {
-                Some(CopyState::Failed(_)) if dependency::missing(state, conf, name).is_some() => false,
+                Some(CopyState::Failed(_)) if state.awaits_dependency(conf, name, *node) => false,
                 copy => copy.is_some() && state.wants_copy(conf, name, *node),
             };
             let has_node = is_pending || state.members.keys().any(has_copy);

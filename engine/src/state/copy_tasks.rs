@@ -82,6 +82,12 @@ impl Replicated {
         dependency::reachable(name, needs)
     }
 
+    /// Whether the node cannot start its copy, or one that it needs, before another service has started.
+    pub(crate) fn awaits_dependency(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+        let runs = |it: &ServiceName| self.services.get(it).is_some_and(|record| record.copies.runs_on(node));
+        self.with_needed(conf, name).into_iter().any(|it| !runs(it) && dependency::missing(self, conf, it).is_some())
+    }
+
     /// Whether a copy must stop because of a `needs`, `depend` or `<require>`, of its own or of a copy that it needs.
     fn lacks_support(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let is_free = |it: &Service| it.needs.is_empty() && it.depend.is_empty() && it.rules.require.is_empty();

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{ConfVersion, NodeId, NodeName, Time};
 use shared::status::CopyFigures;
 
-use crate::database::{Condition, Link, Observation, Position, Roster, RosterVersion, SavedRoster};
+use crate::database::{Condition, Link, Observation, Position, Roster, RosterVersion, SavedRoster, Timeline};
 
 /// The database of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -46,6 +46,9 @@ pub struct Vacancy {
     /// Where copies stood when they had stopped receiving. That stays true if a copy fails or leaves afterwards.
     pub positions: BTreeMap<NodeId, Position>,
     pub accepts_loss: bool,
+    /// The timeline of the last primary, if the roster names none. Like its position, it outlasts its report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<Timeline>,
 }
 
 /// The start of a term.

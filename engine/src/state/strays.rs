@@ -12,11 +12,22 @@ impl Replication {
     /// copy is promoted without its report.
     fn own_timeline(&self) -> Option<Timeline> {
         let roster = self.roster.as_ref()?;
-        roster.timeline.or_else(|| {
-            let report = self.report(roster.primary).filter(|it| it.purpose == Purpose::Freeze && roster.term > 0)?;
-            let is_whole = matches!(report.observation.condition, Condition::Standby { is_complete: true, .. });
-            report.observation.timeline.filter(|_| is_whole)
-        })
+        roster.timeline.or_else(|| self.frozen_timeline()).or_else(|| self.vacancy.as_ref()?.timeline)
+    }
+
+    /// What `Vacancy::timeline` must be.
+    pub(crate) fn timeline_to_keep(&self) -> Option<Timeline> {
+        let roster = self.roster.as_ref().filter(|roster| roster.timeline.is_none())?;
+        let running = self.report(roster.primary).filter(|it| matches!(it.purpose, Purpose::Lead(_)));
+        let running = running.filter(|it| matches!(it.observation.condition, Condition::Primary { .. }));
+        self.own_timeline().or_else(|| running?.observation.timeline)
+    }
+
+    fn frozen_timeline(&self) -> Option<Timeline> {
+        let roster = self.roster.as_ref()?;
+        let report = self.report(roster.primary).filter(|it| it.purpose == Purpose::Freeze && roster.term > 0)?;
+        let is_whole = matches!(report.observation.condition, Condition::Standby { is_complete: true, .. });
+        report.observation.timeline.filter(|_| is_whole)
     }
 
     /// The timeline of a copy, if the cluster did not create it.

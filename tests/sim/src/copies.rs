@@ -63,8 +63,8 @@ impl Sim {
         self.nodes.keys().find_map(|&id| {
             let (runs, is_known) = (self.is_busy(id, service.instance()), record.copies.nodes.get(&id));
             // It tries again when the other service has started.
-            let is_last_failure = |it: &&CopyState| matches!(it, CopyState::Failed(_)) && !service.depend_hard;
-            let is_known = is_known.filter(|it| !(is_last_failure(it) && waits_for_dependency(state, service)));
+            let is_known =
+                is_known.filter(|it| !(matches!(it, CopyState::Failed(_)) && is_delayed((state, conf), service, id)));
             let is_met = |it: &Condition| conf.node_by_id(id).is_some_and(|node| it.is_met_by(node));
             let should = record.state == ServiceState::Started
                 && is_in_domain(conf, service, id)
@@ -87,6 +87,16 @@ impl Sim {
             |name| is_database(name) && state.services.get(&service.name).is_some_and(|it| it.owner == Some(id));
         service.needs.iter().all(|needed| (is_started(needed) || stays(needed)) && runs(needed))
     }
+}
+
+/// Whether a soft dependency delays the copy on a node, or a copy that it needs.
+fn is_delayed((state, conf): (&Replicated, &Conf), service: &Service, id: NodeId) -> bool {
+    let runs =
+        state.services.get(&service.name).is_some_and(|it| it.copies.nodes.get(&id) == Some(&CopyState::Running));
+    let mut needed = service.needs.iter().filter_map(|name| conf.service(name));
+    !runs
+        && ((!service.depend_hard && waits_for_dependency(state, service))
+            || needed.any(|it| is_delayed((state, conf), it, id)))
 }
 
 fn is_in_domain(conf: &Conf, service: &Service, id: NodeId) -> bool {

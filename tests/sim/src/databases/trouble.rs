@@ -277,9 +277,9 @@ impl Sim {
         self.promote_by_hand(id, is_hidden);
     }
 
-    /// While one of these nodes is a member, the cluster keeps no record of timelines and strays.
+    /// While one of these nodes is a member, the cluster keeps no complete record of timelines and strays.
     fn older_nodes(&self) -> Vec<NodeId> {
-        self.nodes.iter().filter(|(_, node)| !Feature::StrayCopies.is_in(node.speaks)).map(|(&id, _)| id).collect()
+        self.nodes.iter().filter(|(_, node)| !Feature::KeptTimeline.is_in(node.speaks)).map(|(&id, _)| id).collect()
     }
 
     /// Only the roster exposes a stray that its driver has not noticed. A last primary is trusted with its own history.
