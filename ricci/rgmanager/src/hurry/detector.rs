@@ -110,7 +110,7 @@ pub(crate) enum Output {
     Ready { node: NodeId },
     /// The devices of this node do not report it as on, although it runs.
     NotReady { node: NodeId },
-    /// No heartbeat of this member has arrived.
+    /// No heartbeat of this member has arrived for a long time.
     Unheard { node: NodeId },
 }
 
@@ -342,8 +342,8 @@ impl Detector {
                 self.out.outputs.push(Output::Ready { node });
             }
             watched.is_ready = is_ready;
-            if watched.heard.is_none() && !watched.is_unheard && now.since_ms(watched.since) >= UNHEARD_MS {
-                watched.is_unheard = true;
+            let is_unheard = now.since_ms(watched.heard.unwrap_or(watched.since)) >= UNHEARD_MS;
+            if !std::mem::replace(&mut watched.is_unheard, is_unheard) && is_unheard {
                 self.out.outputs.push(Output::Unheard { node });
             }
         }

@@ -23,7 +23,7 @@ impl Machine<'_> {
     pub(super) fn cause(&self) -> Option<Cause> {
         let latent = self.other_manager().or_else(|| self.disk()).or_else(|| self.files());
         if self.facts.working().is_some() {
-            return latent.or_else(|| self.secrets()).or_else(|| self.loopback());
+            return latent.or_else(|| self.secrets()).or_else(|| self.loopback()).or_else(|| self.lost_address());
         }
         latent
             .or_else(|| self.masked())
@@ -179,6 +179,12 @@ impl Machine<'_> {
         let restart = if self.facts.working().is_some() { String::new() } else { format!(" && {RESTART}") };
         let script = word(format!(r"/^(127\.|::1\s)/s/\s{name}(\s|$)/\1/"));
         Some(self.found("name-loopback", problem).run_on(node, format!("sed -i -E {script} /etc/hosts{restart}")))
+    }
+
+    /// One of two nodes keeps its quorum without its address, for example after a new DHCP lease.
+    fn lost_address(&self) -> Option<Cause> {
+        self.facts.own().filter(|own| !own.local && own.known.as_ref().is_some_and(|it| own.resolved.contains(it)))?;
+        self.names()
     }
 
     fn names(&self) -> Option<Cause> {
