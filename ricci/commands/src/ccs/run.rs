@@ -123,6 +123,11 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, Faul
         lines.push(format!("The steps above are done. To continue, run: {command}"));
         return Err(Fault::new(lines.join("\n")));
     } else {
+        let record: Option<Record> = journal.noted(Note::Drill).and_then(|note| serde_json::from_value(note).ok());
+        record
+            .iter()
+            .filter(|it| it.report.detected_ms.is_some())
+            .for_each(|it| print(&wording::observation(&it.report)));
         lines.push("The cluster recovers by itself, but services are not moved back; see clustat.".to_owned());
     }
     journal.file.remove();

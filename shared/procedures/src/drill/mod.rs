@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{Answer, ClusterStatus, Command, Reason, ServiceStatus};
+use shared::status::{Answer, ClusterStatus, Command, CopyRole, FolderProtection, FolderStatus, Reason, ServiceStatus};
 use shared::text::ServiceState;
 use shared::why::Assumption;
 
@@ -256,6 +256,8 @@ impl Run<'_> {
         if !self.is_displaced(&status, name, home) {
             return Ok(());
         }
+        // The node may still be rewinding its copy. After the limit, the cluster's answer to the move counts.
+        self.status(RECOVERY_WAIT, &|status| status.service(name).is_none_or(|it| has_data(it, home))).await?;
         let (service, to) = (name.clone(), home.clone());
         let command = if status.service(name).is_some_and(|one| one.state != ServiceState::Started) {
             Command::Enable { service, on: Some(to), by_domain: false }
@@ -284,6 +286,17 @@ impl Run<'_> {
         name.as_str().starts_with("vm:")
             && self.ctx.cluster.predict(&assumption).await.is_ok_and(|told| told.refused.is_none())
     }
+}
+
+/// Whether the node has the current data of a running service.
+fn has_data(service: &ServiceStatus, node: &NodeName) -> bool {
+    let mut copies = service.database.iter().flat_map(|database| &database.copies).filter(|copy| copy.node == *node);
+    let is_behind =
+        |folder: &FolderStatus| matches!(folder.protection(), FolderProtection::Alone(only) if only != node);
+    service.state != ServiceState::Started
+        || (copies
+            .all(|copy| copy.role == CopyRole::Primary || (copy.role == CopyRole::Streaming && copy.can_take_over))
+            && !service.folders.iter().any(is_behind))
 }
 
 /// The origin of the request that brought the service into its state.
