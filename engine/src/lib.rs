@@ -40,6 +40,7 @@ pub use message::{
 };
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use report::adoption::forecast_adoption;
+pub use report::survival::Outlook;
 pub use report::why;
 pub use runner::checks::CHECK_INTERVAL_MS;
 pub use shared::feature::PROTOCOL;

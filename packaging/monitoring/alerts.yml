@@ -19,7 +19,7 @@ groups:
           description: "Start it with: systemctl start ricci"
       # Problems that no other alert of this file covers.
       - alert: ClusterHasProblem
-        expr: ha_problems{kind=~"service-degraded|quorum-device|backup|alarm|no-fence-method|fence-method-failed|channel"} > 0
+        expr: ha_problems{kind=~"not-served|failover|task|service-degraded|quorum-device|backup|alarm|no-fence-method|fence-method-failed|channel"} > 0
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -69,6 +69,24 @@ pub fn role_name(instance: &str) -> String {
 
 pub const ROLE_PREFIX: &str = "#role-";
 
+/// Text for people as a value that passes `Change::check`.
+pub fn plain_value(text: &str) -> String {
+    let letters = text.chars().map(|letter| match letter {
+        '\'' | '`' => '’',
+        '"' => '”',
+        '$' => '﹩',
+        '\\' => '＼',
+        _ if letter.is_control() => ' ',
+        _ => letter,
+    });
+    let mut text = String::from_iter(letters);
+    if text.len() > VALUE_BYTES_MAX {
+        text.truncate(text.floor_char_boundary(VALUE_BYTES_MAX - '…'.len_utf8()));
+        text.push('…');
+    }
+    text
+}
+
 /// A promotion score: a whole number, `INFINITY` or `-INFINITY`. A negative one forbids the promotion.
 pub fn parse_score(text: &str) -> Option<i64> {
     match text.trim().trim_start_matches('+') {

@@ -168,6 +168,29 @@ fn seconds(ms: u64) -> String {
 }
 
 impl Forecast {
+    /// Replaces the assumed duration of a call of the fence device with that of its last query.
+    pub fn use_measured(&mut self, conf: &Conf, status: &crate::status::ClusterStatus) {
+        let Some(recovery) = &mut self.recovery else { return };
+        let mut methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
+        let method = methods.find(|it| it.node == self.node && it.method == recovery.method);
+        let Some(extra_ms) = method.and_then(|it| it.took_ms?.checked_sub(AGENT_MS)) else { return };
+        // An agent queries the power. Unless that is off, it switches it and queries again.
+        let calls = if self.failure == NodeFailure::PowerOff { 1 } else { 3 };
+        let mut fencing_ms =
+            recovery.fenced_ms.saturating_sub(recovery.detected_ms).saturating_add(extra_ms.saturating_mul(calls));
+        if recovery.is_detected_early {
+            let timeout_ms = corosync::detection_ms(conf).max(recovery.detected_ms);
+            recovery.detected_ms = recovery.detected_ms.saturating_add(extra_ms).min(timeout_ms);
+            recovery.is_detected_early = recovery.detected_ms < timeout_ms;
+        }
+        let armed =
+            status.node(&self.node).and_then(|node| node.watchdog.as_ref()).filter(|it| it.wait_ms < fencing_ms);
+        if let Some((armed, method)) = armed.zip(conf.node(&self.node).and_then(Node::watchdog_method)) {
+            (fencing_ms, recovery.method) = (armed.wait_ms, method.name.clone());
+        }
+        recovery.fenced_ms = recovery.detected_ms.saturating_add(fencing_ms);
+    }
+
     /// The time until recovery begins.
     pub fn time(&self) -> Sentence {
         match &self.recovery {

@@ -63,6 +63,8 @@ pub enum Ask {
     /// A fence device with this agent and these arguments has reported "off". The member queries it again, and checks
     /// whether its node still runs → `Reply::Disproved` or `Reply::Done`.
     VerifyOff { agent: String, arguments: Vec<(String, String)> },
+    /// Repeat the trials of all running services now → `Reply::Done` when the status has their results.
+    Try,
     /// → `Reply::Attributes`.
     Attributes,
     /// → `Reply::Done` when the change has been delivered to all members.

@@ -8,8 +8,8 @@ use crate::forecast::Forecast;
 use crate::ids::{DomainName, NodeName, ServiceName};
 use crate::placement::prerequisites::is_lack;
 use crate::sentence;
-use crate::sentence::Sentence;
-use crate::status::{Reason, Refusal};
+use crate::sentence::{Sentence, Text};
+use crate::status::{ClusterStatus, Reason, Refusal, failed_trial};
 
 /// Which failures to try, and with which configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -112,6 +112,29 @@ pub enum Weakness {
 }
 
 impl Survival {
+    /// Corrects the engine's result, which assumes that every start and every fence device works.
+    pub fn add_evidence(&mut self, status: &ClusterStatus) {
+        let Some(cluster) = status.evidence.as_ref().filter(|_| self.refused.is_none()) else { return };
+        for service in &status.services {
+            let (Some(node), Some(evidence)) = (&service.owner, &service.evidence) else { continue };
+            let unfenced = cluster.fails_to_fence(node).map(|_| Weakness::FencingFails { node: node.clone() });
+            let blocked = |why: Sentence| Weakness::Blocked { reason: Reason::Excluded { why: why.into() } };
+            let Some(cause) = unfenced.or_else(|| evidence.failed_everywhere().map(blocked)) else { continue };
+            let failure = Fault::Node { node: node.clone() };
+            if self.weak_points.iter().any(|it| it.failure == failure && it.services.contains(&service.name)) {
+                continue;
+            }
+            self.survived.retain(|fault| !fault.includes(node));
+            match self.weak_points.iter_mut().find(|it| it.failure == failure && it.cause == cause) {
+                Some(point) => point.services.push(service.name.clone()),
+                None => self.weak_points.insert(0, WeakPoint { failure, services: vec![service.name.clone()], cause }),
+            }
+        }
+        for forecast in &mut self.forecasts {
+            forecast.recovery.take_if(|_| cluster.fails_to_fence(&forecast.node).is_some());
+        }
+    }
+
     /// The weak points that are single failures.
     pub fn single(&self) -> impl Iterator<Item = &WeakPoint> {
         self.weak_points.iter().filter(|point| !matches!(point.failure, Fault::Pair { .. }))
@@ -141,6 +164,16 @@ impl Survival {
 }
 
 impl Fault {
+    fn includes(&self, lost: &NodeName) -> bool {
+        match self {
+            Self::Node { node } | Self::PlugPulled { node } | Self::FenceDevice { with: Some(node), .. } => {
+                node == lost
+            }
+            Self::Pair { first, second } => first == lost || second == lost,
+            _ => false,
+        }
+    }
+
     /// The failure, as a clause that can follow "if".
     pub fn sentence(&self) -> Sentence {
         match self {
@@ -216,7 +249,7 @@ impl WeakPoint {
             (Weakness::Blocked { reason: Reason::DependencyMissing { service } }, _) => {
                 sentence!("Let {service} run on another node, too.", service = service.bare())
             }
-            (Weakness::Blocked { reason: Reason::Excluded { why } }, _) if is_lack(why) => {
+            (Weakness::Blocked { reason: Reason::Excluded { why } }, _) if is_lack(why) || is_of_trial(why) => {
                 sentence!("Solve the problem of that node; see: clustat --problems")
             }
             (Weakness::Blocked { reason: Reason::Excluded { .. } }, _) => {
@@ -227,6 +260,10 @@ impl WeakPoint {
             }
         }
     }
+}
+
+fn is_of_trial(why: &Text) -> bool {
+    why.sentence().is_some_and(|said| said.id == failed_trial(&"".into(), why).id)
 }
 
 #[cfg(test)]

@@ -6,5 +6,5 @@ mod drill;
 mod predict;
 mod prerequisites;
 mod status;
-mod survival;
+pub(crate) mod survival;
 pub mod why;

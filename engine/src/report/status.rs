@@ -23,7 +23,6 @@ use crate::policy::plan::Local;
 use crate::policy::precedence::Queue;
 use crate::runner::assignment::QuorumHere;
 use crate::state::copies::{CopyState, is_in_domain};
-use crate::state::dependency;
 use crate::state::losses::{Lost, device_names};
 use crate::state::placement::{Load, eligible_nodes};
 use crate::state::record::Record;
@@ -53,6 +52,7 @@ impl Engine {
                 (Some(state), Some(conf)) => self.services(state, conf),
                 _ => Vec::new(),
             },
+            evidence: None,
             waits_for_fencing_of: state
                 .map(|state| state.lost.keys().map(|&id| self.name_of(id)).collect())
                 .unwrap_or_default(),
@@ -287,6 +287,7 @@ impl Engine {
             copies: has_copies,
             next_attempt: record.next_attempt(),
             checks: Vec::new(),
+            evidence: None,
             database: state.database(conf, name).map(|database| Box::new(database.status())),
             folders: service.map(|it| super::prerequisites::folders(state, conf, it)).unwrap_or_default(),
             applications: service.map(|it| super::prerequisites::applications(state, conf, it)).unwrap_or_default(),

@@ -8,11 +8,12 @@ use shared::agents::sbd::{self, SbdUse};
 use shared::conf::model::{Conf, FenceDevice, FenceMethod, Node};
 use shared::conf::watchdog;
 use shared::forecast::{Circumstances, FencedAfter, Forecast, NodeFailure};
-use shared::ids::{NodeId, ServiceName, Time};
+use shared::ids::{NodeId, NodeName, ServiceName, Time};
 use shared::sentence;
 use shared::status::{Reason, Refusal};
 use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, Weakness};
 use shared::text::{ResultCode, ServiceState};
+use shared::why::Verdict;
 
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
@@ -53,7 +54,50 @@ struct Trial {
 /// The wait for each watchdog that the members can rely on.
 type Armed = BTreeMap<NodeId, u64>;
 
+/// What follows for a running service when its node fails.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outlook {
+    /// `None` for a service that consists of copies.
+    pub owner: Option<NodeName>,
+    /// Set if the service stays down.
+    pub weak_point: Option<WeakPoint>,
+    /// The nodes that can take it over, best first.
+    pub standbys: Vec<NodeName>,
+}
+
 impl Engine {
+    /// The part of `survival` that health needs. Empty without quorum.
+    pub fn outlooks(&self, now: Time) -> BTreeMap<ServiceName, Outlook> {
+        let mut all: BTreeMap<ServiceName, Outlook> = BTreeMap::new();
+        let Ok(before) = self.simulation(now) else { return all };
+        let (conf, armed) = (&before.conf, self.armed_watchdogs(now, &before.conf));
+        for &id in before.state.members.keys() {
+            let services = before.state.services.iter();
+            let here = services.filter(|(_, it)| it.owner.map_or(it.copies.runs_on(id), |owner| owner == id));
+            let running: Vec<&ServiceName> = here.map(|(name, _)| name).filter(|name| runs(&before, name)).collect();
+            if running.is_empty() {
+                continue;
+            }
+            let trial = Trial { fault: Fault::Node { node: node_name(conf, id) }, lost: vec![id] };
+            let after = self.after_failure(&before, &trial, &armed);
+            let points = weak_points(&before, after.as_ref(), &trial, &running);
+            for name in running {
+                let owner_in = |it: &Simulation<'_>| Some(node_name(conf, it.state.services.get(name)?.owner?));
+                let owner = owner_in(&before);
+                let next = after.as_ref().and_then(owner_in).filter(|next| Some(next) != owner.as_ref());
+                let nodes = owner.as_ref().and_then(|_| self.explain(now, name)).into_iter().flat_map(|it| it.nodes);
+                let others = nodes.filter(|it| matches!(it.verdict, Verdict::Candidate { .. })).map(|it| it.node);
+                let standbys = next.iter().cloned().chain(others.filter(|it| Some(it) != next.as_ref())).collect();
+                let outlook = all.entry(name.clone()).or_insert(Outlook { owner, weak_point: None, standbys });
+                if let Some(WeakPoint { failure, cause, .. }) = points.iter().find(|it| it.services.contains(name)) {
+                    let services = vec![name.clone()];
+                    outlook.weak_point = Some(WeakPoint { failure: failure.clone(), services, cause: cause.clone() });
+                }
+            }
+        }
+        all
+    }
+
     /// Finds the failures after which a service that runs now would stay down. This can take seconds in a large
     /// cluster, so the daemon calls it on a copy of the engine.
     pub fn survival(&self, now: Time, query: &SurvivalQuery) -> Survival {

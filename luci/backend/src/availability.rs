@@ -472,6 +472,7 @@ mod tests {
             database: None,
             folders: Vec::new(),
             applications: Vec::new(),
+            evidence: None,
             checks: Vec::new(),
             copies: false,
             resources: Vec::new(),
@@ -488,6 +489,7 @@ mod tests {
             nodes: Vec::new(),
             services: vec![web],
             waits_for_fencing_of: Vec::new(),
+            evidence: None,
         }
     }
 

@@ -5,6 +5,7 @@ use backend::app::{App, Who};
 use backend::repo::clusters::Cluster;
 use views::checks::ChecksPage;
 use views::head::HeadPanel;
+use views::readiness::VerdictPanel;
 
 use super::pages::{Page, at, cluster_shell, go, render, snapshot};
 use super::parts::checks::checks_panel;
@@ -12,9 +13,10 @@ use super::session::Posted;
 
 pub(super) async fn checks(State(app): State<App>, who: Who, cluster: Cluster) -> Page {
     render(&ChecksPage {
+        verdict: VerdictPanel::new(&snapshot(&app, &cluster)),
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),
         panel: checks_panel(&app, &who, &cluster).await?,
-        shell: cluster_shell(&app, who, &cluster, "checks", "head,checks").await?,
+        shell: cluster_shell(&app, who, &cluster, "checks", "head,verdict,checks").await?,
     })
 }
 

@@ -12,6 +12,7 @@ use shared::sentence::Text;
 use views::confirm::ConfirmPage;
 use views::drills::{DrillLine, DrillPage, DrillsPage, announcement, title};
 use views::head::HeadPanel;
+use views::readiness::VerdictPanel;
 
 use super::conf::frame;
 use super::error::PageError;
@@ -41,15 +42,17 @@ impl Chosen {
 async fn list_page(app: &App, who: Who, cluster: &Cluster, refusal: Option<Text>) -> Result<DrillsPage, PageError> {
     let obstacle = spoken(app.check_drill_allowed(cluster).await)?.err();
     let drills = app.repo.drills(cluster.id, DRILLS_MAX).await?.iter().map(DrillLine::new).collect();
-    let (shell, head) = frame(app, who, cluster, "drills").await?;
+    let (mut shell, head) = frame(app, who, cluster, "drills").await?;
+    shell.live.iter_mut().for_each(|panels| panels.push_str(",verdict"));
     let snapshot = snapshot(app, cluster);
     let nodes = snapshot.live().into_iter().flat_map(|status| &status.nodes).map(|node| node.name.to_string());
     let owned = snapshot.live().into_iter().flat_map(|status| &status.services).filter(|one| one.owner.is_some());
     let services = owned.map(|one| (one.name.to_string(), one.name.bare().to_owned())).collect();
-    let first = snapshot.health().problems.first().map(|problem| problem.kind);
+    let first = snapshot.health().problems.iter().map(|problem| problem.kind).find(|kind| !kind.is_forecast());
     let (is_fencing_untested, is_risk) =
         (first == Some(Kind::FencingUntested), first.is_some_and(|kind| kind.can_be_accepted()));
     Ok(DrillsPage {
+        verdict: VerdictPanel::new(&snapshot),
         shell,
         head,
         root: at(cluster, ""),

@@ -7,6 +7,7 @@ use backend::repo::clusters::Cluster;
 use shared::ids::ServiceName;
 use views::head::HeadPanel;
 use views::predictions::{NodeWhy, NodeWhyPage, Question, ServiceWhy, WhatIfPage, WhyPage};
+use views::readiness::VerdictPanel;
 
 use super::pages::{Page, cluster_shell, known_conf, render, snapshot};
 use super::parts::predictions::{Asked, assuming, predict, spoken};
@@ -68,6 +69,7 @@ pub(super) async fn what_if(State(app): State<App>, who: Who, cluster: Cluster, 
     };
     let status = snapshot.status.as_deref();
     render(&WhatIfPage {
+        verdict: VerdictPanel::new(&snapshot),
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         nodes: status.map(|s| s.nodes.iter().map(|node| node.name.to_string()).collect()).unwrap_or_default(),
         services: status.map(|s| s.services.iter().map(|one| one.name.to_string()).collect()).unwrap_or_default(),
@@ -80,7 +82,7 @@ pub(super) async fn what_if(State(app): State<App>, who: Who, cluster: Cluster, 
             draft: asked.draft.is_some(),
         },
         what_if,
-        shell: cluster_shell(&app, who, &cluster, "what-if", "head").await?,
+        shell: cluster_shell(&app, who, &cluster, "what-if", "head,verdict").await?,
         cluster: cluster.name,
     })
 }

@@ -5,6 +5,7 @@ use backend::app::{App, Who};
 use backend::repo::clusters::Cluster;
 use serde::Deserialize;
 use shared::survival::SurvivalQuery;
+use views::readiness::VerdictPanel;
 use views::survival::{SurvivalPage, Tried};
 
 use super::conf::frame;
@@ -19,6 +20,14 @@ pub(super) struct Asked {
 pub(super) async fn survival(State(app): State<App>, who: Who, cluster: Cluster, Query(asked): Query<Asked>) -> Page {
     let query = SurvivalQuery { pairs: asked.pairs.is_some(), conf: None };
     let tried = spoken(app.survival(&cluster, &query).await)?.map(|told| Tried::new(&told.what));
-    let (shell, head) = frame(&app, who, &cluster, "survival").await?;
-    render(&SurvivalPage { shell, head, root: at(&cluster, ""), with_pairs: query.pairs, tried })
+    let (mut shell, head) = frame(&app, who, &cluster, "survival").await?;
+    shell.live.iter_mut().for_each(|panels| panels.push_str(",verdict"));
+    render(&SurvivalPage {
+        verdict: VerdictPanel::new(&app.watchers.snapshot_or_unknown(&cluster)),
+        shell,
+        head,
+        root: at(&cluster, ""),
+        with_pairs: query.pairs,
+        tried,
+    })
 }

@@ -35,7 +35,7 @@ fn css(selector: &str) -> String {
 impl User {
     async fn log_in() -> Self {
         let (luci, fake, window) = (TestApp::new().await, Fake::new(), Window::open().await);
-        scene::cluster(&luci, &fake).await;
+        scene::cluster_with_db_disabled(&luci, &fake).await;
         let base = scene::serve(&luci).await;
         window.look(WIDE).await;
         window.set_time_zone("Asia/Shanghai").await;

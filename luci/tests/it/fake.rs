@@ -185,6 +185,9 @@ pub struct World {
     pub outcomes: BTreeMap<String, Outcome>,
     pub requests: Vec<ClusterRequest>,
     pub locked: bool,
+    pub evidence: Option<shared::status::ClusterEvidence>,
+    /// Of every service.
+    pub service_evidence: Option<shared::status::ServiceEvidence>,
     /// Reboot count per node.
     pub boots: BTreeMap<String, u32>,
     pub standby: BTreeSet<String>,
@@ -302,6 +305,7 @@ impl Fake {
             .route(path::NODE_WHY, get(node_why))
             .route(path::PREDICT, post(predict))
             .route(path::SURVIVAL, post(survival))
+            .route(path::RISKS, post(accept_risk))
             .route(path::FAIL_SERVICE, post(fail_service))
             .route(path::CONF, get(conf).put(put_conf))
             .route(path::COROSYNC_KEY, get(key).put(put_key).post(make_key))
@@ -467,6 +471,7 @@ impl World {
                 database: databases::status(self, conf.as_ref(), service),
                 folders: applications::folders(self, service),
                 applications: Vec::new(),
+                evidence: self.service_evidence.clone().map(Box::new),
                 checks: service.checks.iter().map(|check| client_check(check, known, self.failed_checks)).collect(),
                 copies: false,
                 resources: resources
@@ -491,6 +496,7 @@ impl World {
             services: services.collect(),
             nodes,
             waits_for_fencing_of: victims,
+            evidence: self.evidence.clone().map(Box::new),
         }
     }
 
@@ -1489,6 +1495,15 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
     }
     found.weak_points.extend(world.weak_points.clone());
     Json(found).into_response()
+}
+
+async fn accept_risk(State(server): State<Server>, Json(risk): Json<shared::risks::AcceptedRisk>) -> StatusCode {
+    server.fake.change(|world| {
+        let accepted = &mut world.evidence.get_or_insert_default().accepted;
+        accepted.retain(|known| known.key != risk.key);
+        accepted.extend((risk.until > now()).then_some(risk));
+    });
+    StatusCode::NO_CONTENT
 }
 
 /// The service fails and restarts in place at once.

@@ -188,3 +188,37 @@ fn node_that_received_the_configuration_when_it_joined_counts_as_having_it() {
         assert_eq!(snapshot.conf_version_of(&status.nodes[0]).map(|version| version.0), Some(expected));
     }
 }
+
+#[tokio::test]
+async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptance() {
+    let mut stage = healthy().await;
+    stage.add_service("web").await;
+    let trial = r#"{"is_predicted": true, "standbys": [
+        {"node": "node2", "at": 5, "fault": {"text": "no <disk>"}, "is_certain": true}]}"#;
+    stage.fake.change(|world| {
+        world.evidence.get_or_insert_default();
+        world.service_evidence = serde_json::from_str(trial).expect("evidence");
+    });
+    let key = "failover/service:web/node2";
+    assert_eq!(problems(&mut stage, "node2 cannot take over web").await[0]["key"], key);
+    for tab in ["checks", "survival", "what-if", "drills"] {
+        let page = stage.browser.get(&format!("/clusters/alpha/{tab}")).await;
+        assert!(page.text().contains("the trial on node2 failed") && !page.body.contains("<disk>"), "{}", page.text());
+    }
+    let until = backend::clock::date_text(backend::clock::now_ms());
+    stage.done(RISKS, RISKS, &[("key", key), ("reason", "ordered"), ("until", &until)]).await;
+    problems(&mut stage, NO_PROBLEMS).await;
+    assert_eq!(stage.fake.change(|world| world.evidence.clone()).expect("evidence").accepted[0].reason, "ordered");
+    stage.done(RISKS, RISKS, &[("key", key), ("op", "withdraw")]).await;
+    assert_eq!(problems(&mut stage, "Needs attention").await[0]["key"], key);
+}
+
+#[tokio::test]
+async fn node_that_ccs_reboots_is_planned_work() {
+    let mut stage = healthy().await;
+    let task = r#"{"tasks": [{"node": "node2", "id": "1", "title": "Rolling maintenance of alpha",
+        "origin": "root with ccs on desk", "since": 5, "is_running": true}]}"#;
+    stage.fake.change(|world| world.evidence = serde_json::from_str(task).expect("evidence"));
+    let page = stage.browser.wait_for("/clusters/alpha", "Task of ccs: working on node2").await;
+    assert!(page.text().contains("started by root with ccs on desk"), "{}", page.text());
+}

@@ -132,6 +132,9 @@ async fn retry_and_deletion_wait_in_line_for_a_maintenance() {
     for task in [&test, &deletion] {
         browser.wait_for(task, "Waiting in line for: Rolling maintenance of alpha, started by admin via luci").await;
     }
+    let add_copy = "/api/v1/clusters/alpha/services/db/database/add-copy";
+    let (status, refusal) = script.ask("POST", add_copy, json!({"node": "node3"})).await;
+    assert!(status == 409 && refusal.to_string().contains("Rolling maintenance of alpha"), "{refusal}");
     for order in ["reboot", "leave"] {
         let page = format!("/clusters/alpha/nodes/node3/{order}");
         let refused = browser.submit(&page, &page, &[("confirmed", "yes"), ("type-name", "node3")]).await;

@@ -319,7 +319,7 @@ async fn refused_restore_shows_the_version_with_the_reason() {
     let mut stage = cluster(2, 3).await;
     let version = "/clusters/alpha/configure/versions/1";
     stage.fake.change(|world| world.services.clear());
-    let token = stage.browser.wait_for(HERE, "0 of 3 services").await.hidden("csrf").expect("token");
+    let token = stage.browser.wait_for(HERE, "is enabled but not available").await.hidden("csrf").expect("token");
     let page = stage.browser.post(&format!("{version}/bring-back"), &[("csrf", &token), ("base", "1")]).await;
     assert_eq!(page.status, StatusCode::UNPROCESSABLE_ENTITY);
     assert!(page.body.contains("data-test=\"form-error\"") && page.body.contains("conf-text"), "{}", page.text());

@@ -23,7 +23,7 @@ struct Stored {
 /// Three nodes; `web` runs on node1.
 async fn three() -> Stage {
     let (luci, fake) = (TestApp::new().await, Fake::new());
-    let (mut browser, _) = crate::scene::cluster(&luci, &fake).await;
+    let mut browser = crate::scene::cluster_with_db_disabled(&luci, &fake).await;
     browser.wait_for("/clusters/alpha/services/service:web", "node1").await;
     Stage { luci, fake, browser }
 }

@@ -29,6 +29,16 @@ pub(crate) async fn cluster(luci: &TestApp, fake: &Fake) -> (Browser, String) {
     (browser, task.trim_start_matches("/tasks/").to_owned())
 }
 
+/// The same without the problem of an enabled service that is stopped.
+pub(crate) async fn cluster_with_db_disabled(luci: &TestApp, fake: &Fake) -> Browser {
+    let (mut browser, _) = cluster(luci, fake).await;
+    let (state, reason) = (shared::text::ServiceState::Disabled, shared::status::Reason::New);
+    let db = crate::fake::FakeService { state, owner: None, last: None, frozen: false, reason, at: crate::fake::now() };
+    fake.change(|world| world.services.insert("service:db".into(), db));
+    browser.wait_for("/clusters/alpha/services/service:db", "db: disabled").await;
+    browser
+}
+
 /// Saves the configuration through the cluster.conf editor.
 pub(crate) async fn write_conf(browser: &mut Browser) {
     let page = "/clusters/alpha/configure/text";

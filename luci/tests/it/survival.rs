@@ -21,7 +21,7 @@ const FINE: &str = "No single failure stops a service";
 /// A cluster without problems; `web` runs on node1.
 async fn cluster() -> (TestApp, Fake, Browser) {
     let (luci, fake) = (TestApp::new().await, Fake::new());
-    let (mut browser, _) = crate::scene::cluster(&luci, &fake).await;
+    let mut browser = crate::scene::cluster_with_db_disabled(&luci, &fake).await;
     prove_fencing(&fake);
     browser.wait_for("/clusters/alpha/drills", "drill-node").await;
     (luci, fake, browser)
@@ -137,7 +137,7 @@ async fn draft_and_api_name_the_weak_point_of_a_new_configuration() {
 #[tokio::test]
 async fn drill_needs_a_cluster_without_problems_and_the_typed_name() {
     let (luci, fake) = (TestApp::new().await, Fake::new());
-    let (mut browser, _) = crate::scene::cluster(&luci, &fake).await;
+    let mut browser = crate::scene::cluster_with_db_disabled(&luci, &fake).await;
     let mut script = Script::new(&luci, Role::Administrator).await;
     let page = browser.wait_for("/clusters/alpha/drills", "drill-obstacle").await;
     assert!(page.text().contains("Fencing is untested") && !page.body.contains("drill-node"), "{}", page.text());

@@ -116,6 +116,7 @@ impl ChecksPanel {
 #[derive(Debug, Template)]
 #[template(path = "history/checks.html")]
 pub struct ChecksPage {
+    pub verdict: crate::readiness::VerdictPanel,
     pub shell: Shell,
     pub head: HeadPanel,
     pub panel: ChecksPanel,

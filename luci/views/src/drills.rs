@@ -148,6 +148,7 @@ impl DrillLine {
 #[derive(Debug, Template)]
 #[template(path = "survival/drills.html")]
 pub struct DrillsPage {
+    pub verdict: crate::readiness::VerdictPanel,
     pub shell: Shell,
     pub head: HeadPanel,
     pub root: String,

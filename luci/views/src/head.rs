@@ -92,6 +92,7 @@ impl HeadPanel {
         let (leading, work) = (all.leading(), told_work(&all));
         let page = |work: &Work| match work.kind {
             WorkKind::Drill => format!("/clusters/{}/drills/{}", part(cluster), work.task),
+            WorkKind::Command => format!("/clusters/{}/events", part(cluster)),
             WorkKind::Maintenance | WorkKind::FenceTest => format!("/tasks/{}", work.task),
         };
         let administrator = who.may(Role::Administrator);

@@ -46,6 +46,7 @@ pub mod offers;
 pub mod overview;
 pub mod placement;
 pub mod predictions;
+pub mod readiness;
 pub mod recovery_steps;
 pub mod requests;
 pub mod resources;

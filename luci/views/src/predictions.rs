@@ -258,6 +258,7 @@ impl Question {
 #[derive(Debug, Template)]
 #[template(path = "predictions/what_if.html")]
 pub struct WhatIfPage {
+    pub verdict: crate::readiness::VerdictPanel,
     pub shell: Shell,
     pub head: HeadPanel,
     pub cluster: String,

@@ -116,6 +116,7 @@ impl Tried {
 #[derive(Debug, Template)]
 #[template(path = "survival/survival.html")]
 pub struct SurvivalPage {
+    pub verdict: crate::readiness::VerdictPanel,
     pub shell: Shell,
     pub head: HeadPanel,
     pub root: String,

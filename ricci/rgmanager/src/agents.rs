@@ -269,6 +269,16 @@ impl Runs {
         Box::pin(self.inner.run(spec, abort)).await
     }
 
+    /// For a trial: the program of a run, without a cgroup. `Err`: why the run would be refused.
+    pub(crate) async fn dry_run(&self, mut spec: RunSpec) -> Result<Option<Program>, String> {
+        choose_definition(&spec.definitions, &mut spec.parameters).await;
+        self.inner.resolve(&mut spec).map_err(|refused| refused.to_string())?;
+        let Runner::Ocf { provider, kind } = &spec.runner else { return Ok(None) };
+        let Invocation { path, arguments, environment } =
+            self.inner.ocf(&spec, provider, kind).map_err(|refused| refused.to_string())?;
+        Ok(Some(Program { path, arguments, environment, stdin: None, timeout: None }))
+    }
+
     /// Kills the process group of a run; its `RunFinished` is still delivered. Unknown IDs belong to runs that have
     /// just finished.
     pub fn abort(&self, id: RunId) {

@@ -79,6 +79,9 @@ pub enum Question {
         assumption: Assumption,
         reply: oneshot::Sender<Prediction>,
     },
+    Try {
+        reply: oneshot::Sender<bool>,
+    },
     Survival {
         query: SurvivalQuery,
         reply: oneshot::Sender<Survival>,
@@ -342,6 +345,12 @@ impl House {
                 let why = self.ask(client, late, |reply| Question::VerifyOff { agent, arguments, reply }).await?;
                 Ok(why.flatten().map_or(Reply::Done, |why| Reply::Disproved { text: why.text() }))
             }
+            Ask::Try => Ok(match self.ask(client, late, |reply| Question::Try { reply }).await? {
+                Some(false) => {
+                    Reply::Error { text: "some trials have not finished yet; their last results are shown".into() }
+                }
+                ended => or_ended(ended.map(|_| Reply::Done)),
+            }),
             Ask::Attributes => {
                 let all = self.ask(client, soon, |reply| Question::Attributes { reply }).await?;
                 Ok(or_ended(all.map(|all| Reply::Attributes { attributes: Box::new(all) })))
@@ -472,6 +481,7 @@ fn needs_root(ask: &Ask) -> bool {
         | Ask::ExplainNode { .. }
         | Ask::Request { .. }
         | Ask::Conf
+        | Ask::Try
         | Ask::Attributes
         | Ask::SetAttribute { .. }
         | Ask::PutConf { .. }

@@ -123,6 +123,7 @@ mod tests {
             database: None,
             folders: Vec::new(),
             applications: Vec::new(),
+            evidence: None,
             checks: Vec::new(),
             copies: false,
             resources: vec![ResourceStatus { name, depth: 0, state: ResourceState::Stopping, at: Time(3_000) }],

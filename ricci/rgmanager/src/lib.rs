@@ -6,6 +6,7 @@
 //! on the right machine?), `control` (the socket) with `publish` (the status stream) and `waiting`,
 //! `files` and `disk`, `notice` (kernel events), `targets` (connectivity), `alarms` (faults of the node itself),
 //! `client_checks`, `clock`, `watchdog`, `leaving`, `withdrawal`.
+//! `trial` tries starts without starting, and `evidence` keeps the results of all members.
 //! `by_hand` is for `rg_test` and works without the daemon.
 //! `take_over` is for ricci, when services come from Pacemaker or return to it.
 //! `databases` runs the copies of replicated databases, and `replicas` those of `<replicated>`, with `crm_tools`.
@@ -27,6 +28,7 @@ mod crm_tools;
 mod databases;
 mod disk;
 mod driver;
+mod evidence;
 pub mod fence;
 mod fence_attempt;
 mod fence_note;
@@ -63,6 +65,7 @@ pub mod systemd;
 pub mod take_over;
 mod targets;
 mod times;
+mod trial;
 pub mod vacancy;
 pub mod validation;
 mod waiting;
@@ -78,6 +81,7 @@ pub use watchdog::has_watchdog;
 pub fn read_output(text: &str) {
     systemd::read_output(text);
     ports::read_output(text);
+    trial::read_output(text);
     own_board::read_address(text);
     databases::read_output(text);
     for operation in [engine::Operation::Start, engine::Operation::Monitor] {

@@ -16,7 +16,7 @@ const WAIT: Duration = Duration::from_secs(2);
 const IN_USE_BY: &str = " is in use by ";
 
 /// A port, with its address unless that is a wildcard.
-type Socket = (Option<IpAddr>, u16);
+pub(super) type Socket = (Option<IpAddr>, u16);
 
 /// `port 80 is in use by apache2`, if the output reports a port in use and a program listens there.
 pub(super) async fn finding(output: &str) -> Option<String> {
@@ -55,7 +55,7 @@ fn wanted(output: &str) -> Option<Socket> {
 }
 
 /// `0.0.0.0:80`, `[::]:80`, `*:6379:` or `127.0.0.53%lo:53`, but not a time of day.
-fn socket(word: &str) -> Option<Socket> {
+pub(super) fn socket(word: &str) -> Option<Socket> {
     let (host, port) = word.trim_end_matches([':', '.']).rsplit_once(':')?;
     let address = match host.split('%').next()?.trim_matches(['[', ']']) {
         "" | "*" => None,
@@ -65,7 +65,7 @@ fn socket(word: &str) -> Option<Socket> {
 }
 
 /// Reads lines such as `tcp LISTEN 0 511 *:80 *:* users:(("apache2",pid=7,fd=4),("apache2",pid=6,fd=4))`.
-fn holders(listed: &str, (address, port): Socket) -> Option<String> {
+pub(super) fn holders(listed: &str, (address, port): Socket) -> Option<String> {
     let collides = |line: &&str| {
         let local = line.split_whitespace().nth(4).and_then(socket);
         local.is_some_and(|(held, held_port)| held_port == port && held.zip(address).is_none_or(|(a, b)| a == b))

@@ -233,6 +233,7 @@ fn head_of(status: &ClusterStatus) -> ClusterStatus {
         cluster: status.cluster.clone(),
         conf: status.conf.clone(),
         waits_for_fencing_of: status.waits_for_fencing_of.clone(),
+        evidence: status.evidence.clone(),
         ..*status
     }
 }
@@ -299,12 +300,14 @@ mod tests {
                     database: None,
                     folders: Vec::new(),
                     applications: Vec::new(),
+                    evidence: None,
                     checks: Vec::new(),
                     copies: false,
                     resources: Vec::new(),
                 })
                 .collect(),
             waits_for_fencing_of: Vec::new(),
+            evidence: None,
         }
     }
 

@@ -67,7 +67,13 @@ pub(super) async fn alive() -> Json<Alive> {
 }
 
 pub(super) async fn claim(State(app): Shared, JsonBody(request): JsonBody<LeaseRequest>) -> Answered<Vec<Lease>> {
-    app.claims.handle(&request).map(Json)
+    let ahead = app.claims.handle(&request)?;
+    if ahead.is_empty() || request.action == calls::claims::LeaseAction::End {
+        let changes = app.claims.marks(&request, shared::ids::Time(now_ms()));
+        // A lease neither needs nor waits for rgmanager, and the other nodes write the same marks.
+        tokio::spawn(async move { drop(super::survival::set_attributes(&app, changes).await) });
+    }
+    Ok(Json(ahead))
 }
 
 pub(super) async fn pair(

@@ -1,11 +1,15 @@
-//! The routes that forward the search for weak points, and the failure of a service in a drill, to rgmanager.
+//! The routes that forward the search for weak points, accepted risks, and the failure of a drill to rgmanager.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Extension, State};
+use axum::http::StatusCode;
 use management::wire::api::FailService;
+use shared::attributes::Change;
+use shared::ids::Time;
+use shared::risks::AcceptedRisk;
 use shared::socket::{Ask, Reply};
 use shared::status::Answer;
 use shared::survival::{Survival, SurvivalQuery};
@@ -44,6 +48,21 @@ pub(super) async fn fail_service(
         Reply::Answer { answer } => Ok(Json(answer)),
         other => Err(unexpected(&other).into()),
     }
+}
+
+pub(super) async fn accept_risk(
+    State(app): State<Arc<App>>,
+    JsonBody(risk): JsonBody<AcceptedRisk>,
+) -> Result<StatusCode, ApiError> {
+    set_attributes(&app, risk.changes(Time(super::clock::now_ms())).into()).await.map(|()| StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn set_attributes(app: &App, changes: Vec<Change>) -> Result<(), ApiError> {
+    for change in changes {
+        change.check().map_err(|why| ApiError::refused(why.text()))?;
+        app.rgmanager.ask(&Ask::SetAttribute { change }, FAIL_WAIT).await.map_err(of_older)?;
+    }
+    Ok(())
 }
 
 /// After an upgrade, the old rgmanager may still run and not support the request.

@@ -209,6 +209,7 @@ async fn the_openapi_document_has_every_path() {
         path::NODE_WHY,
         path::PREDICT,
         path::SURVIVAL,
+        path::RISKS,
         path::FAIL_SERVICE,
         path::SECRETS,
         path::SECRET,

@@ -162,6 +162,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         database: None,
         folders: Vec::new(),
         applications: Vec::new(),
+        evidence: None,
         checks: Vec::new(),
         copies: false,
         resources: Vec::new(),

@@ -388,6 +388,7 @@ pub fn empty_status() -> shared::status::ClusterStatus {
         nodes: Vec::new(),
         services: Vec::new(),
         waits_for_fencing_of: Vec::new(),
+        evidence: None,
     }
 }
 

@@ -214,6 +214,7 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
         database: None,
         folders: Vec::new(),
         applications: Vec::new(),
+        evidence: None,
         checks: Vec::new(),
         copies: false,
         resources: Vec::new(),
@@ -264,6 +265,7 @@ pub(crate) fn cluster(nodes: Vec<NodeStatus>, services: Vec<ServiceStatus>) -> C
         nodes,
         services,
         waits_for_fencing_of: Vec::new(),
+        evidence: None,
     }
 }
 

@@ -12,6 +12,7 @@ mod files;
 mod released;
 mod vacancy;
 mod validation;
+mod verdict;
 
 #[path = "../agent/never.rs"]
 mod never;

@@ -108,6 +108,7 @@ pub const NODE_WHY: Call<(), Vec<Explanation>> = Call::new(Get, path::NODE_WHY);
 pub const PREDICT: Call<Assumption, Prediction> = Call::new(Post, path::PREDICT);
 pub const SURVIVAL: Call<SurvivalQuery, Survival> =
     Call::new(Post, path::SURVIVAL).within(20).to("search for weak points");
+pub const ACCEPT_RISK: Call<shared::risks::AcceptedRisk, ()> = Call::new(Post, path::RISKS);
 pub const FAIL_SERVICE: Call<api::FailService, Answer> = Call::new(Post, path::FAIL_SERVICE);
 /// It disables up to four units, and systemd reloads its files for each.
 pub const FORGET_CLUSTER: Call<(), ()> = Call::new(Delete, path::CLUSTER).within(4 * WITH_SYSTEMD_S).patient();

@@ -51,6 +51,19 @@ pub(crate) async fn ask(cluster: &dyn Cluster, action: LeaseAction, lease: &Leas
     Ok(answers)
 }
 
+/// A request that changes nothing, and that a node answers with all its leases.
+pub fn inquiry() -> LeaseRequest {
+    LeaseRequest { action: LeaseAction::Ask, lease: crate::runner::lease(Claim::Cluster, &[]) }
+}
+
+/// The tasks of all programs that hold a claim or wait for one, the running ones first.
+pub async fn all(cluster: &dyn Cluster) -> Result<Vec<Lease>> {
+    let mut leases = ask(cluster, LeaseAction::Ask, &inquiry().lease).await?.ahead;
+    let mut seen = std::collections::BTreeSet::new();
+    leases.retain(|lease| seen.insert(lease.holder.clone()));
+    Ok(leases)
+}
+
 /// Why the cluster cannot do without this node now, if its services are moved first.
 pub async fn obstacle(cluster: &dyn Cluster, node: &NodeName) -> Result<Option<Text>> {
     predict(cluster, &cluster.view().await, node, Risk::Planned).await

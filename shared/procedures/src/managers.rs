@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use imports::take_over::{TakeOverFacts, TakeOverStep, devices_to_query, has_all_members, silent_device};
-use management::judgement::health::telling_line;
+use management::judgement::health::{telling_line, with_login_advice};
 use management::wire::api::{CheckConf, FenceTest, FenceTestAction};
 use shared::conf::load;
 use shared::conf::model::{Conf, FenceInstance};
@@ -80,7 +80,7 @@ impl Nodes<'_> {
         let (agent, arguments) = (device.agent.clone(), device.query_arguments());
         let test = FenceTest { agent, arguments, action: FenceTestAction::Status };
         match self.cluster.call(from, calls::TEST_FENCE, &test).await {
-            Ok(tested) => (!tested.succeeded).then(|| telling_line(&tested.output).to_owned().into()),
+            Ok(tested) => (!tested.succeeded).then(|| with_login_advice(telling_line(&tested.output).into())),
             Err(error) => Some(error.text()),
         }
     }

@@ -41,7 +41,7 @@ fn has_begun(steps: &[StepRecord]) -> bool {
 }
 
 /// A lease without its holder, last in line.
-fn lease(claim: Claim, steps: &[StepRecord]) -> Lease {
+pub(crate) fn lease(claim: Claim, steps: &[StepRecord]) -> Lease {
     let mut needs: Vec<NodeName> = open_steps(steps).filter_map(|step| step.node.clone()).collect();
     needs.sort();
     needs.dedup();

@@ -5,6 +5,7 @@ mod alarms;
 mod backups;
 mod client_checks;
 mod databases;
+mod evidence;
 mod facts;
 mod fencing;
 mod prerequisites;
@@ -25,6 +26,9 @@ pub use alarms::{Alarm, AlarmKind};
 pub use backups::{BackupFailure, BackupStatus, RestorablePeriod, RestoreTest, StoredBackup};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 pub use databases::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection};
+pub use evidence::{
+    ClusterEvidence, FenceEvidence, FenceState, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS, failed_trial,
+};
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencedHow,
@@ -63,6 +67,9 @@ pub struct ClusterStatus {
     pub services: Vec<ServiceStatus>,
     /// Nodes that must be fenced before services can start.
     pub waits_for_fencing_of: Vec<NodeName>,
+    /// Absent from members of releases up to 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Box<ClusterEvidence>>,
 }
 
 /// State of the local daemon.

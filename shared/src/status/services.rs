@@ -57,6 +57,9 @@ pub struct ServiceStatus {
     /// Its Compose applications.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub applications: Vec<ApplicationStatus>,
+    /// Absent while the service is disabled, and from members of releases up to 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Box<super::ServiceEvidence>>,
 }
 
 impl ServiceStatus {

@@ -150,6 +150,14 @@ impl App {
         self.start(who, cluster, Start::new(restart, "rolling-restart", service.as_str(), "")).await
     }
 
+    /// For a request that cannot wait in line: fails with the task that it would wait for.
+    pub async fn refuse_while_claimed(&self, cluster: &Cluster) -> Result<(), AppError> {
+        let leases = Box::pin(procedures::claims::all(&self.reach(cluster))).await?;
+        let Some(lease) = leases.first() else { return Ok(()) };
+        let other = sentence!("{title}, started by {origin}", title = lease.title, origin = lease.origin);
+        Err(AppError::Conflict(sentence!("try again when this task has ended: {other}", other).into()))
+    }
+
     /// The version in which the task of a new copy has saved it; `None` if it has not come so far in time. The task
     /// does not depend on this wait.
     pub async fn version_with_copy(&self, cluster: &Cluster, task: &str) -> Result<Option<ConfVersion>, AppError> {

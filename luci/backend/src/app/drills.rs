@@ -18,7 +18,7 @@ impl App {
     /// Fails while the cluster has a problem or another drill. An accepted risk is not a problem.
     pub async fn check_drill_allowed(&self, cluster: &Cluster) -> Result<(), AppError> {
         self.refuse_duplicate(cluster, &plan(DrillReport::unpredicted(DrillTarget::Node("".into())))).await?;
-        match self.health(cluster).await?.problems.first() {
+        match self.health(cluster).await?.problems.iter().find(|problem| !problem.kind.is_forecast()) {
             Some(first) => Err(AppError::Conflict(
                 sentence!("solve this problem first: {problem}", problem = first.summary).into(),
             )),

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use management::judgement::health::{Acceptance, FailingChannel, Health, Problem, Records, UnprovenMethod};
+use management::judgement::health::{Acceptance, FailingChannel, Health, Kind, Problem, Records, UnprovenMethod};
 use shared::agents::fence_names::is_same_argument;
 use shared::conf::model::Conf;
 use shared::ids::{NodeName, Time};
+use shared::risks::AcceptedRisk;
 
 use super::fence_tests::{MethodStanding, Standing};
 use super::{App, AppError, FieldError, Who};
@@ -18,6 +19,7 @@ use crate::repo::fence_tests::RungVerdict;
 /// An acceptance must be renewed at least once a year.
 const ACCEPTED_MS_MAX: i64 = 367 * 24 * 3600 * 1000;
 const REASON_MAX: usize = 500;
+const SHOWN_WAIT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// When each node failed that is not fenced yet, and each service that is still down.
 fn open_failures(incidents: &[Incident]) -> BTreeMap<String, Time> {
@@ -123,8 +125,9 @@ impl App {
         reason: &str,
         until: i64,
     ) -> Result<(), AppError> {
-        if !self.problem(cluster, key).await?.kind.can_be_accepted() {
-            return Err(AppError::Conflict("only findings of checks and of fencing can be accepted".into()));
+        let kind = self.problem(cluster, key).await?.kind;
+        if !kind.can_be_accepted() {
+            return Err(AppError::Conflict("only risks can be accepted, not failures".into()));
         }
         let (reason, now) = (reason.trim(), clock::now_ms());
         let mut fields = Vec::new();
@@ -140,14 +143,45 @@ impl App {
         let detail = format!("{}: {reason}", clock::text(until));
         self.audit(who, Some(&cluster.name), "accept-problem", key, &detail, "done").await?;
         let acceptance = Acceptance { by: who.name.clone(), reason: reason.to_owned(), until: clock::time(until) };
-        self.repo.set_acceptance(cluster.id, key, Some(&acceptance)).await?;
+        // The nodes keep what `clustat` shows too, so that a command can withdraw it.
+        let is_of_nodes = kind.is_forecast() || matches!(kind, Kind::Failover | Kind::NoFenceMethod);
+        let is_shared = is_of_nodes
+            && self.shared_risks(cluster).is_some()
+            && self.share_risk(cluster, key, acceptance.clone()).await.is_ok();
+        self.repo.set_acceptance(cluster.id, key, Some(&acceptance).filter(|_| !is_shared)).await?;
         self.refresh_health(cluster).await
+    }
+
+    /// The keys of the accepted risks that the nodes keep; `None` if they cannot.
+    fn shared_risks(&self, cluster: &Cluster) -> Option<Vec<String>> {
+        let snapshot = self.watchers.snapshot_or_unknown(cluster);
+        Some(snapshot.live()?.evidence.as_ref()?.accepted.iter().map(|risk| risk.key.clone()).collect())
+    }
+
+    /// Saves an acceptance on the nodes, and waits a moment until the status shows that.
+    async fn share_risk(
+        &self,
+        cluster: &Cluster,
+        key: &str,
+        Acceptance { by, reason, until }: Acceptance,
+    ) -> Result<(), AppError> {
+        let (risk, mut changes) =
+            (&AcceptedRisk { key: key.to_owned(), by, reason, until }, self.watchers.subscribe_any());
+        self.ask_members(cluster, |ricci| async move { ricci.call(calls::ACCEPT_RISK, risk).await }).await?;
+        let is_shown = || self.shared_risks(cluster).is_some_and(|keys| keys.contains(&risk.key) == (until > Time(0)));
+        let _ =
+            tokio::time::timeout(SHOWN_WAIT, async { while !is_shown() && changes.changed().await.is_ok() {} }).await;
+        Ok(())
     }
 
     /// Withdraws the acceptance of a problem.
     pub async fn reopen_problem(&self, who: &Who, cluster: &Cluster, key: &str) -> Result<(), AppError> {
         self.problem(cluster, key).await?;
         self.audit(who, Some(&cluster.name), "reopen-problem", key, "", "done").await?;
+        if self.shared_risks(cluster).is_some_and(|keys| keys.iter().any(|known| known == key)) {
+            let ended = Acceptance { by: who.name.clone(), reason: String::new(), until: Time(0) };
+            self.share_risk(cluster, key, ended).await?;
+        }
         self.repo.set_acceptance(cluster.id, key, None).await?;
         self.refresh_health(cluster).await
     }

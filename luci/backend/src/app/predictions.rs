@@ -130,7 +130,7 @@ impl App {
     }
 
     /// Queries one member after another until one answers.
-    async fn ask_members<T, W: Future<Output = Result<T, RicciError>>>(
+    pub(super) async fn ask_members<T, W: Future<Output = Result<T, RicciError>>>(
         &self,
         cluster: &Cluster,
         ask: impl Fn(Ricci) -> W,

@@ -12,7 +12,7 @@ mod usage;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-use management::judgement::health::{Health, Observation, Records, Ricci, health};
+use management::judgement::health::{Health, Observation, Records, Ricci, Work, health};
 use management::wire::api::NodeReport;
 use shared::ids::{ConfVersion, NodeName};
 use shared::status::{ClusterStatus, NodeStatus};
@@ -84,7 +84,7 @@ impl Snapshot {
     /// The problems of the cluster.
     pub fn health(&self) -> Health {
         let health = self.health_without_work();
-        match &self.records.work {
+        match &self.records.work.clone().or_else(|| Work::of_command(self.live()?)) {
             Some(work) => health.during(work),
             None => health,
         }

@@ -17,7 +17,7 @@ use backend::repo::events::{self, EventFilter};
 use backend::repo::users::Role;
 use backend::watcher::Link;
 use futures_util::Stream;
-use management::judgement::health::Problem;
+use management::judgement::health::{Problem, Readiness};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, RequestId, ServiceName};
@@ -114,6 +114,9 @@ pub(super) struct ClusterBody {
     problems: Vec<Problem>,
     /// Problems that an administrator has accepted.
     accepted_problems: Vec<Problem>,
+    /// For each enabled service: whether it is served, would survive the loss of its node, and can be restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    readiness: Option<Vec<Readiness>>,
     /// The user's role on the cluster.
     role: Option<Role>,
     /// The user is a viewer, and can operate the services with one of these tags.
@@ -135,6 +138,7 @@ fn body(app: &App, who: &Who, cluster: &Cluster, whole: bool) -> ClusterBody {
         status_at: snapshot.status_at,
         verdict: verdict(&health).word,
         sentence: health.headline.to_string(),
+        readiness: snapshot.live().filter(|_| whole).map(|status| health.readiness(status)),
         problems: health.problems,
         accepted_problems: health.accepted,
         role: who.access.on(cluster.id),

@@ -233,6 +233,7 @@ async fn add_copy(
     Body(body): Body<NewCopy>,
 ) -> Answer<Response> {
     let name = ServiceName::parse(&service);
+    app.refuse_while_claimed(&cluster).await?;
     let asked = (&name, body.node.as_str(), body.replace.as_str());
     match Box::pin(app.add_copy(&who, &cluster, asked, accepted(body.accept))).await? {
         // The route promises the new version.

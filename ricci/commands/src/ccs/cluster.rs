@@ -207,8 +207,9 @@ impl Cluster for Nodes {
                 Err(true) => Observation::Stopped { since: now },
                 Err(false) => Observation::Unknown { since: now, why: "no cluster member responded; try again".into() },
             };
-            let unproven = status.iter().filter(|_| !self.accepts_risks).flat_map(unproven).collect();
-            let problems = health(&observation, &[], &Records { unproven, ..Records::default() }, now).problems;
+            let unproven = status.iter().flat_map(unproven).collect();
+            let mut problems = health(&observation, &[], &Records { unproven, ..Records::default() }, now).problems;
+            problems.retain(|problem| !(self.accepts_risks && problem.kind.can_be_accepted()));
             View { is_stopped: matches!(status, Err(true)), status: status.ok().map(Into::into), problems, revision: 0 }
         })
     }

@@ -27,6 +27,7 @@ mod storage;
 mod storage_plan;
 mod take_over;
 mod target;
+mod tasks;
 mod watchdog;
 mod witness;
 mod wording;
@@ -272,6 +273,9 @@ fn operate(command: &str, options: &Options) -> Result<String, Fault> {
     let (home, credentials) = (Home::open()?, options.credentials());
     let hosts = Hosts::new(options, &home, &credentials);
     let remote = Remote::open(&home, host, &credentials)?;
+    if kind == HostOperationKind::Stop {
+        tasks::warn_of_claims(&remote);
+    }
     if !command.ends_with("all") {
         hosts.operate(&remote, kind, options.keep_boot)?;
         return Ok(String::new());

@@ -170,6 +170,7 @@ Templates, tests and maintenance (require -h):
   --rehearse SERVICE  --runfencetest NODE[,...] [powercycle]
   --rundrill node=NODE|service=SERVICE [--dry-run]
   --rollingmaintenance [update] [reboot] [nodes=NODE,...]
+  --lstasks (the tasks of luci and ccs that run, wait or were interrupted)
   --retry TASK (continue a task that has failed or was interrupted)
 Witness (requires -h):
   --setwitness HOST [certificate=FILE]  --rmwitness
@@ -329,6 +330,7 @@ const OPTIONS: &[OptionDefinition] = &[
     long_value("runfencetest", "NODE", NODE, "test the fence methods of a node").then("[powercycle]"),
     long("rundrill", "make a node or a service fail, and compare the result with the prediction").then("OPTIONS"),
     long("rollingmaintenance", "update or reboot one node after the other").then("[update] [reboot] [OPTIONS]"),
+    long("lstasks", "list the tasks of luci and ccs that run, wait or were interrupted"),
     long_value("retry", "TASK", NOTHING, "continue a task that has failed or was interrupted"),
     long_value("setwitness", "HOST", NOTHING, "make a machine outside the cluster its quorum device").then("[OPTIONS]"),
     long("rmwitness", "remove the quorum device"),

@@ -20,7 +20,7 @@ use super::options::{Options, take};
 use super::remote::Remote;
 use super::run::{admit, block_on, retry, start};
 use super::target::host_conf;
-use super::{applications, backups, storage, take_over, witness, wording};
+use super::{applications, backups, storage, take_over, tasks, witness, wording};
 use crate::console::{complain, print};
 
 /// Returns the last lines of the output.
@@ -37,6 +37,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("growfolder", applications::grow_folder, true),
     ("hand-back", take_over::hand_back, false),
     ("lsbackups", backups::list, false),
+    ("lstasks", tasks::list, false),
     ("rehearse", rehearse, false),
     ("restartdatabase", restart_database, false),
     ("restoredatabase", backups::restore, true),
@@ -216,6 +217,9 @@ fn maintain(options: &Options, host: Remote, words: &[String]) -> Result<String,
     let [listed] = take("rollingmaintenance", &rest, ["nodes"])?;
     let nodes = Nodes::of_host(options, host)?;
     let order = listed.map_or_else(|| nodes.names(), |names| names.split(',').map(|name| name.trim().into()).collect());
+    if reboot {
+        tasks::refuse_own_reboot(&nodes, &order)?;
+    }
     let maintenance = Maintenance { nodes: order, update, reboot };
     block_on(maintenance.check(&nodes))?;
     admit_and_start(options, &nodes, maintenance.into())
@@ -236,6 +240,9 @@ fn test_fencing(options: &Options, host: Remote, words: &[String]) -> Result<Str
             names.push(name);
         }
     }
+    if depth != Depth::Checks {
+        tasks::refuse_own_reboot(&nodes, &names)?;
+    }
     let test = block_on(FenceTest::plan(&nodes, &names, &nodes.names(), depth))?;
     admit_and_start(options, &nodes, test.into())
 }
@@ -247,6 +254,9 @@ fn run_drill(options: &Options, host: Remote, words: &[String]) -> Result<String
         _ => return Err(Fault::usage("--rundrill requires either node=NODE or service=SERVICE")),
     };
     let nodes = Nodes::of_host(options, host)?;
+    if let (DrillTarget::Node(node), false) = (&target, options.dry_run) {
+        tasks::refuse_own_reboot(&nodes, std::slice::from_ref(node))?;
+    }
     let accepted = match block_on(drill::predict(&nodes, &target)) {
         Ok(report) => {
             print(&wording::prediction(&report));
@@ -259,5 +269,10 @@ fn run_drill(options: &Options, host: Remote, words: &[String]) -> Result<String
     if options.dry_run {
         return Ok("Nothing was changed.\n".to_owned());
     }
-    admit_and_start(options, &nodes, Drill { accepted }.into())
+    let plan = Drill { accepted }.into();
+    admit(&nodes, &plan).map_err(|fault| match fault.text.contains("Fencing is untested") {
+        true => Fault::new(format!("{}\nTest it with --runfencetest NODE powercycle, or add -i.", fault.text)),
+        false => fault,
+    })?;
+    start(options, &nodes, plan, None)
 }

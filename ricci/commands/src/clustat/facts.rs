@@ -129,5 +129,6 @@ fn status_of(members: members::Members) -> ClusterStatus {
         nodes: nodes.collect(),
         services: Vec::new(),
         waits_for_fencing_of: Vec::new(),
+        evidence: None,
     }
 }

@@ -57,6 +57,9 @@ usage: clustat [options]
     -o FORMAT    output format: text, xml or json
     --problems   list the problems with their causes and what to do;
                  exit code 0 if there are none, 1 for warnings, 2 for errors
+    --ready      like --problems, with the evidence for each service: is it
+                 served, would it survive its node, can its data be restored?
+    --try        with --ready or --problems: repeat the standbys' trials first
     --diagnose [SERVICE]
                  find out why a node has not joined or SERVICE does not run,
                  and what to do; exit code 0 if nothing is wrong, 1 otherwise
@@ -89,7 +92,7 @@ pub fn main() -> ExitCode {
         Parsed::Why { service, node, json } => return ExitCode::from(why::show(&service, node.as_deref(), json)),
         Parsed::WhatIfLost { node, json } => return ExitCode::from(what_if::show(&node, json)),
         Parsed::Survival { pairs, json } => return ExitCode::from(survival::show(pairs, json)),
-        Parsed::Problems { json } => return ExitCode::from(problems::show(json)),
+        Parsed::Problems { ready, tries, json } => return ExitCode::from(problems::show(ready, tries, json)),
         Parsed::Diagnose { service, json } => return ExitCode::from(diagnose::show(service.as_deref(), json)),
         Parsed::Bundle(order) => return ExitCode::from(bundle::save(&order)),
         Parsed::Detection { json } => return ExitCode::from(detection::show(json)),

@@ -22,6 +22,8 @@ pub const DEFINITION: Definition = Definition {
         long("survival", "try every single failure in a simulation"),
         long("pairs", "with --survival, also try pairs of nodes"),
         long("problems", "list the problems with their causes and what to do"),
+        long("ready", "show for each service whether it is served, would survive, and can be restored"),
+        long("try", "with --ready or --problems: repeat the trials on the standbys first"),
         long("diagnose", "find out why a node has not joined or a service does not run").then("[SERVICE]"),
         long("bundle", "save configuration, status and logs of all nodes as an archive").then("[FILE]"),
         long_value("since", "TIME", Completes::Nothing, "with --bundle: start of the period"),
@@ -79,8 +81,10 @@ pub(super) enum Parsed {
         pairs: bool,
         json: bool,
     },
-    /// `--problems`.
+    /// `--problems`, or `--ready`.
     Problems {
+        ready: bool,
+        tries: bool,
         json: bool,
     },
     /// `--diagnose`, for one service or the whole cluster.
@@ -107,6 +111,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let (mut options, mut why, mut lost, mut detection) = (Options::default(), None, None, false);
     let (mut diagnose, mut problems) = (false, false);
+    let (mut ready, mut tries) = (false, false);
     let (mut survival, mut pairs) = (false, false);
     let (mut bundle, mut order) = (false, Order::default());
     for item in getopt.by_ref() {
@@ -126,6 +131,8 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Long("survival", _) => survival = true,
             Item::Long("pairs", _) => pairs = true,
             Item::Long("problems", _) => problems = true,
+            Item::Long("ready", _) => ready = true,
+            Item::Long("try", _) => tries = true,
             Item::Long("diagnose", _) => diagnose = true,
             Item::Long("bundle", _) => bundle = true,
             Item::Long("since", Some(time)) => order.since = time,
@@ -154,6 +161,9 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     if order != Order::default() {
         return Parsed::Refused("clustat: --since and --until require --bundle".into());
     }
+    if tries && !(problems || ready) {
+        return Parsed::Refused("clustat: --try requires --ready or --problems".into());
+    }
     if survival || pairs {
         return match operands.first() {
             Some(word) => {
@@ -162,10 +172,10 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             None => Parsed::Survival { pairs, json: options.format == Format::Json },
         };
     }
-    if problems {
+    if problems || ready {
         return match operands.first() {
             Some(word) => Parsed::Refused(format!("clustat: unexpected argument '{word}'; usage: --problems")),
-            None => Parsed::Problems { json: options.format == Format::Json },
+            None => Parsed::Problems { ready, tries, json: options.format == Format::Json },
         };
     }
     if diagnose {

@@ -1,19 +1,30 @@
 //! `clustat --problems`: the problems in the status, as the console lists them. The console also has the results of its
-//! checks and fencing tests.
+//! checks and fencing tests. `--ready` adds the answers for each service.
 
-use management::judgement::health::{Health, Observation, Problem, Records, Severity, health};
+use std::time::Duration;
+
+use management::judgement::health::{Answer, Health, Kind, Observation, Problem, Readiness, Records, Severity, health};
+use shared::socket::{Ask, Reply};
+use shared::status::ClusterStatus;
 
 use super::facts;
+use crate::client::ask_once;
 use crate::clock::{self, Zone};
 use crate::console::{complain, print};
 
 const EXIT_UNKNOWN: u8 = 255;
+/// Longer than rgmanager's own limit.
+const TRY_LIMIT: Duration = Duration::from_secs(100);
 
 /// Returns the exit code: 0 without problems, 1 with warnings only, 2 with errors.
-pub(super) fn show(json: bool) -> u8 {
+pub(super) fn show(ready: bool, tries: bool, json: bool) -> u8 {
     // Must come before the first query, which can leave a thread behind.
     let zone = Zone::local();
-    match read().and_then(|health| Ok((render(&health, zone, json)?, health.severity()))) {
+    let shown = if tries { try_now() } else { Ok(()) }.and_then(|()| read()).and_then(|(health, status)| {
+        let text = if ready { render_ready(&health, &status, zone, json) } else { render(&health, zone, json) };
+        Ok((text?, health.severity()))
+    });
+    match shown {
         Ok((text, severity)) => {
             print(&format!("{text}\n"));
             match severity {
@@ -29,12 +40,47 @@ pub(super) fn show(json: bool) -> u8 {
     }
 }
 
-fn read() -> Result<Health, String> {
+fn try_now() -> Result<(), String> {
+    match ask_once(&Ask::Try, TRY_LIMIT).map_err(|error| shared::chain(&error))? {
+        Reply::Done => {}
+        Reply::PermissionDenied => return Err("Permission denied; run this command as root".into()),
+        Reply::Error { text } if !text.starts_with("invalid request") => complain(&format!("clustat: {text}")),
+        _ => return Err("rgmanager is older than this command; run: systemctl reload rgmanager".into()),
+    }
+    Ok(())
+}
+
+fn render_ready(health: &Health, status: &ClusterStatus, zone: Zone, json: bool) -> Result<String, String> {
+    let services = health.readiness(status);
+    if json {
+        let all = serde_json::json!({ "problems": health.problems, "accepted": health.accepted, "services": services });
+        return Ok(format!("{all:#}"));
+    }
+    let mut blocks = vec![render(health, zone, false)?];
+    blocks.extend(services.iter().map(|Readiness { service, served, survives, restorable }| {
+        let answers = [("Served", Some(served)), ("Survives", Some(survives)), ("Restorable", restorable.as_ref())];
+        let lines = answers.into_iter().filter_map(|(question, answer)| {
+            let Answer { verdict, evidence, at } = answer?;
+            let time = at.map(|at| format!(" ({})", zone.ctime(at))).unwrap_or_default();
+            Some(format!("\n  {question:<12} : {}: {evidence}{time}", verdict.word()))
+        });
+        format!("{service}{}", String::from_iter(lines))
+    }));
+    blocks.extend(health.accepted.iter().filter_map(|Problem { key, summary, accepted, .. }| {
+        let (by, until, reason) = accepted.as_ref().map(|it| (&it.by, zone.ctime(it.until), &it.reason))?;
+        Some(format!(
+            "Accepted: {summary}\n  Reason       : {reason} ({by})\n  Until        : {until}\n  Risk         : {key}"
+        ))
+    }));
+    Ok(blocks.join("\n\n"))
+}
+
+fn read() -> Result<(Health, ClusterStatus), String> {
     let facts = facts::gather().map_err(|problem| problem.text)?;
     if let Some(gap) = facts.gap {
         return Err(gap);
     }
-    Ok(health(&Observation::Live(&facts.status), &[], &Records::default(), clock::now()))
+    Ok((health(&Observation::Live(&facts.status), &[], &Records::default(), clock::now()), facts.status))
 }
 
 fn render(health: &Health, zone: Zone, json: bool) -> Result<String, String> {
@@ -48,14 +94,22 @@ fn render(health: &Health, zone: Zone, json: bool) -> Result<String, String> {
     Ok(health.problems.iter().map(|problem| block(problem, zone)).collect::<Vec<_>>().join("\n\n"))
 }
 
+/// The message of a fence agent does not name its device.
+fn cause(problem: &Problem) -> Option<String> {
+    let cause = problem.cause.as_ref()?;
+    let agent = problem.agent.as_ref().filter(|_| problem.kind == Kind::NodeFailed);
+    Some(agent.map_or_else(|| cause.to_string(), |agent| format!("{cause} ({})", agent.meaning.trim_end_matches('.'))))
+}
+
 fn block(problem: &Problem, zone: Zone) -> String {
     let services: Vec<&str> = problem.services.iter().map(|service| service.as_str()).collect();
     let fields = [
         ("Services", Some(services.join(", ")).filter(|names| !names.is_empty())),
-        ("Cause", problem.cause.as_ref().map(ToString::to_string)),
+        ("Cause", cause(problem)),
         ("Since", problem.since.map(|since| zone.ctime(since))),
         ("Next", problem.next.as_ref().map(ToString::to_string)),
         ("What to do", problem.advice.as_ref().map(ToString::to_string)),
+        ("Risk", problem.kind.can_be_accepted().then(|| problem.key.clone())),
     ];
     let word = if problem.severity == Severity::Error { "Error" } else { "Warning" };
     let lines = fields.into_iter().filter_map(|(name, value)| Some(format!("  {name:<12} : {}", value?)));

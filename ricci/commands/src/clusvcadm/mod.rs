@@ -7,6 +7,7 @@ mod options;
 mod plan;
 mod progress;
 mod rebalance;
+mod risks;
 
 use std::process::ExitCode;
 
@@ -45,6 +46,9 @@ usage: clusvcadm [action] [options]
     --standby NODE           move all services away from NODE; it stays a member
     --unstandby NODE         end standby; the services return to NODE
     --rebalance [--apply]    show the moves to better nodes; --apply makes them
+    --accept-risk RISK --reason TEXT [--days DAYS]
+                             do not count a risk as a problem (30 days)
+    --reopen-risk RISK       count an accepted risk again
     -m MEMBER, -n MEMBER     target member
     --plan                   predict the result, change nothing; exit code 1 if
                              the request would be refused
@@ -63,6 +67,7 @@ pub fn main() -> ExitCode {
         Parsed::Lock { action, output } => run_lock(action, output),
         Parsed::Standby { node, standby, output } => run_standby(&node, standby, output),
         Parsed::Rebalance { apply, output } => rebalance::run(apply, output),
+        Parsed::Risk(wish, output) => risks::run(wish, output),
         Parsed::Version => {
             print(&format!("{VERSION}\n"));
             return ExitCode::SUCCESS;

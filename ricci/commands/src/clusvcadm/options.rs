@@ -3,6 +3,7 @@
 
 use shared::ids::ServiceName;
 
+use super::risks::Wish;
 use crate::definition::{Completes, Definition, HELP, Live, Operands, flag, long, long_value, value, version};
 use crate::getopt::{Getopt, Item};
 
@@ -37,6 +38,10 @@ pub const DEFINITION: Definition = Definition {
         long_value("unstandby", "NODE", MEMBER, "end standby of NODE"),
         long("rebalance", "show the moves that would bring services to better nodes"),
         long("apply", "with --rebalance: make the moves"),
+        long_value("accept-risk", "RISK", Completes::Nothing, "do not count RISK as a problem for a time"),
+        long_value("reason", "TEXT", Completes::Nothing, "with --accept-risk: why"),
+        long_value("days", "DAYS", Completes::Nothing, "with --accept-risk: for how long"),
+        long_value("reopen-risk", "RISK", Completes::Nothing, "count an accepted RISK again"),
         long("wait", "wait for completion (default)"),
         long("no-wait", "return when the request is accepted"),
         value('o', "FORMAT", Completes::Words(&["text", "json"]), "output format"),
@@ -137,6 +142,7 @@ pub(super) enum Parsed {
         apply: bool,
         output: Output,
     },
+    Risk(Wish, Output),
     Version,
     Help,
     /// Print the usage after an invalid command line or `-h`, and exit with 1. The message describes the error.
@@ -150,6 +156,7 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
     let (mut wanted, mut member, mut by_domain) = (None, None, false);
     let (mut wait, mut plan, mut output) = (true, false, Output::Text);
     let (mut rebalance, mut apply) = (false, false);
+    let mut wish = Wish::default();
     for item in getopt.by_ref() {
         match item {
             Item::Flag('l') => return Parsed::Lock { action: LockAction::Lock, output },
@@ -168,6 +175,10 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
             Item::Long("plan", _) => plan = true,
             Item::Long("rebalance", _) => rebalance = true,
             Item::Long("apply", _) => apply = true,
+            Item::Long("accept-risk", Some(key)) => wish.risk = Some((key, true)),
+            Item::Long("reopen-risk", Some(key)) => wish.risk = Some((key, false)),
+            Item::Long("reason", Some(text)) => wish.reason = text,
+            Item::Long("days", days) => wish.days = days,
             Item::Value('o', name) => match name.as_str() {
                 "text" => output = Output::Text,
                 "json" => output = Output::Json,
@@ -184,6 +195,14 @@ pub(super) fn parse(arguments: Vec<String>) -> Parsed {
         if by_domain && member.is_some() {
             return Parsed::Refused("Cannot use '-F' with '-n' or '-m'".into());
         }
+    }
+    if wish != Wish::default() {
+        if wanted.is_some() || rebalance || plan || !getopt.into_operands().is_empty() {
+            return Parsed::Refused(
+                "clusvcadm: a risk takes no other action or argument; quote text with spaces".into(),
+            );
+        }
+        return Parsed::Risk(wish, output);
     }
     if rebalance {
         if wanted.is_some() || member.is_some() || !getopt.into_operands().is_empty() {

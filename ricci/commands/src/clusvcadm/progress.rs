@@ -122,6 +122,7 @@ mod tests {
             database: None,
             folders: Vec::new(),
             applications: Vec::new(),
+            evidence: None,
             checks: Vec::new(),
             copies: false,
             resources: vec![

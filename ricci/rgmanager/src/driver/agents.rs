@@ -41,6 +41,9 @@ impl Driver {
     /// Starts an agent. Its first run waits until its timeouts are known; the checks at the start of the daemon do
     /// not wait.
     pub(super) fn run_agent(&mut self, id: RunId, run: Box<Run>) {
+        if run.operation != engine::Operation::Monitor {
+            self.evidence.give_way(&run.service);
+        }
         let is_drilled = self.agents.drilled.as_ref() == Some(&run.service);
         if is_drilled || (self.agents.probed && self.agents.times.is_pending(&run.resource)) {
             self.agents.untimed.push((id, run));

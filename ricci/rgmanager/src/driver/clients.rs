@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use engine::Event;
 use node::corosync::query;
+use shared::status::Command;
 use shared::survival::{Survival, SurvivalQuery};
 use shared::why::{Assumption, Prediction};
 use tokio::net::UnixListener;
@@ -68,10 +69,8 @@ impl Clients {
 impl Driver {
     pub(super) fn take_question(&mut self, question: Question) {
         match question {
-            Question::Request { request, reply } => {
-                self.clients.waiting.for_answer(request.id.clone(), reply);
-                self.happen(Event::RequestReceived { request });
-            }
+            Question::Request { request, reply } => self.take_request(request, reply),
+            Question::Try { reply } => self.try_all(reply),
             Question::Await { id, reply } => {
                 if let Some(outcome) = self.engine.outcome(&id) {
                     drop(reply.send(outcome.clone()));
@@ -127,15 +126,31 @@ impl Driver {
     pub(super) fn answer_forecast(&mut self, forecast: Forecast) {
         let now = self.clock.now();
         match forecast {
-            Forecast::Prediction(assumption, reply) => drop(reply.send(self.engine.predict(now, &assumption))),
+            Forecast::Prediction(assumption, reply) => {
+                let mut prediction = self.engine.predict(now, &assumption);
+                if let Assumption::Request { command: command @ Command::Relocate { .. } } = &assumption
+                    && let refused @ Some(_) = self.refuse_move(command)
+                {
+                    prediction = Prediction { refused, steps: Vec::new(), changes: Vec::new() };
+                }
+                drop(reply.send(prediction));
+            }
             Forecast::Survival(query, reply) => {
                 // Hundreds of predictions would stall the loop, so a thread makes them with a copy of the engine.
                 let (engine, searches) = (self.engine.clone(), Arc::clone(&self.clients.searches));
+                let status = self.clients.feed.status();
+                let search = move || {
+                    let mut survival = engine.survival(now, &query);
+                    survival.add_evidence(&status);
+                    if let Some(conf) = engine.conf() {
+                        survival.forecasts.iter_mut().for_each(|forecast| forecast.use_measured(conf, &status));
+                    }
+                    survival
+                };
                 self.tasks.spawn(async move {
                     let _turn = searches.acquire().await;
                     if !reply.is_closed() {
-                        let _ =
-                            tokio::task::spawn_blocking(move || drop(reply.send(engine.survival(now, &query)))).await;
+                        let _ = tokio::task::spawn_blocking(move || drop(reply.send(search()))).await;
                     }
                 });
             }
@@ -163,6 +178,7 @@ impl Driver {
         let limit = (GATHERING_PER_SERVICE * u32::try_from(status.services.len()).unwrap_or(u32::MAX))
             .min(STATUS_GATHERING_MAX);
         self.stalls.complete(&mut status);
+        self.add_evidence(&mut status);
         self.clients.feed.publish(status);
         self.clients.gathering = (begun.elapsed() * GATHERING_PER_COST).min(limit).max(STATUS_GATHERING);
     }

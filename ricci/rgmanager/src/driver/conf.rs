@@ -46,6 +46,7 @@ impl Driver {
         let conf = Arc::new(conf);
         self.watched.watch(&conf);
         self.alarms.follow(&conf);
+        self.evidence.follow(&conf);
         self.client_checks.follow(&conf);
         self.targets.follow(&conf.connectivity);
         if let Ok(cgroups) = &self.options.cgroups {

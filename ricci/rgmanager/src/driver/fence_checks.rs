@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use engine::{DoubtCause, Event, MethodFinding};
 use node::silent_devices::{self, SilentDevice};
 use shared::conf::model::{Conf, FenceInstance, FenceMethod, Node};
-use shared::ids::NodeId;
+use shared::ids::{NodeId, Time};
 use shared::sentence;
 use shared::sentence::Sentence;
-use shared::status::FenceVerdict;
+use shared::status::{FenceEvidence, FenceState, FenceVerdict};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +25,8 @@ use crate::{own_board, warm_up};
 /// fast failure detection serves both.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const QUERY_EVERY: Duration = Duration::from_secs(15 * 60);
+/// A single failure can be a collision with another query at a device that has one session.
+const CONFIRM_AFTER: Duration = Duration::from_secs(20);
 /// The pause after a failed query doubles up to this, because failed logins can lock an account.
 const PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
 const BOARD_EVERY: Duration = Duration::from_secs(3600);
@@ -53,6 +55,8 @@ struct Watched {
     pause: Duration,
     /// Its last query failed.
     is_silent: bool,
+    /// The last answer or confirmed failure, with the duration of its query.
+    result: Option<(FenceState, Time, Duration)>,
 }
 
 impl FenceChecks {
@@ -64,12 +68,18 @@ impl FenceChecks {
         self.query.iter().for_each(CancellationToken::cancel);
     }
 
-    fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power) {
+    fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power, (at, took): (Time, Duration)) {
         for watched in self.watched.iter_mut().filter(|it| it.node == node && it.method == *method) {
+            watched.result = match power {
+                Power::On => Some((FenceState::Answered, at, took)),
+                Power::Unknown if watched.is_silent => Some((FenceState::Silent, at, took)),
+                Power::Off | Power::Unknown => None,
+            };
             watched.pause = match power {
                 Power::On => QUERY_EVERY,
                 // The node has failed or the method is disproved, unless a membership change hid the result.
                 Power::Off => LOOK_EVERY * 5,
+                Power::Unknown if !watched.is_silent => CONFIRM_AFTER,
                 Power::Unknown => (watched.pause * 2).clamp(QUERY_EVERY, PAUSE_MAX),
             };
             (watched.due, watched.is_silent) = (Instant::now() + watched.pause, power == Power::Unknown);
@@ -87,6 +97,7 @@ impl FenceChecks {
                     due,
                     pause: Duration::ZERO,
                     is_silent: false,
+                    result: None,
                 });
             }
         }
@@ -124,9 +135,25 @@ impl Driver {
         }
     }
 
-    pub(super) fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power) {
-        self.fence_checks.take_power(node, method, power);
+    pub(super) fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power, took: Duration) {
+        self.fence_checks.take_power(node, method, power, (self.clock.now(), took));
         self.save_silent_devices();
+    }
+
+    /// The results of this node's queries.
+    pub(super) fn fence_evidence(&self) -> Vec<FenceEvidence> {
+        let evidence = |Watched { node, method, result, .. }: &Watched| {
+            result.map(|(state, at, took)| FenceEvidence {
+                node: self.name_of(*node),
+                method: method.name.clone(),
+                devices: method.device_list(),
+                state,
+                by: Some(self.name_of(self.replication.me)),
+                at: Some(at),
+                took_ms: Some(crate::clock::millis(took)),
+            })
+        };
+        self.fence_checks.watched.iter().filter_map(evidence).collect()
     }
 
     fn save_silent_devices(&mut self) {
@@ -158,13 +185,14 @@ impl Driver {
         let presence = self.fencing.ring.presence(node, &self.hurry.steady);
         let boot = self.engine.replicated().and_then(|state| state.boot_of(node)).cloned();
         async move {
+            let begun = Instant::now();
             let power = warm_up::power(&method.power_devices(), &agents, &abort).await;
             let is_answer = !abort.is_cancelled();
             on_power(power);
             abort.cancel();
             let finding = MethodFinding { node, target: method.target(), boot, cause: Some(DoubtCause::ReportsOff) };
             if is_answer {
-                let _ = done.send(Beside::Power { node, method, power }).await;
+                let _ = done.send(Beside::Power { node, method, power, took: begun.elapsed() }).await;
             }
             let Some(presence) = presence.filter(|_| power == Power::Off) else { return false };
             presence.still_runs_after(AFTER_OFF).await && done.send(Beside::Found(finding)).await.is_ok()

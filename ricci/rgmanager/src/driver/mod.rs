@@ -9,9 +9,11 @@ mod clients;
 mod conf;
 mod connection;
 mod drill;
+mod evidence;
 mod fence_checks;
 mod fencing;
 mod hurry;
+mod planned_moves;
 mod replication;
 mod shutdown;
 mod stalls;
@@ -135,8 +137,10 @@ enum Beside {
         node: NodeId,
         method: FenceMethod,
         power: Power,
+        took: Duration,
     },
     Found(MethodFinding),
+    Evidence(evidence::News),
     Links(Vec<corosync::query::NodeLinks>),
     Hurry(crate::hurry::Output),
     /// A watchdog that could not be armed is tried again.
@@ -179,6 +183,7 @@ enum Woken {
     OutboxDue,
     VotesDue,
     FenceChecksDue,
+    EvidenceDue,
     LinksDue,
     LeaveWanted(&'static str),
     RestartWanted,
@@ -209,6 +214,7 @@ pub(super) struct Driver {
     alarms: Alarms,
     client_checks: ClientChecks,
     evacuation: Evacuation,
+    evidence: evidence::Evidence,
     /// Events queued for the engine.
     events: VecDeque<Event>,
     beside: mpsc::Sender<Beside>,
@@ -280,6 +286,7 @@ impl Driver {
             alarms,
             client_checks,
             evacuation: Evacuation::default(),
+            evidence: evidence::Evidence::default(),
             events: VecDeque::new(),
             beside: done_beside,
             tasks,
@@ -312,6 +319,7 @@ impl Driver {
             tracing::warn!("{}", shared::chain(&error));
         }
         self.alarms.start(node, &self.options, self.watched.appeared());
+        self.start_evidence();
         // Its start at boot fails if that of corosync does.
         if self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some()) {
             self.tasks.spawn(qdevice::follow(true));
@@ -393,6 +401,7 @@ impl Driver {
             () = at(self.votes_due()) => Woken::VotesDue,
             () = at(self.stalls.due) => Woken::LinksDue,
             () = at(self.fence_checks.due) => Woken::FenceChecksDue,
+            () = at(self.evidence.due) => Woken::EvidenceDue,
             () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => Woken::Ignored,
             _ = reports.terminate.recv() => Woken::LeaveWanted("SIGTERM"),
             _ = reports.interrupt.recv() => Woken::LeaveWanted("SIGINT"),
@@ -450,7 +459,9 @@ impl Driver {
             }
             Woken::Beside(Beside::WatchdogDue) => self.retry_watchdog(),
             Woken::Beside(Beside::FoundOff(node)) => self.happen(Event::FoundOff { node }),
-            Woken::Beside(Beside::Power { node, method, power }) => self.take_power(node, &method, power),
+            Woken::Beside(Beside::Power { node, method, power, took }) => self.take_power(node, &method, power, took),
+            Woken::Beside(Beside::Evidence(news)) => self.take_evidence(news),
+            Woken::EvidenceDue => self.collect_evidence(),
             Woken::Beside(Beside::Found(finding)) => self.happen(Event::MethodFinding { finding }),
             Woken::LinksDue => self.ask_links(),
             Woken::Beside(Beside::Links(nodes)) => self.take_links(&nodes),
@@ -565,6 +576,7 @@ impl Driver {
             }
             Action::AttributeSet { id, result } => self.answer_attribute(id, result),
             Action::StatusChanged => {
+                self.evidence.is_stale = true;
                 self.show_replicas();
                 self.status_changes();
             }

@@ -359,3 +359,11 @@ fn disproved_device_is_not_queried_and_causes_no_hurry() {
     cluster.run(2000);
     assert_eq!((cluster.queries(), cluster.hurries()), (0, vec![]));
 }
+
+#[test]
+fn heartbeats_that_end_later_are_reported_once() {
+    let mut cluster = Cluster::ready(3);
+    cluster.silent.insert(3);
+    cluster.run(25_000);
+    assert_eq!(cluster.count(|output| *output == Output::Unheard { node: NodeId(3) }), 1);
+}

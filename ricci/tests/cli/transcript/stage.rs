@@ -367,6 +367,7 @@ fn told(ask: &Ask) -> Option<String> {
         | Ask::Explain { .. }
         | Ask::Survival { .. }
         | Ask::FailService { .. }
+        | Ask::Try
         | Ask::VerifyOff { .. }
         | Ask::ExplainNode { .. }
         | Ask::Predict { .. } => None,
@@ -419,7 +420,7 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
             Ask::Survival { query } => Reply::Survival { survival: Box::new(survival(query.pairs)) },
             Ask::Predict { assumption } => Reply::Prediction { prediction: Box::new(prediction(&status, assumption)) },
             Ask::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
-            Ask::VerifyOff { .. } => Reply::Done,
+            Ask::VerifyOff { .. } | Ask::Try => Reply::Done,
             Ask::Attributes => Reply::Attributes { attributes: Box::default() },
             Ask::Leave | Ask::SetAttribute { .. } => Reply::Done,
         })

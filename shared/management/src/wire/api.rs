@@ -116,6 +116,8 @@ pub mod path {
     pub const PREDICT: &str = "/v1/predict";
     /// POST `shared::survival::SurvivalQuery` → `shared::survival::Survival`. Nothing is changed.
     pub const SURVIVAL: &str = "/v1/survival";
+    /// POST `shared::risks::AcceptedRisk`.
+    pub const RISKS: &str = "/v1/risks";
     /// POST `FailService` → `shared::status::Answer`. Only the owner of the service accepts it.
     pub const FAIL_SERVICE: &str = "/v1/drills/fail-service";
     /// DELETE: remove the node from its cluster; refused while the cluster is running on it.

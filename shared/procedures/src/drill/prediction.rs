@@ -73,7 +73,7 @@ fn fencing_ms(conf: &Conf, node: &Node, status: &ClusterStatus) -> Option<i64> {
 /// The prediction for a drill that could start now. Changes nothing. An accepted risk is not a problem.
 pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<DrillReport> {
     let view = cluster.view().await;
-    if let Some(problem) = view.problems.first() {
+    if let Some(problem) = view.problems.iter().find(|problem| !problem.kind.is_forecast()) {
         return Err(unsolved(problem));
     }
     let status = view.require_live()?;

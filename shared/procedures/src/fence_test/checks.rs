@@ -1,6 +1,6 @@
 //! The checks of a fence device that switch nothing.
 
-use management::judgement::health::telling_line;
+use management::judgement::health::{telling_line, with_login_advice};
 use management::wire::api::{FenceTest, FenceTestAction, FenceTested};
 use serde::{Deserialize, Serialize};
 use shared::agents::metadata::AgentClass;
@@ -137,7 +137,7 @@ fn failure(result: &Check) -> Text {
     if NO_HOST.iter().all(|word| said.contains(word)) {
         Text::clauses([failed.into(), NO_HOST_ADVICE.into()])
     } else {
-        failed.into()
+        with_login_advice(failed.into())
     }
 }
 

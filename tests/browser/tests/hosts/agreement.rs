@@ -286,7 +286,6 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
         let (all, lab, window) = (Observers::new(stage).await?, &stage.suite.lab, &stage.browser);
         let first = owner(stage).await?;
         let [free, taken] = others(first);
-        lab.sh_ok(Place::Host(taken), "systemctl start apache2")?;
         all.green(first, SOON).await?;
         let is_checked = async || {
             let body = all.api("").await.ok()?;
@@ -297,6 +296,7 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
         let asked = SystemTime::now();
         client.wait_page(asked, SOON, |_| true)?;
 
+        lab.sh_ok(Place::Host(taken), "systemctl start apache2")?;
         let target = host_name(taken);
         window.go(&format!("[data-test=relocate-on-{target}]")).await?;
         window.go("[data-test=confirm]").await?;
@@ -333,6 +333,8 @@ async fn move_to_a_node_whose_port_is_taken_is_one_incident_with_its_cause_every
 
         let moved = lab.sh(Place::Host(first), &format!("clusvcadm -r web -m {target}"))?;
         ensure!(moved.stderr.contains(&format!("on {target}: {CAUSE}")), "{moved:?}");
+
+        lab.sh_ok(Place::Host(taken), "systemctl stop apache2")?;
 
         // The short form of the troubles: without the wait for a notification.
         let owner = owner(stage).await?;

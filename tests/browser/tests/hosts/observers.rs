@@ -159,7 +159,10 @@ impl<'a> Observers<'a> {
         let clustat = lab.sh(Place::Host(host), "clustat --problems")?;
         let is_of_nodes = words.is_some() && OF_LUCI.iter().all(|kind| first["kind"] != *kind);
         let (code, line) = if is_of_nodes { (i32::from(level), summary) } else { (0, "No problems.") };
-        ensure!(clustat.code == code && clustat.stdout.contains(line), "{clustat:?}; {told}");
+        // The members query fence devices at their own times.
+        let is_found_too =
+            first["kind"] == "check" && clustat.code == 1 && words.is_some_and(|it| clustat.stdout.contains(it));
+        ensure!(is_found_too || (clustat.code == code && clustat.stdout.contains(line)), "{clustat:?}; {told}");
         Ok(summary.to_owned())
     }
 }

@@ -16,6 +16,7 @@ mod database_habits;
 mod database_upkeep;
 mod diagnose;
 mod diagnose_members;
+mod evidence;
 mod fast_detection;
 mod faults;
 mod fence_doubts;

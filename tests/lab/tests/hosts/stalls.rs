@@ -101,6 +101,8 @@ fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
     assert_eq!(cause(&cluster, 3, "outside-domain")["service"], "service:web");
     sh(&cluster, 1, "clusvcadm --unstandby node2");
     cluster.wait_owner(1, "web", 2, SOON).unwrap();
+    shows(&cluster, 1, "clustat --problems", "If node2 fails, web stays down");
+    sh(&cluster, 1, "clusvcadm --accept-risk weak-point/domain/second --reason 'one node is enough'");
     no_problem(&cluster);
 }
 

@@ -338,3 +338,27 @@ fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
     settle(&mut sim);
     assert!(predict(&sim).refused.is_some_and(|refusal| refusal.text.contains("frozen")));
 }
+
+#[test]
+fn outlook_names_the_standbys_or_the_weak_point() {
+    let mut sim = Cluster::sound().start();
+    let outlook = |sim: &Sim| engine_of(sim, 1).outlooks(Time(sim.now)).into_values().next().expect("web runs");
+    assert_eq!((outlook(&sim).standbys, outlook(&sim).weak_point), (vec!["n2".into(), "n3".into()], None));
+    for node in ["n2", "n3"] {
+        sim.request(NodeId(1), Command::Standby { node: node.into() });
+    }
+    settle(&mut sim);
+    assert_eq!(outlook(&sim).weak_point.expect("a weak point").why().text(), "No other node is available.");
+}
+
+#[test]
+fn forecast_uses_the_measured_time_of_a_slow_board() {
+    let sim = Cluster::sound().start();
+    let (engine, mut forecast) = (engine_of(&sim, 1), search(&sim, &SurvivalQuery::default()).forecasts.remove(0));
+    let mut status = engine.status(Time(sim.now));
+    let slow = r#"{"fencing":[{"node":"n1","method":"board","devices":"bmc1","state":"answered","took_ms":25000}]}"#;
+    status.evidence = serde_json::from_str(slow).expect("evidence");
+    forecast.use_measured(engine.conf().expect("a configuration"), &status);
+    let recovery = forecast.recovery.expect("n1 can be fenced");
+    assert_eq!((recovery.is_detected_early, recovery.fenced_ms - recovery.detected_ms), (false, 25_000));
+}

@@ -28,7 +28,9 @@ pub async fn run(app: App) {
 pub async fn beat(app: &App) -> Result<(), AppError> {
     let (channels, clusters) = (app.repo.channels().await?, app.repo.clusters().await?);
     let is_well = |heartbeat: &Channel| {
-        let counts = |one: &Problem| one.kind != Kind::Channel && severity_of(one) >= heartbeat.severity;
+        let counts = |one: &Problem| {
+            one.kind != Kind::Channel && !one.kind.is_forecast() && severity_of(one) >= heartbeat.severity
+        };
         let is_mute = |other: &Channel| other.heartbeat().is_none() && other.failing_since.is_some();
         let mut own = clusters.iter().filter(|one| one.state == ClusterState::Managed && heartbeat.covers(one.id));
         own.all(|cluster| {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use management::judgement::health::{Kind, Problem};
+use management::judgement::health::{Health, Kind, Problem};
 use shared::ids::ServiceName;
 
 use crate::app::{App, AppError, notifications};
@@ -27,6 +27,9 @@ fn is_reported(kind: Kind) -> bool {
         Kind::Unknown
         | Kind::Stopped
         | Kind::ClientCheck
+        | Kind::NotServed
+        | Kind::Failover
+        | Kind::Task
         | Kind::Replication
         | Kind::ServiceDegraded
         | Kind::NodeAbsent
@@ -39,7 +42,7 @@ fn is_reported(kind: Kind) -> bool {
         // Incidents, checks and deliveries have their own messages.
         Kind::NoQuorum | Kind::NodeFailed | Kind::ServiceDown | Kind::Check | Kind::Channel => false,
         // An operator has caused these, and sees them in the console.
-        Kind::Locked | Kind::NoFenceMethod | Kind::FencingUntested => false,
+        Kind::Locked | Kind::NoFenceMethod | Kind::FencingUntested | Kind::WeakPoint | Kind::NoEvidence => false,
     }
 }
 
@@ -111,11 +114,11 @@ impl Reporter {
 impl Seen {
     async fn report(&mut self, app: &App, cluster: &Cluster, channels: &[Channel], now: i64) -> Result<(), AppError> {
         let snapshot = app.watchers.snapshot_or_unknown(cluster);
-        let mut problems = snapshot.health().problems;
+        let Health { mut problems, work, .. } = snapshot.health();
         // These hide other problems, which therefore cannot count as solved.
         let hides =
             |one: &Problem| matches!(one.kind, Kind::Unknown | Kind::Stopped | Kind::NoQuorum | Kind::NodeFailed);
-        let is_obscured = snapshot.records.work.is_some() || problems.iter().any(hides);
+        let is_obscured = work.is_some() || problems.iter().any(hides);
         problems.retain(|problem| is_reported(problem.kind) && problem.advice.is_some());
         let since = problems.iter().map(|one| (one.key.clone(), self.since.get(&one.key).copied().unwrap_or(now)));
         self.since = since.collect();

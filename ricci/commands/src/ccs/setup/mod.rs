@@ -95,12 +95,11 @@ fn summary(nodes: &Nodes) -> Result<String, Fault> {
             "A second fence method, in case the device fails with its node. Repeat this command with watchdog=1{witness}"
         ));
     }
-    missing.extend(view.problems.iter().map(|problem| match (problem.kind, &problem.advice) {
-        (Kind::FencingUntested, _) => format!(
-            "{}. This reboots each node in turn: {ccs} --runfencetest {} powercycle",
-            problem.summary,
-            wording::list(&problem.nodes)
-        ),
+    let problems = view.problems.iter().filter(|problem| problem.kind != Kind::NoFenceMethod);
+    missing.extend(problems.map(|problem| match (problem.kind, &problem.advice) {
+        (Kind::FencingUntested, _) => {
+            format!("{}. This reboots each node in turn: {}", problem.summary, fence_tests(&ccs, &view, &problem.nodes))
+        }
         (_, Some(advice)) => format!("{}. {advice}", problem.summary),
         (_, None) => problem.summary.to_string(),
     }));
@@ -115,4 +114,14 @@ fn summary(nodes: &Nodes) -> Result<String, Fault> {
         Some(_) if missing.is_empty() => Ok(format!("{state} Nothing is missing for a failover.\n")),
         Some(_) => Ok(format!("{state}\nStill missing for a failover:\n{missing}")),
     }
+}
+
+/// The commands that test the fencing of these nodes. No node can test its own.
+fn fence_tests(ccs: &str, view: &procedures::View, nodes: &[shared::ids::NodeName]) -> String {
+    let own = super::tasks::own_node(view).filter(|own| nodes.contains(own));
+    let others =
+        Some(wording::list(nodes.iter().filter(|node| Some(*node) != own.as_ref()))).filter(|it| !it.is_empty());
+    let here = others.map(|others| format!("{ccs} --runfencetest {others} powercycle")).unwrap_or_default();
+    let there = own.map(|own| format!("\n    On another node than {own}: {ccs} --runfencetest {own} powercycle"));
+    here + &there.unwrap_or_default()
 }

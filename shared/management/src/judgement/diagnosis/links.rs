@@ -2,6 +2,7 @@
 
 use shared::ids::NodeName;
 use shared::sentence;
+use shared::sentence::Sentence;
 use shared::status::{AlarmKind, Membership};
 
 use super::facts::{Firewall, KeyFile, NodeFacts, Peer, Unit};

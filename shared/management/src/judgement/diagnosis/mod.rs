@@ -18,9 +18,10 @@ use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 use shared::sentence::{Sentence, Text};
-use shared::status::{Alarm, AlarmKind};
+use shared::status::{Alarm, AlarmKind, ClusterStatus};
 use shared::text::shell_word as word;
 
+use crate::judgement::health::{Kind, Observation, Problem, Records, health};
 use crate::judgement::prerequisites::{Lack, lacks};
 pub use facts::Facts;
 use facts::{NodeFacts, Peer};
@@ -176,7 +177,31 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
             causes.push(cause);
         }
     }
+    if let Some(status) = status.filter(|_| service.is_none()) {
+        add_unexplained(status, &mut causes);
+    }
     Diagnosis { node: cluster.local().clone(), member: status.is_some(), causes }
+}
+
+/// Adds the problems of health that no cause explains. A node without services can be added before its fence method.
+fn add_unexplained(status: &ClusterStatus, causes: &mut Vec<Cause>) {
+    if causes.iter().any(|cause| cause.code != "service-disabled") {
+        return;
+    }
+    let is_owner = |node: &NodeName| status.services.iter().any(|service| service.owner.as_ref() == Some(node));
+    let problems = health(&Observation::Live(status), &[], &Records::default(), status.at).problems.into_iter();
+    let problems = problems.filter(|it| it.kind != Kind::NoFenceMethod || it.nodes.iter().any(is_owner));
+    causes.extend(problems.map(|Problem { kind, summary, nodes, services, cause, advice, .. }| {
+        let plain = Cause::new(kind.key(), sentence!("{^text}.", text = summary));
+        Cause {
+            node: nodes.into_iter().next(),
+            service: services.into_iter().next(),
+            problem: cause
+                .map_or(plain.problem, |cause| sentence!("{failure}: {cause}", failure = summary, cause).into()),
+            advice: advice.unwrap_or(plain.advice),
+            ..plain
+        }
+    }));
 }
 
 fn list<'a>(names: impl IntoIterator<Item = &'a NodeName>) -> String {

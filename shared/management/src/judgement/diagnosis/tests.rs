@@ -300,3 +300,10 @@ fn member_without_facts_does_not_count_as_healthy() {
         assert_eq!((first(&facts).code.as_str(), first(&facts).node), (code, Some(name(2))));
     }
 }
+
+#[test]
+fn member_that_has_lost_its_address_is_named() {
+    let mut all = [1, 2, 3].map(|node| machine(node, &[1, 2, 3]));
+    all[0].addresses[0].local = false;
+    assert_eq!(first(&seen_by(1, all)).problem.as_str(), "No network interface of node1 has its address 10.0.0.1.");
+}

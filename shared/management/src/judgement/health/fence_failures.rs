@@ -39,3 +39,11 @@ pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFa
     };
     AgentFailure { meaning: meaning.into(), output: run.output.trim().to_owned() }
 }
+
+/// Adds advice to a text that quotes the message with which agents of management boards report a wrong password.
+pub fn with_login_advice(text: Text) -> Text {
+    if !text.contains("correct plug status") {
+        return text;
+    }
+    Text::clauses([text, sentence!("check the user name and the password first, then the address and the plug").into()])
+}

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use shared::ids::{NodeName, Time};
+use shared::risks::AcceptedRisk;
 use shared::sentence;
+use shared::status::ClusterEvidence;
 
 use super::problem::{Acceptance, Kind, Problem, Remedy, list};
 use super::work::Work;
@@ -29,6 +31,17 @@ pub struct Records {
     pub device_addresses: BTreeMap<String, String>,
     /// For `Health::during`.
     pub work: Option<Work>,
+}
+
+impl Records {
+    /// Adds what the cluster itself has recorded.
+    pub(super) fn with(&self, evidence: &ClusterEvidence) -> Self {
+        let mut records = Self { unprotected: evidence.unprotected.clone(), ..self.clone() };
+        for AcceptedRisk { key, by, reason, until } in evidence.accepted.iter().cloned() {
+            records.acceptances.insert(key, Acceptance { by, reason, until });
+        }
+        records
+    }
 }
 
 /// A fence method without a valid proof.

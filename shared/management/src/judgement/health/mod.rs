@@ -12,7 +12,9 @@ mod folders;
 mod latent;
 mod nodes;
 mod problem;
+mod questions;
 mod services;
+mod unanswered;
 mod work;
 
 use shared::ids::{NodeName, Time};
@@ -22,10 +24,13 @@ use shared::status::ClusterStatus;
 use shared::text::ServiceState;
 
 pub(crate) use client_checks::advice as client_check_advice;
+pub use fence_failures::with_login_advice;
 pub use latent::{FailingChannel, Records, UnprovenMethod};
 pub use nodes::telling_line;
 pub use problem::{Acceptance, AgentFailure, Kind, Problem, Remedy, Severity};
+pub use questions::{Answer, Readiness, Verdict};
 pub use services::{is_down, why};
+pub use unanswered::trial_key;
 pub use work::{Work, WorkKind};
 
 /// What is known about the state of a cluster.
@@ -117,6 +122,9 @@ impl Health {
 
 /// Evaluates everything that is known about a cluster. `clustat` has only the status.
 pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Records, now: Time) -> Health {
+    let status = if let Observation::Live(status) = observation { Some(*status) } else { None };
+    let merged = status.and_then(|status| status.evidence.as_ref()).map(|evidence| records.with(evidence));
+    let records = merged.as_ref().unwrap_or(records);
     let mut problems = match observation {
         Observation::Live(status) => of_status(status, riccis, records),
         Observation::Stopped { since } => vec![
@@ -135,6 +143,8 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
     };
     let latent = latent::problems(records, &problems, now);
     problems.extend(latent);
+    let unanswered = status.map(|status| unanswered::problems(status, records, &problems, now));
+    problems.extend(unanswered.into_iter().flatten());
     for problem in problems.iter_mut().filter(|problem| problem.kind.can_be_accepted()) {
         if let Some((key, one)) = records.acceptances.iter().find(|(key, one)| one.until > now && covers(key, problem))
         {
@@ -164,6 +174,7 @@ fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) ->
     problems.extend(client_checks::problems(status));
     databases::add_problems(status, &mut problems);
     folders::add_problems(status, &mut problems);
+    problems.extend(work::abandoned(status));
     for problem in &mut problems {
         problem.since = recorded_begin(problem, records).or(problem.since);
     }

@@ -38,7 +38,7 @@ fn no_quorum(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Problem {
     let mut problem = Problem::new(Kind::NoQuorum, "", sentence!("The cluster has no quorum"))
         .error()
         .next(sentence!("Services stay stopped and fencing is blocked until more nodes join."))
-        .advice(sentence!("Start the cluster software on more nodes, or repair the network between them."))
+        .advice(sentence!("Power on more nodes and start their cluster software, or repair the network between them."))
         .remedies(missing().filter_map(|node| join(node, riccis)));
     if !nodes.is_empty() {
         problem = problem.cause(sentence!("Offline: {nodes}", nodes = list(&nodes)));
@@ -207,8 +207,11 @@ fn ricci(node: &NodeName, riccis: &[Ricci<'_>]) -> Option<Problem> {
     let problem = Problem::of_node(Kind::Ricci, node, sentence!("ricci on {node} is not responding", node))
         .cause(why)
         .since(since)
-        .next(sentence!("Services keep running, but luci cannot manage {node}.", node))
-        .advice(sentence!("Run on {node}: systemctl restart ricci", node));
+        .next(sentence!(
+            "luci cannot manage {node}. If the node has failed, the cluster will recover its services.",
+            node
+        ))
+        .advice(sentence!("If {node} is up, run there: systemctl restart ricci", node));
     Some(problem)
 }
 

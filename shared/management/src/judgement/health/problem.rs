@@ -57,6 +57,8 @@ pub enum Kind {
     /// A node has failed and is not fenced yet.
     NodeFailed,
     ServiceDown,
+    /// An enabled service has not failed, but has been unavailable for too long.
+    NotServed,
     /// A service runs, but fails a client check.
     ClientCheck,
     /// The writes to a replicated database or folder are on one node only, or wait for a standby.
@@ -67,6 +69,8 @@ pub enum Kind {
     Connectivity,
     QuorumDevice,
     Locked,
+    /// The program of a task has gone, and has left a node in standby.
+    Task,
     /// A backup or a test restore has failed, a backup is overdue, or the log is not archived.
     Backup,
     /// rgmanager on a node has found something that needs repair.
@@ -78,19 +82,26 @@ pub enum Kind {
     NoFenceMethod,
     /// The last use or test of a fence method failed.
     FenceMethodFailed,
+    /// The trial of a start has failed, or a fence device does not answer.
+    Failover,
     FencingUntested,
+    /// The engine predicts that a service stays down if its node fails.
+    WeakPoint,
+    /// Nothing shows that a service would survive the loss of its node.
+    NoEvidence,
     /// A notification channel fails.
     Channel,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 25] = [
         Self::Unknown,
         Self::Stopped,
         Self::NoQuorum,
         Self::NodeFailed,
         Self::ServiceDown,
+        Self::NotServed,
         Self::ClientCheck,
         Self::Replication,
         Self::ServiceDegraded,
@@ -98,13 +109,17 @@ impl Kind {
         Self::Connectivity,
         Self::QuorumDevice,
         Self::Locked,
+        Self::Task,
         Self::Backup,
         Self::Alarm,
         Self::Ricci,
         Self::Check,
         Self::NoFenceMethod,
         Self::FenceMethodFailed,
+        Self::Failover,
         Self::FencingUntested,
+        Self::WeakPoint,
+        Self::NoEvidence,
         Self::Channel,
     ];
 
@@ -116,6 +131,7 @@ impl Kind {
             Self::NoQuorum => "no-quorum",
             Self::NodeFailed => "node-failed",
             Self::ServiceDown => "service-down",
+            Self::NotServed => "not-served",
             Self::ClientCheck => "client-check",
             Self::Replication => "replication",
             Self::ServiceDegraded => "service-degraded",
@@ -123,6 +139,7 @@ impl Kind {
             Self::Connectivity => "connectivity",
             Self::QuorumDevice => "quorum-device",
             Self::Locked => "locked",
+            Self::Task => "task",
             Self::Backup => "backup",
             Self::Alarm => "alarm",
             Self::Ricci => "ricci",
@@ -130,6 +147,9 @@ impl Kind {
             Self::NoFenceMethod => "no-fence-method",
             Self::FenceMethodFailed => "fence-method-failed",
             Self::FencingUntested => "fencing-untested",
+            Self::Failover => "failover",
+            Self::WeakPoint => "weak-point",
+            Self::NoEvidence => "no-evidence",
             Self::Channel => "channel",
         }
     }
@@ -137,6 +157,13 @@ impl Kind {
     /// A risk can be accepted; a present failure cannot.
     pub fn can_be_accepted(self) -> bool {
         matches!(self, Self::Check | Self::NoFenceMethod | Self::FenceMethodFailed | Self::FencingUntested)
+            || self == Self::Failover
+            || self.is_forecast()
+    }
+
+    /// Nothing has failed. Such a problem notifies nobody, and a drill may test it.
+    pub fn is_forecast(self) -> bool {
+        matches!(self, Self::WeakPoint | Self::NoEvidence)
     }
 }
 

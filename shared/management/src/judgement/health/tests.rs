@@ -47,7 +47,9 @@ fn device_finding(node: &str) -> (Finding, Time) {
 #[test]
 fn planned_move_is_no_problem() {
     let requested = json!({ "code": "requested", "verb": "relocate", "origin": "anna" });
-    let moving = status(|all| set(&mut all["services"][0], &json!({ "state": "starting", "reason": requested })));
+    let moving = status(|all| {
+        set(&mut all["services"][0], &json!({ "state": "starting", "reason": requested, "last_transition": 1 }))
+    });
     let health = evaluate(&moving, &[], &Records::default());
     assert_eq!(health.problems, []);
     assert_eq!(&*health.headline, "2 of 3 services are running. db is starting: relocate was requested by anna.");
@@ -250,4 +252,54 @@ fn failed_client_check_is_a_problem_with_its_diagnosis() {
         with(false, "owner-only", "report").problems[0].advice.as_deref(),
         Some("Check that the firewall of node1 and the network allow connections to 10.0.0.9:80.")
     );
+}
+
+#[test]
+fn service_that_keeps_starting_is_an_error_after_its_limit() {
+    let starting = json!({ "state": "starting", "evidence": { "unserved_since": 1000, "limit_ms": 300_000 } });
+    let status = status(|all| set(&mut all["services"][0], &starting));
+    let at = |ms| health(&Observation::Live(&status), &[], &Records::default(), Time(ms));
+    assert_eq!(summaries(&at(301_000)), []);
+    assert_eq!(summaries(&at(301_001)), [(Severity::Error, "db is enabled but not available")]);
+}
+
+#[test]
+fn missing_evidence_is_one_warning_once_it_is_overdue() {
+    let judged = |tried: Option<u64>, state: &str, is_overdue: bool| {
+        let status = status(|all| {
+            all["evidence"] =
+                json!({ "fencing": [{ "node": "node1", "method": "m", "devices": "pdu", "state": state }] });
+            let trial = json!({ "node": "node2", "at": tried, "is_certain": false });
+            for service in all["services"].as_array_mut().unwrap() {
+                service["evidence"] = json!({ "is_predicted": true, "standbys": [trial], "is_overdue": is_overdue });
+            }
+        });
+        let health = evaluate(&status, &[], &Records::default());
+        (health.readiness(&status)[0].survives.verdict, Vec::from_iter(health.problems.iter().map(|it| it.kind)))
+    };
+    assert_eq!(judged(Some(5), "answered", true), (Verdict::Yes, vec![]));
+    assert_eq!(judged(None, "answered", false), (Verdict::Unknown, vec![]));
+    assert_eq!(judged(None, "answered", true), (Verdict::Unknown, vec![Kind::NoEvidence]));
+    assert_eq!(judged(Some(5), "of-a-later-release", true), (Verdict::Unknown, vec![Kind::NoEvidence]));
+    assert_eq!(judged(Some(5), "silent", false), (Verdict::No, vec![Kind::Failover]));
+}
+
+#[test]
+fn backups_are_a_warning_until_a_restore_has_passed_or_tests_are_declined() {
+    let judged = |backup: Value| {
+        let mut figures = json!(shared::status::CopyFigures::default());
+        figures["backup"] = backup;
+        let copy = json!({ "node": "node1", "role": "primary", "is_witness": false, "can_take_over": true,
+                           "figures": figures });
+        let database = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": 1, "primary": "node1",
+                               "protection": "two-nodes", "can_accept_loss": false, "copies": [copy] });
+        let status = status(|all| set(&mut all["services"][0], &json!({ "database": database, "evidence": {} })));
+        let health = evaluate(&status, &[], &Records::default());
+        let answer = health.readiness(&status).remove(0).restorable.unwrap();
+        (answer.verdict, Vec::from_iter(health.problems.iter().map(|it| it.kind)))
+    };
+    assert_eq!(judged(json!({ "checked": 5 })), (Verdict::Unknown, vec![Kind::NoEvidence]));
+    assert_eq!(judged(json!({ "checked": 5, "tests_weekly": false })), (Verdict::Unknown, vec![]));
+    assert_eq!(judged(json!({ "checked": 5, "tested": 4 })), (Verdict::Yes, vec![]));
+    assert_eq!(judged(json!({ "checked": 5, "tested": 4, "has_hole": true })), (Verdict::No, vec![Kind::Backup]));
 }

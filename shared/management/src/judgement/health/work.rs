@@ -4,6 +4,7 @@
 use shared::ids::{NodeName, ServiceName, Time};
 use shared::sentence;
 use shared::sentence::Text;
+use shared::status::ClusterStatus;
 
 use super::problem::{Kind, Problem, Severity};
 
@@ -30,15 +31,32 @@ pub enum WorkKind {
     Maintenance,
     FenceTest,
     Drill,
+    /// Any task of `ccs` that takes a node away.
+    Command,
 }
 
 impl Work {
+    /// The running task of `ccs`, which only the cluster knows of.
+    pub fn of_command(status: &ClusterStatus) -> Option<Self> {
+        let task = status.evidence.as_ref()?.tasks.iter().find(|task| task.is_running && task.of_ccs().is_some())?;
+        Some(Self {
+            task: task.id.clone(),
+            kind: WorkKind::Command,
+            activity: sentence!("working on {node}", node = task.node).into(),
+            next: sentence!("{title}, started by {origin}", title = task.title, origin = task.origin).into(),
+            since: task.since,
+            node: Some(task.node.clone()),
+            service: None,
+        })
+    }
+
     /// A clause with the name of the work before it.
     pub(super) fn titled(&self, what: &Text) -> Text {
         match self.kind {
             WorkKind::Maintenance => sentence!("Maintenance: {what}", what),
             WorkKind::FenceTest => sentence!("Fencing test: {what}", what),
             WorkKind::Drill => sentence!("Drill: {what}", what),
+            WorkKind::Command => sentence!("Task of ccs: {what}", what),
         }
         .into()
     }
@@ -50,7 +68,7 @@ impl Work {
         let (is_recovering, is_warning) = (problem.advice.is_none(), problem.severity == Severity::Warning);
         match problem.kind {
             Kind::NodeAbsent | Kind::Ricci | Kind::ServiceDegraded => is_of_node && is_warning,
-            Kind::Replication => self.node.is_some() && is_warning,
+            Kind::Replication | Kind::WeakPoint | Kind::NoEvidence => self.node.is_some() && is_warning,
             // A maintenance stops its node cleanly.
             Kind::NodeFailed => is_of_node && is_recovering && self.kind != WorkKind::Maintenance,
             Kind::ServiceDown => is_recovering && self.kind == WorkKind::Drill,
@@ -58,4 +76,22 @@ impl Work {
             _ => false,
         }
     }
+}
+
+/// Tasks whose program has gone, and whose node is still in standby.
+pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
+    let tasks = status.evidence.iter().flat_map(|evidence| &evidence.tasks);
+    tasks.filter(|task| !task.is_running && status.node(&task.node).is_some_and(|node| node.standby)).map(|task| {
+        let (node, id) = (&task.node, shared::text::shell_word(&task.id));
+        let next = match task.of_ccs() {
+            Some((user, host)) => {
+                sentence!("To continue it, run as {user} on {host}: ccs -h {node} --retry {id}", user, host, node, id)
+            }
+            None => sentence!("luci continues the task when it runs again."),
+        };
+        Problem::of_node(Kind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
+            .cause(sentence!("{title}, started by {origin}", title = task.title, origin = task.origin))
+            .next(next)
+            .advice(sentence!("To undo it, run on any node: clusvcadm --unstandby {node}", node))
+    })
 }

@@ -148,6 +148,7 @@ fn status() -> ClusterStatus {
         database: None,
         folders: Vec::new(),
         applications: Vec::new(),
+        evidence: None,
         checks: Vec::new(),
         copies: false,
         resources: vec![
@@ -168,6 +169,7 @@ fn status() -> ClusterStatus {
         nodes: (1..=NODES).map(node).collect(),
         services: (1..=SERVICES).map(service).collect(),
         waits_for_fencing_of: Vec::new(),
+        evidence: None,
     }
 }
 

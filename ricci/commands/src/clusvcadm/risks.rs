@@ -1,0 +1,62 @@
+//! `clusvcadm --accept-risk` and `--reopen-risk`.
+
+use management::judgement::health::{Observation, Records, health};
+use shared::risks::{AcceptedRisk, DAYS_MAX};
+use shared::socket::{Ask, Reply};
+
+use super::options::Output;
+use crate::client::ACCEPT_LIMIT;
+use crate::clock;
+use crate::console::print;
+use crate::request::{Failed, Unreachable, ask_status, connect};
+
+const DAYS_DEFAULT: u64 = 30;
+const DAY_MS: u64 = 24 * 3600 * 1000;
+
+/// The options, as they were typed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Wish {
+    /// The key of the problem, and whether it is accepted or reopened.
+    pub(super) risk: Option<(String, bool)>,
+    pub(super) reason: String,
+    pub(super) days: Option<String>,
+}
+
+pub(super) fn run(Wish { risk, reason, days }: Wish, output: Output) -> Result<u8, Failed> {
+    let fail = |text: &str| Failed(format!("clusvcadm: {text}"));
+    let (key, accepts) = risk.ok_or_else(|| fail("--reason and --days require --accept-risk"))?;
+    let days =
+        days.map_or(Some(DAYS_DEFAULT), |days| days.trim().parse().ok()).filter(|it| (1..=DAYS_MAX).contains(it));
+    let days = days.ok_or_else(|| fail(&format!("--days requires a number from 1 to {DAYS_MAX}")))?;
+    if accepts && reason.trim().is_empty() {
+        return Err(fail("--accept-risk requires --reason TEXT"));
+    }
+    let denied = || fail("Permission denied; run this command as root");
+    let mut client = connect().map_err(|error| match error {
+        Unreachable::Forbidden => denied(),
+        Unreachable::Other(failed) => failed,
+    })?;
+    let (status, now, key) = (ask_status(&mut client)?, clock::now(), key.trim().to_owned());
+    let problems = health(&Observation::Live(&status), &[], &Records::default(), now).problems;
+    let open = problems.iter().filter(|it| accepts && it.kind.can_be_accepted()).map(|it| &it.key);
+    if !status.evidence.iter().flat_map(|it| &it.accepted).map(|it| &it.key).chain(open).any(|known| *known == key) {
+        return Err(fail(&format!("unknown risk '{key}'; use the line \"Risk\" of: clustat --ready")));
+    }
+    let until = now.plus_ms(if accepts { days * DAY_MS } else { 0 });
+    let risk = AcceptedRisk { key, by: crate::operator(), reason: reason.trim().to_owned(), until };
+    for change in risk.changes(now) {
+        match client.ask(&Ask::SetAttribute { change }, ACCEPT_LIMIT).map_err(|error| fail(&shared::chain(&error)))? {
+            Reply::Done => {}
+            Reply::Error { text } => return Err(fail(&text)),
+            _ => return Err(denied()),
+        }
+    }
+    match output {
+        Output::Text => {
+            print(&format!("{} risk {}...Success\n", if accepts { "Accepting" } else { "Reopening" }, risk.key))
+        }
+        Output::Json => print(&format!("{:#}\n", serde_json::json!(risk))),
+        Output::Nothing => {}
+    }
+    Ok(0)
+}

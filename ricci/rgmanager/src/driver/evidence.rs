@@ -1,0 +1,281 @@
+//! How the driver collects evidence: it repeats the engine's prediction, runs the trials that are due, and exchanges the
+//! results in a corosync group of their own, which earlier releases do not join. Nothing runs during a failover.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::Outlook;
+use node::corosync::{Corosync, Event, Handle};
+use serde::{Deserialize, Serialize};
+use shared::conf::model::Conf;
+use shared::ids::{NodeName, ServiceName};
+use shared::status::{ClusterStatus, FenceEvidence, Phase};
+use shared::task_marks::TaskMark;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use super::planned_moves::Held;
+use super::{Beside, Driver};
+use crate::evidence::{Ledger, Report};
+use crate::trial::{self, Trial};
+
+const GROUP: &str = "rgmanager-evidence";
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the status is made again for the age of its evidence, and while a limit is running out.
+const REFRESH: Duration = Duration::from_secs(60);
+const REFRESH_WAITING: Duration = Duration::from_secs(5);
+/// The next prediction waits this many times as long as the last one took, up to `REFRESH`.
+const PAUSE_PER_COST: u32 = 20;
+/// Starts and stops have the processors to themselves.
+const CALM: Duration = Duration::from_secs(1);
+/// Short messages do not delay the engine's.
+const TRIALS_PER_MESSAGE: usize = 50;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Message {
+    /// `answers`: the IDs of the `Try` that asked for them.
+    Trials {
+        reports: Vec<(ServiceName, Report)>,
+        answers: Vec<String>,
+    },
+    Fencing(Vec<FenceEvidence>),
+    Try {
+        id: String,
+        wanted: BTreeSet<(NodeName, ServiceName)>,
+    },
+}
+
+/// From a background task.
+pub(super) enum News {
+    Joined(Option<Handle>),
+    Group(Event),
+    Predicted(BTreeMap<ServiceName, Outlook>, Duration),
+    /// `None`: the trial was canceled, or took too long.
+    Tried(Option<Message>),
+}
+
+#[derive(Default)]
+pub(super) struct Evidence {
+    pub(super) ledger: Ledger,
+    pub(super) due: Option<Instant>,
+    /// The state has changed since the last prediction.
+    pub(super) is_stale: bool,
+    pub(super) held: Vec<Held>,
+    conf: Option<Arc<Conf>>,
+    group: Option<Handle>,
+    /// `None` while a prediction runs.
+    predict_after: Option<Instant>,
+    calm_after: Option<Instant>,
+    refreshed: Option<Instant>,
+    has_news: bool,
+    running: Option<(ServiceName, CancellationToken)>,
+    /// Trials that members wait for.
+    asked: BTreeMap<ServiceName, Vec<String>>,
+}
+
+impl Evidence {
+    pub(super) fn follow(&mut self, conf: &Arc<Conf>) {
+        self.ledger.follow(self.conf.replace(Arc::clone(conf)).as_deref(), conf);
+    }
+
+    /// A resource starts or stops here. A trial of its service could keep a file system busy.
+    pub(super) fn give_way(&mut self, service: &ServiceName) {
+        self.calm_after = Some(Instant::now() + CALM);
+        self.running.iter().filter(|(tried, _)| tried == service).for_each(|(_, abort)| abort.cancel());
+    }
+
+    /// If corosync does not accept a message, joining again sends everything.
+    fn multicast(&mut self, message: &Message) {
+        self.group.take_if(|group| !serde_json::to_vec(message).is_ok_and(|bytes| group.multicast(bytes).is_ok()));
+    }
+}
+
+/// Stays in the group until the driver ends. The driver reports the loss of corosync.
+async fn listen(driver: mpsc::Sender<Beside>) -> Option<()> {
+    loop {
+        if let Ok(Ok((group, mut events))) = tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await {
+            driver.send(Beside::Evidence(News::Joined(Some(group)))).await.ok()?;
+            while let Some(event) = events.recv().await {
+                driver.send(Beside::Evidence(News::Group(event))).await.ok()?;
+            }
+            driver.send(Beside::Evidence(News::Joined(None))).await.ok()?;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+impl Driver {
+    pub(super) fn start_evidence(&mut self) {
+        (self.evidence.due, self.evidence.predict_after) = (Some(Instant::now()), Some(Instant::now()));
+        let driver = self.beside.clone();
+        self.tasks.spawn(async move {
+            listen(driver).await;
+        });
+    }
+
+    fn own_name(&self) -> NodeName {
+        self.name_of(self.replication.me)
+    }
+
+    pub(super) fn add_evidence(&mut self, status: &mut ClusterStatus) {
+        if let Some((conf, state)) = self.evidence.conf.as_ref().zip(self.engine.replicated()) {
+            self.evidence.ledger.complete(status, conf, &state.attributes.kept.cluster);
+        }
+    }
+
+    pub(super) fn collect_evidence(&mut self) {
+        let (now, me) = (Instant::now(), self.own_name());
+        self.evidence.due = Some(now + LOOK_EVERY);
+        self.release_held();
+        self.forget_ended_tasks();
+        let fencing = self.fence_evidence();
+        if self.evidence.ledger.members.entry(me).or_default().fencing != fencing {
+            self.share(Message::Fencing(fencing));
+        }
+        let period = if self.evidence.ledger.is_waiting() { REFRESH_WAITING } else { REFRESH };
+        if std::mem::take(&mut self.evidence.has_news) || self.evidence.refreshed.is_none_or(|at| now >= at + period) {
+            self.evidence.refreshed = Some(now);
+            self.status_changes();
+        }
+        if self.is_undisturbed()
+            && self.evidence.is_stale
+            && self.evidence.predict_after.take_if(|at| now >= *at).is_some()
+        {
+            self.evidence.is_stale = false;
+            let (engine, at, done) = (self.engine.clone(), self.clock.now(), self.beside.clone());
+            self.tasks.spawn(async move {
+                let outlooks = tokio::task::spawn_blocking(move || engine.outlooks(at)).await.unwrap_or_default();
+                let _ = done.send(Beside::Evidence(News::Predicted(outlooks, now.elapsed()))).await;
+            });
+        }
+        self.begin_trial();
+    }
+
+    /// A task whose program has gone matters only while its node is in standby.
+    fn forget_ended_tasks(&mut self) {
+        let status = self.clients.feed.status();
+        let own = status.evidence.iter().filter(|_| status.coordinator == Some(status.local) && status.quorum.quorate);
+        for task in own.flat_map(|evidence| &evidence.tasks) {
+            if !task.is_running && !status.node(&task.node).is_some_and(|node| node.standby) {
+                self.set_attribute(TaskMark::end(&task.node), tokio::sync::oneshot::channel().0);
+            }
+        }
+    }
+
+    fn is_undisturbed(&self) -> bool {
+        let status = self.clients.feed.status();
+        status.phase == Phase::Member && status.waits_for_fencing_of.is_empty() && !self.is_detecting()
+    }
+
+    fn begin_trial(&mut self) -> Option<()> {
+        (self.evidence.running.is_none() && self.is_undisturbed()).then_some(())?;
+        let (status, me, at) = (self.clients.feed.status(), self.own_name(), self.clock.now());
+        let Evidence { ledger, asked, calm_after, conf, running, .. } = &mut self.evidence;
+        let (name, answers) = asked.pop_first().or_else(|| {
+            calm_after.is_none_or(|after| Instant::now() >= after).then_some(())?;
+            let (due, name) =
+                status.services.iter().filter_map(|it| Some((ledger.due(it, &me, at)?, &it.name))).min()?;
+            (due <= at).then(|| (name.clone(), Vec::new()))
+        })?;
+        let (conf, shown) = (conf.clone()?, status.service(&name)?);
+        let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner == Some(me));
+        ledger.note_attempt(&name, role.clone(), at);
+        let trial = Trial {
+            service: conf.service(&name)?.clone(),
+            conf,
+            role,
+            runs: self.agents.runs.clone(),
+            times: self.agents.times.clone(),
+            places: self.options.places.clone(),
+            cgroups: self.options.cgroups.clone().ok(),
+        };
+        let (abort, done) = (CancellationToken::new(), self.beside.clone());
+        *running = Some((name.clone(), abort.clone()));
+        self.tasks.spawn(async move {
+            let ended = abort.run_until_cancelled(tokio::time::timeout(trial::LIMIT, Box::pin(trial.run()))).await;
+            let report = ended.and_then(Result::ok).map(|outcome| Report { at, version, is_owner, outcome });
+            let message = report.map(|report| Message::Trials { reports: vec![(name, report)], answers });
+            let _ = done.send(Beside::Evidence(News::Tried(message))).await;
+        });
+        Some(())
+    }
+
+    pub(super) fn take_evidence(&mut self, news: News) {
+        let me = self.own_name();
+        match news {
+            News::Joined(group) => {
+                self.evidence.group = group;
+                self.evidence.ledger.members.retain(|node, _| *node == me);
+            }
+            News::Group(Event::MembershipChanged { members, joined, .. }) => {
+                let names = Vec::from_iter(members.iter().map(|member| self.name_of(member.node)));
+                self.evidence.ledger.members.retain(|node, _| *node == me || names.contains(node));
+                self.evidence.has_news = true;
+                if !joined.is_empty() {
+                    self.repeat_own(me);
+                }
+            }
+            News::Group(Event::Delivered { from, payload }) if from.node != self.replication.me => {
+                // Later releases may send more kinds.
+                if let Ok(message) = serde_json::from_slice(&payload) {
+                    self.take_message(&self.name_of(from.node), message);
+                }
+            }
+            News::Group(_) => {}
+            News::Predicted(outlooks, took) => {
+                self.evidence.predict_after = Some(Instant::now() + (took * PAUSE_PER_COST).min(REFRESH));
+                if self.evidence.ledger.outlooks != outlooks {
+                    self.evidence.ledger.outlooks = outlooks;
+                    self.status_changes();
+                }
+            }
+            News::Tried(message) => {
+                self.evidence.running = None;
+                message.into_iter().for_each(|message| self.share(message));
+                self.begin_trial();
+            }
+        }
+    }
+
+    fn repeat_own(&mut self, me: NodeName) {
+        let own = self.evidence.ledger.members.entry(me).or_default();
+        let reports = Vec::from_iter(own.trials.iter().map(|(name, (report, _))| (name.clone(), report.clone())));
+        let fencing = Message::Fencing(own.fencing.clone());
+        self.evidence.multicast(&fencing);
+        for some in reports.chunks(TRIALS_PER_MESSAGE) {
+            self.evidence.multicast(&Message::Trials { reports: some.to_vec(), answers: Vec::new() });
+        }
+    }
+
+    /// Sends a message to all members, including this one.
+    pub(super) fn share(&mut self, message: Message) {
+        self.evidence.multicast(&message);
+        self.take_message(&self.own_name(), message);
+    }
+
+    fn take_message(&mut self, from: &NodeName, message: Message) {
+        let (me, now) = (self.own_name(), self.clock.now());
+        self.evidence.has_news = true;
+        let member = self.evidence.ledger.members.entry(from.clone()).or_default();
+        match message {
+            Message::Fencing(fencing) => member.fencing = fencing,
+            Message::Trials { reports, answers } => {
+                for (service, report) in reports {
+                    for held in self.evidence.held.iter_mut().filter(|held| answers.contains(&held.id)) {
+                        held.wanted.remove(&(from.clone(), service.clone()));
+                    }
+                    member.trials.insert(service, (report, now));
+                }
+                self.release_held();
+            }
+            Message::Try { id, wanted } => {
+                for (_, service) in wanted.into_iter().filter(|(node, _)| *node == me) {
+                    self.evidence.asked.entry(service).or_default().push(id.clone());
+                }
+                self.begin_trial();
+            }
+        }
+    }
+}

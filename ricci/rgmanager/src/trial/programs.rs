@@ -1,0 +1,119 @@
+//! Whether a program can run: its file, its interpreter, its libraries, and the settings of common servers. Other
+//! processes read the files, so that a file system that hangs blocks no thread of the daemon.
+
+use std::path::Path;
+
+use rustix::fs::{StatVfsMountFlags, statvfs};
+use shared::agents::footprint::{Thing, things};
+use shared::sentence;
+use shared::sentence::Text;
+use shared::tree::start_order;
+
+use super::{Step, Weight, fails, run};
+
+/// Where packages and administrators install files. Elsewhere, an earlier resource may provide them.
+const INSTALLED: [&str; 6] = ["/bin", "/etc", "/lib", "/opt", "/sbin", "/usr"];
+/// Where servers write when they start.
+const WRITTEN: [&str; 4] = ["/run", "/tmp", "/var/lib", "/var/log"];
+/// How servers report a missing file or folder.
+const MISSING: [&str; 4] = ["No such file", "does not exist", "Cannot access", "not a directory"];
+
+/// Servers that can test their settings: the options for that, and the options of the start that the test needs too.
+const TESTS: [(&[&str], &[&str], &[&str]); 3] = [
+    (&["nginx"], &["-t", "-q"], &["-c", "-p"]),
+    (&["apache2ctl", "apachectl", "httpd"], &["-t"], &["-f", "-d", "-D"]),
+    (&["haproxy"], &["-c"], &["-f"]),
+];
+
+pub(super) fn is_installed(path: &str) -> bool {
+    INSTALLED.iter().any(|folder| Path::new(path).starts_with(folder))
+}
+
+pub(super) fn full_folder() -> Option<(Weight, Text)> {
+    let is_full = |path: &&str| {
+        statvfs(*path).is_ok_and(|it| {
+            (it.f_blocks > 0 && it.f_bavail == 0)
+                || (it.f_files > 0 && it.f_favail == 0)
+                || it.f_flag.contains(StatVfsMountFlags::RDONLY)
+        })
+    };
+    let path = WRITTEN.into_iter().find(is_full)?;
+    Some((Weight::Difference, sentence!("{path} is full or read-only", path).into()))
+}
+
+impl Step<'_> {
+    /// Whether the file exists. A missing one is a finding, unless the start may provide it.
+    pub(super) async fn file(&mut self, path: &str, weight: Weight) -> bool {
+        if !fails("test", &["-e", path]).await {
+            return true;
+        }
+        let resolved = run("realpath", &["--canonicalize-missing", "--", path]).await;
+        let target = resolved.as_ref().map_or(path, |ended| ended.stdout.trim_end());
+        let mut used = self.trial.conf.services.iter().flat_map(start_order).flat_map(things);
+        let is_stored =
+            used.any(|it| matches!(it, Thing::MountPoint { path, .. } if Path::new(target).starts_with(&path)));
+        if self.trial.is_owner() || !(is_stored || (self.is_preceded && !is_installed(target))) {
+            self.find(weight, sentence!("{path} does not exist", path));
+        }
+        false
+    }
+
+    pub(super) async fn program(&mut self, path: &str) {
+        if !self.file(path, Weight::Certain).await {
+            return;
+        }
+        if fails("test", &["-x", path]).await {
+            return self.find(Weight::Certain, sentence!("{path} is not executable", path));
+        }
+        let head = run("head", &["--bytes=256", "--", path]).await.map(|ended| ended.stdout).unwrap_or_default();
+        let Some(line) = head.strip_prefix("#!").and_then(|rest| rest.split('\n').next()) else {
+            return self.libraries(path).await;
+        };
+        let mut words = line.split([' ', '\t']).filter(|word| !word.is_empty());
+        match (words.next(), words.next()) {
+            _ if line.ends_with('\r') => self.find(Weight::Likely, sentence!("{path} has Windows line endings", path)),
+            (Some("/usr/bin/env"), Some(path)) => {
+                if fails("sh", &["-c", "PATH=$PATH:/usr/local/bin; command -v -- \"$0\"", path]).await {
+                    self.find(Weight::Difference, sentence!("{path} does not exist", path));
+                }
+            }
+            (Some(shell @ ("/bin/sh" | "/bin/bash")), _) => {
+                if fails(shell, &["-n", path]).await {
+                    self.find(Weight::Difference, sentence!("{path} has a syntax error", path));
+                }
+            }
+            (Some(interpreter), _) => drop(self.file(interpreter, Weight::Certain).await),
+            (None, _) => {}
+        }
+    }
+
+    /// The program may belong to another user, so ldd runs without privileges.
+    async fn libraries(&mut self, path: &str) {
+        let listed = run("setpriv", &["--reuid=65534", "--regid=65534", "--clear-groups", "ldd", path]).await;
+        let lines = listed.iter().flat_map(|ended| ended.stdout.lines());
+        for library in lines.filter_map(|line| line.trim().strip_suffix(" => not found")) {
+            self.find(Weight::Difference, sentence!("{path} needs the missing library {library}", path, library));
+        }
+    }
+
+    /// Has the server of this command line test its settings.
+    pub(super) async fn settings(&mut self, command: &[&str], weight: Weight) -> Option<()> {
+        let program = command.first()?.rsplit('/').next()?;
+        let (_, test, kept) = TESTS.iter().find(|(names, ..)| names.contains(&program))?;
+        let kept = command.windows(2).filter(|pair| kept.contains(&pair[0])).flatten();
+        let arguments =
+            Some(Vec::from_iter(test.iter().chain(kept).copied())).filter(|it| !it.concat().contains('$'))?;
+        let output = run(command[0], &arguments).await.filter(|ended| ended.code != Some(0))?.stderr;
+        // Only the owner has the address and the storage.
+        let lacks_address = output.contains("Cannot assign requested address");
+        let lacks_storage = self.is_preceded && MISSING.iter().any(|words| output.contains(words));
+        if !lacks_address && !lacks_storage {
+            // nginx begins its line with the time and its process ID.
+            let cause = self.cause(output.lines().find(|line| line.contains("[emerg]")).unwrap_or(&output));
+            let stamped = cause.split_once(": ").filter(|(stamp, _)| stamp.contains("[emerg]") && stamp.contains('#'));
+            let cause = stamped.map_or(cause.as_str(), |(_, rest)| rest);
+            self.find(weight, sentence!("{program} rejects its configuration: {cause}", program, cause));
+        }
+        Some(())
+    }
+}

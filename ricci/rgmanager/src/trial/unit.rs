@@ -1,0 +1,151 @@
+//! What systemd needs to start a unit: the units that it requires, its conditions, its user, programs and files.
+
+use shared::sentence;
+
+use super::programs::is_installed;
+use super::{Step, Weight, fails, run};
+
+const PROPERTIES: &str = "--property=LoadState,Requires,Requisite,BindsTo,Wants,ExecStartPre,ExecStart,User,Group,DynamicUser,\
+    Environment,EnvironmentFiles,WorkingDirectory,RootDirectory,RootImage,BindPaths,BindReadOnlyPaths,RuntimeDirectory,\
+    StateDirectory,LogsDirectory,CacheDirectory";
+
+fn values<'a>(shown: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
+    shown.lines().filter_map(move |line| line.strip_prefix(name)?.strip_prefix('=')).filter(|value| !value.is_empty())
+}
+
+fn has(shown: &str, names: &[&str]) -> bool {
+    names.iter().any(|name| values(shown, name).next().is_some())
+}
+
+/// The commands that must succeed, from `{ path=/bin/a ; argv[]=/bin/a -b ; ignore_errors=no ; … }`. Quotes are lost.
+pub(super) fn commands<'a>(shown: &'a str, name: &'a str) -> Vec<Vec<&'a str>> {
+    let command = |value: &'a str| {
+        let (path, rest) = value.strip_prefix("{ path=")?.split_once(" ; argv[]=")?;
+        let (line, _) = rest.split_once(" ; ignore_errors=no")?;
+        Some(std::iter::once(path).chain(line.split(' ').skip(1)).collect())
+    };
+    values(shown, name).filter_map(command).collect()
+}
+
+/// The conditions and assertions in the output of `systemctl cat`. An empty one resets those before it.
+pub(super) fn conditions(text: &str) -> Vec<&str> {
+    let mut found: Vec<&str> = Vec::new();
+    for line in text.lines().map(str::trim) {
+        match ["Condition", "Assert"].into_iter().find(|kind| line.starts_with(kind)) {
+            Some(kind) if line.ends_with('=') => found.retain(|earlier| !earlier.starts_with(kind)),
+            Some(_) => found.push(line),
+            None => {}
+        }
+    }
+    found
+}
+
+impl Step<'_> {
+    async fn systemctl(&self, arguments: &[&str]) -> Option<String> {
+        Some(run(&self.trial.places.systemctl, arguments).await.filter(|ended| ended.code == Some(0))?.stdout)
+    }
+
+    fn is_loaded(&mut self, unit: &str, shown: &str) -> bool {
+        let Some(state) = values(shown, "LoadState").find(|state| *state != "loaded") else { return true };
+        let text = sentence!("systemd cannot load {unit} ({state})", unit, state);
+        match state {
+            "masked" => self.findings.push((Weight::Certain, text.into())),
+            _ => self.find(Weight::Certain, text),
+        }
+        false
+    }
+
+    pub(super) async fn unit(&mut self, unit: &str) -> Option<()> {
+        let shown = &self.systemctl(&["show", PROPERTIES, "--", unit]).await?;
+        self.is_loaded(unit, shown).then_some(())?;
+        let units = |name: &'static str| {
+            let is_usual =
+                |it: &str| it.ends_with(".slice") || it.ends_with(".target") || ["-.mount", "tmp.mount"].contains(&it);
+            Vec::from_iter(values(shown, name).flat_map(|list| list.split(' ')).filter(|it| !is_usual(it)))
+        };
+        let required = ["Requires", "Requisite", "BindsTo"].map(units).concat();
+        // systemctl quotes names with escapes.
+        for other in required.iter().filter(|name| !name.contains('"')) {
+            let state = self.systemctl(&["show", "--property=LoadState,ActiveState", "--", other]).await?;
+            if !state.contains("ActiveState=active") {
+                self.is_loaded(other, &state);
+            }
+        }
+        let starts_others = !required.is_empty() || !units("Wants").is_empty();
+        self.is_preceded |= starts_others && !self.trial.is_owner();
+        self.conditions(unit).await;
+        if !has(shown, &["RootDirectory", "RootImage", "BindPaths", "BindReadOnlyPaths"]) {
+            self.commands(unit, shown).await;
+        }
+        Some(())
+    }
+
+    async fn conditions(&mut self, unit: &str) -> Option<()> {
+        let text = self.systemctl(&["cat", "--", unit]).await.filter(|_| !self.is_preceded)?;
+        let all = Some(conditions(&text)).filter(|all| !all.is_empty() && !all.concat().contains('%'))?;
+        if fails("systemd-analyze", &[&["condition"], all.as_slice()].concat()).await {
+            let conditions = all.join(" ");
+            self.find(
+                Weight::Difference,
+                sentence!("a condition of {unit} is not met: {conditions}", unit, conditions),
+            );
+        }
+        Some(())
+    }
+
+    /// The options of setpriv for the user of the unit, if it has one.
+    async fn user(&mut self, shown: &str) -> Option<[String; 2]> {
+        values(shown, "DynamicUser").find(|value| *value == "no")?;
+        for (property, table) in [("User", "passwd"), ("Group", "group")] {
+            let Some(name) = values(shown, property).find(|name| name.parse::<u32>().is_err()) else { continue };
+            if fails("getent", &[table, name]).await {
+                self.find(Weight::Certain, sentence!("the user or group {name} does not exist", name));
+            }
+        }
+        let user = values(shown, "User").next()?;
+        let entry = run("getent", &["passwd", user]).await?.stdout;
+        let group = values(shown, "Group").next().or(entry.split(':').nth(3))?;
+        Some([format!("--reuid={user}"), format!("--regid={group}")])
+    }
+
+    async fn commands(&mut self, unit: &str, shown: &str) -> Option<()> {
+        let (user, start) = (self.user(shown).await, commands(shown, "ExecStart").into_iter().next()?);
+        let mut files =
+            Vec::from_iter(values(shown, "EnvironmentFiles").filter_map(|it| it.strip_suffix(" (ignore_errors=no)")));
+        let creates_folders = has(shown, &["RuntimeDirectory", "StateDirectory", "LogsDirectory", "CacheDirectory"]);
+        let folder = values(shown, "WorkingDirectory").find(|path| path.starts_with('/') && !creates_folders);
+        files.extend(folder);
+        for path in files.into_iter().filter(|path| !path.contains(['*', '?', '['])) {
+            self.file(path, Weight::Certain).await;
+        }
+        let earlier = commands(shown, "ExecStartPre");
+        let is_prepared = values(shown, "ExecStartPre").any(|it| !it.starts_with(&format!("{{ path={} ", start[0])));
+        self.is_preceded |= is_prepared && !self.trial.is_owner();
+        let mut programs = Vec::from_iter(earlier.iter().map(|command| command[0]).chain([start[0]]));
+        programs.dedup();
+        programs.retain(|path| path.starts_with('/'));
+        for program in programs {
+            self.program(program).await;
+        }
+        let variables = Vec::from_iter(
+            values(shown, "Environment").flat_map(|all| all.split(' ')).filter_map(|it| it.split_once('=')),
+        );
+        let value_of =
+            |word: &str| variables.iter().find(|(name, _)| word.strip_prefix('$') == Some(*name)).map(|it| it.1);
+        let command = Vec::from_iter(start.iter().map(|word| value_of(word).unwrap_or(word)));
+        let named = command.iter().filter_map(|word| word.rsplit('=').next()).filter(|path| is_installed(path));
+        for path in Vec::from_iter(named.chain(folder)) {
+            if self.file(path, Weight::Difference).await
+                && let Some([user, group]) = &user
+                && fails("setpriv", &[user, group, "--init-groups", "test", "-r", path]).await
+            {
+                self.find(Weight::Difference, sentence!("the user of {unit} cannot read {path}", unit, path));
+            }
+        }
+        // A test by root could leave logs that the user cannot write. Instances choose their files by variables.
+        (!has(shown, &["User"]) && !unit.contains('@')).then_some(())?;
+        self.is_preceded |= creates_folders && !self.trial.is_owner();
+        let has_variables = has(shown, &["Environment", "EnvironmentFiles"]);
+        self.settings(&command, if has_variables { Weight::Difference } else { Weight::Certain }).await
+    }
+}

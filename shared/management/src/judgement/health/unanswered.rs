@@ -1,0 +1,175 @@
+//! Makes a problem of every answer in `questions` that is not yes, unless another problem explains it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shared::ids::{NodeName, ServiceName, Time};
+use shared::sentence;
+use shared::status::{ClusterStatus, FenceEvidence, FenceState, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS};
+use shared::survival::{WeakPoint, Weakness};
+use shared::text::{ServiceState, shell_word};
+
+use super::problem::{Kind, Problem, Remedy, Severity};
+use super::questions::{Verdict, of_method, served, survives};
+use super::{Records, is_down};
+use crate::judgement::checks::Check;
+
+/// `known`: all other problems.
+pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Problem], now: Time) -> Vec<Problem> {
+    let has = |kinds: &[Kind]| known.iter().any(|problem| kinds.contains(&problem.kind));
+    let mut found = Vec::from_iter(status.services.iter().filter_map(|service| unserved(service, now)));
+    if has(&[Kind::NoQuorum, Kind::NodeFailed]) {
+        return found;
+    }
+    let is_found_by_luci = |node: &NodeName| {
+        let is_shown = known.iter().any(|it| it.kind == Kind::Check && it.nodes.contains(node));
+        is_shown && records.findings.iter().any(|(it, _)| it.check == Check::Fencing && it.node.as_ref() == Some(node))
+    };
+    let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
+    found.extend(methods.filter(|it| it.state == FenceState::Silent && !is_found_by_luci(&it.node)).map(silent));
+
+    let lacks_reserve = has(&[Kind::NodeAbsent, Kind::QuorumDevice, Kind::Locked, Kind::Connectivity, Kind::Task]);
+    let degraded = known.iter().filter(|it| matches!(it.kind, Kind::Replication | Kind::ServiceDegraded));
+    let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
+    let (mut weak, mut unknown) = (BTreeMap::<String, WeakPoint>::new(), BTreeMap::<String, Problem>::new());
+    for service in status.services.iter().filter(|service| service.is_served()) {
+        let Some(evidence) = &service.evidence else { continue };
+        found.extend(untested_backups(service, known));
+        found.extend(evidence.standbys.iter().chain(&evidence.owner).filter_map(|it| failed_trial(service, it)));
+        match &evidence.weak_point {
+            Some(WeakPoint { cause: Weakness::NoFenceMethod { .. }, .. }) => {}
+            Some(_) if lacks_reserve || degraded.contains(&service.name) => {}
+            Some(point) => {
+                let empty = || WeakPoint { services: Vec::new(), ..point.clone() };
+                weak.entry(subject(point, &service.name)).or_insert_with(empty).services.push(service.name.clone());
+            }
+            None if evidence.is_overdue => {
+                if let Some(problem) = missing(status, service) {
+                    unknown.entry(problem.key.clone()).or_insert(problem).services.push(service.name.clone());
+                }
+            }
+            None => {}
+        }
+    }
+    found.extend(weak.into_iter().map(|(subject, point)| weak_point(status, &subject, point)));
+    found.extend(unknown.into_values());
+    found
+}
+
+/// A service that has not failed, and has been unavailable for too long.
+fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
+    let has_failed = is_down(service) || service.checks.iter().any(|check| check.state.is_failed());
+    if !service.is_enabled() || service.is_served() || has_failed {
+        return None;
+    }
+    let (since, limit_ms) = match &service.evidence {
+        Some(evidence) => (evidence.unserved_since, evidence.limit_ms),
+        None if service.state == ServiceState::Started => return None,
+        None => (service.last_transition, UNSERVED_LIMIT_MS),
+    };
+    if since.is_some_and(|since| now.since_ms(since) <= limit_ms) {
+        return None;
+    }
+    let (name, word) = (service.name.bare(), shell_word(&service.name));
+    let problem =
+        Problem::new(Kind::NotServed, service.name.as_str(), sentence!("{name} is enabled but not available", name));
+    let advice = match &service.owner {
+        Some(node) => sentence!("To see what it waits for, run on {node}: clustat -l; systemctl list-jobs", node),
+        None => sentence!("Start it, or disable it if it is meant to stay down. See: clustat --diagnose {word}", word),
+    };
+    // An operator has stopped it, or it may well be answering.
+    let is_mild = matches!(service.state, ServiceState::Stopped | ServiceState::Started);
+    Some(Problem {
+        severity: if is_mild { Severity::Warning } else { Severity::Error },
+        services: vec![service.name.clone()],
+        ..problem.cause(served(service).evidence).since(since).advice(advice)
+    })
+}
+
+fn silent(evidence: &FenceEvidence) -> Problem {
+    let FenceEvidence { node, method, by, .. } = evidence;
+    let (by, word) = (by.as_ref().unwrap_or(node), shell_word(node));
+    let summary = sentence!("{by} may be unable to fence {node}", by, node);
+    let problem = Problem::new(Kind::Failover, &format!("{node}/{method}"), summary)
+        .cause(of_method(evidence))
+        .advice(sentence!("Check its power, address and password. Then run on {by}: fence_node -S -v {word}", by, word))
+        .remedies(evidence.devices.split(", ").map(|device| Remedy::EditFenceDevice { device: device.to_owned() }));
+    Problem { nodes: vec![node.clone()], ..problem }
+}
+
+/// The key of the problem of a failed trial.
+pub fn trial_key(service: &ServiceName, node: &NodeName) -> String {
+    format!("{}/{service}/{node}", Kind::Failover.key())
+}
+
+fn failed_trial(service: &ServiceStatus, NodeTrial { node, fault, is_certain, .. }: &NodeTrial) -> Option<Problem> {
+    let (name, fault) = (service.name.bare(), fault.clone()?);
+    let summary = match is_certain {
+        _ if service.owner.as_ref() == Some(node) => {
+            sentence!("{name} runs on {node}, but may not start again", name, node)
+        }
+        true => sentence!("{node} cannot take over {name}", node, name),
+        false => sentence!("{node} may be unable to take over {name}", node, name),
+    };
+    let advice = sentence!("Remove the cause on {node}; the node retries by itself.", node);
+    Some(Problem {
+        key: trial_key(&service.name, node),
+        services: vec![service.name.clone()],
+        ..Problem::of_node(Kind::Failover, node, summary).cause(fault).advice(advice)
+    })
+}
+
+/// Services with the same subject share a problem, and its acceptance.
+fn subject(point: &WeakPoint, service: &ServiceName) -> String {
+    match &point.cause {
+        Weakness::NoQuorum { .. } => "quorum".to_owned(),
+        Weakness::NoOtherNode { domain: None } => "no-other-node".to_owned(),
+        Weakness::NoOtherNode { domain: Some(domain) } => format!("domain/{domain}"),
+        Weakness::NoFenceMethod { node } | Weakness::FencingFails { node } => format!("fencing/{node}"),
+        Weakness::RebootRequired { .. } => "require-witness".to_owned(),
+        Weakness::OnlySbdDisk | Weakness::Blocked { .. } => service.to_string(),
+    }
+}
+
+fn weak_point(status: &ClusterStatus, subject: &str, point: WeakPoint) -> Problem {
+    let summary = match point.services.len() {
+        1 => point.summary(),
+        count => sentence!("{count} services would not survive the loss of their node", count),
+    };
+    let advice = match (&point.cause, status.nodes.iter().find(|node| node.standby)) {
+        (Weakness::NoOtherNode { .. }, Some(idle)) => {
+            sentence!("{node} is in standby. To end that, run: clusvcadm --unstandby {node}", node = idle.name)
+        }
+        _ => point.remedy(),
+    };
+    let problem = Problem::new(Kind::WeakPoint, subject, summary).cause(point.why()).advice(advice);
+    Problem { services: point.services, ..problem }
+}
+
+fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
+    let answer = Some(survives(status, service)).filter(|answer| answer.verdict == Verdict::Unknown)?;
+    let node = *service.running_on().first()?;
+    let summary = sentence!("It is unknown whether services would survive the loss of {node}", node);
+    let advice = sentence!("Upgrade nodes with an older release, and test fencing. Then run: clustat --ready --try");
+    Some(Problem::of_node(Kind::NoEvidence, node, summary).cause(answer.evidence).advice(advice))
+}
+
+/// An administrator who has turned the tests off has accepted the risk.
+fn untested_backups(service: &ServiceStatus, known: &[Problem]) -> Option<Problem> {
+    let database = service.database.as_ref().filter(|database| database.tested().is_none())?;
+    let backup = database.backup().filter(|backup| backup.checked.is_some() && backup.tests_weekly != Some(false))?;
+    if known.iter().any(|it| it.kind == Kind::Backup && it.services.contains(&service.name)) {
+        return None;
+    }
+    let (name, node) = (service.name.bare(), service.owner.as_ref()?);
+    let summary = sentence!("No restore of {name} has been tested", name);
+    let problem = Problem::new(Kind::NoEvidence, &format!("{}/restore", service.name), summary);
+    let problem = match backup.tests_weekly {
+        Some(_) => problem.next(sentence!("A standby tests a restore after the first backup.")),
+        None => problem.advice(sentence!(
+            "Turn on weekly tests, or decline them with test=off: ccs -h {node} --setbackup {name} test=weekly",
+            node,
+            name
+        )),
+    };
+    Some(Problem { services: vec![service.name.clone()], ..problem })
+}

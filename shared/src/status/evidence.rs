@@ -1,0 +1,143 @@
+//! The evidence that services would survive a failure. rgmanager adds it to the status that the engine creates, and
+//! health judges it. The engine never reads it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{ClientCheckState, ServiceStatus};
+use crate::ids::{NodeName, Time};
+use crate::risks::AcceptedRisk;
+use crate::sentence;
+use crate::sentence::{Sentence, Text};
+use crate::survival::WeakPoint;
+use crate::task_marks::TaskMark;
+use crate::text::ServiceState;
+
+/// How long an enabled service may be unavailable for a planned start, stop or move, unless its timeouts are longer.
+pub const UNSERVED_LIMIT_MS: u64 = 120_000;
+
+/// The evidence that concerns all services.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ClusterEvidence {
+    /// Nodes that have no fence method although other nodes would have to fence them.
+    pub unprotected: Vec<NodeName>,
+    /// The fence methods of the members that have evidence.
+    pub fencing: Vec<FenceEvidence>,
+    pub accepted: Vec<AcceptedRisk>,
+    /// The tasks that have taken a node away.
+    pub tasks: Vec<TaskMark>,
+}
+
+/// What is known about one fence method.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FenceEvidence {
+    pub node: NodeName,
+    pub method: String,
+    /// Names, separated by commas.
+    pub devices: String,
+    pub state: FenceState,
+    /// The node that has queried or used the devices.
+    pub by: Option<NodeName>,
+    pub at: Option<Time>,
+    /// The duration of the query.
+    pub took_ms: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum FenceState {
+    Answered,
+    /// A watchdog, or SBD.
+    Armed,
+    /// It cannot be queried, and its last use has worked.
+    Used,
+    /// Two queries in a row have failed.
+    Silent,
+    /// The states of later releases.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The evidence for one service.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ServiceEvidence {
+    /// Since when it is enabled and not served.
+    pub unserved_since: Option<Time>,
+    /// How long that may last.
+    pub limit_ms: u64,
+    /// The engine has predicted the loss of its present node.
+    pub is_predicted: bool,
+    /// Set if it would stay down then.
+    pub weak_point: Option<WeakPoint>,
+    /// The nodes that would take it over, best first.
+    pub standbys: Vec<NodeTrial>,
+    /// The trial on its owner, which includes the files on its storage.
+    pub owner: Option<NodeTrial>,
+    /// Evidence has been missing for longer than a start or a change explains.
+    pub is_overdue: bool,
+}
+
+/// The result of trying the start of a service on a node, without starting it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NodeTrial {
+    pub node: NodeName,
+    /// `None`: there is no valid result.
+    pub at: Option<Time>,
+    /// Why it failed.
+    pub fault: Option<Text>,
+    /// The real start would fail for certain.
+    pub is_certain: bool,
+}
+
+impl FenceEvidence {
+    pub fn works(&self) -> bool {
+        matches!(self.state, FenceState::Answered | FenceState::Armed | FenceState::Used)
+    }
+}
+
+impl ClusterEvidence {
+    /// The first method that is known to work.
+    pub fn fences(&self, node: &NodeName) -> Option<&FenceEvidence> {
+        self.fencing.iter().find(|method| method.node == *node && method.works())
+    }
+
+    /// A silent method of a node that has no working one.
+    pub fn fails_to_fence(&self, node: &NodeName) -> Option<&FenceEvidence> {
+        let silent = self.fencing.iter().find(|method| method.node == *node && method.state == FenceState::Silent);
+        silent.filter(|_| self.fences(node).is_none())
+    }
+}
+
+impl ServiceEvidence {
+    /// The best standby whose trial has passed.
+    pub fn successor(&self) -> Option<&NodeTrial> {
+        self.standbys.iter().find(|trial| trial.at.is_some() && trial.fault.is_none())
+    }
+
+    /// Why no standby can take over, if the trials have failed on all of them.
+    pub fn failed_everywhere(&self) -> Option<Sentence> {
+        let first = self.standbys.first().filter(|_| self.standbys.iter().all(|trial| trial.fault.is_some()))?;
+        Some(failed_trial(&first.node, first.fault.as_ref()?))
+    }
+}
+
+pub fn failed_trial(node: &NodeName, fault: &Text) -> Sentence {
+    sentence!("the trial on {node} failed: {fault}", node, fault)
+}
+
+impl ServiceStatus {
+    /// Whether it runs, and its client checks pass. A frozen service needs no result of them.
+    pub fn is_served(&self) -> bool {
+        let waits = |state| state == ClientCheckState::Waiting && !self.frozen;
+        matches!(self.state, ServiceState::Started | ServiceState::Checking | ServiceState::Migrating)
+            && !self.checks.iter().any(|check| check.state.is_failed() || waits(check.state))
+    }
+
+    /// Whether it is meant to run.
+    pub fn is_enabled(&self) -> bool {
+        self.state != ServiceState::Disabled && self.reason != super::Reason::NoAutostart
+    }
+}
