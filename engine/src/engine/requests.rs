@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use shared::conf::check::data::{OLDER_DATA, check_data};
 use shared::conf::finding::{Finding, Place, Severity};
 use shared::conf::model::Conf;
 use shared::ids::{ConfDigest, ConfVersion, NodeId, Time};
@@ -71,8 +72,9 @@ impl Engine {
         }
         let loaded = shared::conf::load(&text);
         let mut findings = shared::conf::check::check_successor(&joined.conf, &loaded);
-        findings.extend(loaded.findings);
         let present = shared::conf::load(&joined.state.conf.text);
+        findings.extend(check_data(&present, &loaded).into_iter().filter(|finding| finding.rule == OLDER_DATA));
+        findings.extend(loaded.findings);
         shared::conf::drop_known_errors(&present.findings, &mut findings);
         let needed = loaded.conf.as_ref().and_then(|conf| joined.state.still_needed(conf, &joined.conf));
         findings.extend(needed.map(|refusal| about_nodes("node-taken-out-too-early", refusal)));

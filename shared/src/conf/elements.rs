@@ -264,6 +264,7 @@ const SERVICE: &[Attribute] = &[
     ),
     text("tags", "Words for filters and for operators who manage only some services. Separated by commas."),
     text("instance", "The name that agents see. A rename sets it to the first name; changing it restarts the service."),
+    number("data_generation", "Counts the moves of its files into a replicated folder or out of one."),
     text("after", "The start waits for these services while they are starting. Separated by commas."),
     text("memory", "The memory that the service needs on its node: 512M, 8G."),
     number("cpus", "The processors that the service needs on its node."),

@@ -128,6 +128,10 @@ impl Change<'_> {
         let wrong_before = errors_of(&loaded.findings).count();
         let loaded_now = loaded.clone();
         let (new, _) = loaded.accept_after(&current.stored.text).map_err(AppError::Findings)?;
+        let of_data = conf::check::data::check_data(&current.loaded, &loaded_now);
+        if errors_of(&of_data).next().is_some() {
+            return Err(AppError::Findings(of_data));
+        }
         app.check_releases(self.cluster, &new)?;
         if new.version <= current.stored.version {
             return Err(AppError::field(

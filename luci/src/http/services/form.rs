@@ -205,10 +205,11 @@ pub(crate) async fn delete_form(
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
     let name = ServiceName::parse(&service);
-    known.conf.service(&name).ok_or(AppError::NoSuch { what: "service", name: service })?;
+    let own = known.conf.service(&name).ok_or(AppError::NoSuch { what: "service", name: service })?;
+    let data = shared::conf::check::data::left_behind(own);
     let back = service_address(&known.cluster, name.as_str());
     let heading = Text::from(sentence!("Delete {name}", name));
-    let (paragraphs, commands) = match databases::edits::find(&known.conf, &name) {
+    let (mut paragraphs, commands) = match databases::edits::find(&known.conf, &name) {
         Ok(_) => (
             vec![
                 "Removes the database from the cluster, with its addresses.".into(),
@@ -227,6 +228,7 @@ pub(crate) async fn delete_form(
             known.commands_of(&[Edit::RemoveService { name: name.clone() }]),
         ),
     };
+    paragraphs.extend(data.into_iter().map(|text| Text::from(sentence!("{^text}.", text))));
     render(&ConfirmPage {
         shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
         heading,

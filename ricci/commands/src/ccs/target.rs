@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use management::wire::api::{ConfAccepted, ConfDocument, ProblemCode, Secret};
 use node::secrets::Secrets;
+use shared::conf::check::data::{GENERATION, check_data};
 use shared::conf::check::is_unfinished;
 use shared::conf::diff::line_diff;
 use shared::conf::{Document, Finding, Severity, digest, drop_known_errors, load};
@@ -255,6 +256,7 @@ impl Target {
         if let Some(name) = draft_name.as_deref().filter(|_| !incomplete.is_empty() && !source.is_deferred) {
             return self.keep_draft(name, source, text, &incomplete);
         }
+        announce_data(present, text, terms)?;
         let told = self.put(text, terms.despite_agents)?;
         let mut news = news_of(text, present, &told);
         news.retain(|finding| !terms.takes_over || finding.rule != "address-in-use");
@@ -269,6 +271,9 @@ impl Target {
     fn predict(&mut self, present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
         if !terms.ignore {
             refuse_new_errors(text, present)?;
+        }
+        if !matches!(self, Self::File(_)) {
+            announce_data(present, text, terms)?;
         }
         complain_of("cluster.conf", &news_of(text, present, &[]));
         print(&in_words(present, text));
@@ -343,6 +348,21 @@ impl Target {
             Self::Host(remote) => put_to_host(remote, text, despite_agents),
         }
     }
+}
+
+/// Names the data that a version takes from its service, and refuses one that would serve older files.
+fn announce_data(present: &str, text: &str, terms: Terms) -> Result<(), Fault> {
+    // Loading a large configuration takes time.
+    if !present.contains("mountpoint") && !present.contains(GENERATION) {
+        return Ok(());
+    }
+    let findings = check_data(&load(present), &load(text));
+    let errors: Vec<&Finding> = findings.iter().filter(|finding| finding.severity == Severity::Error).collect();
+    if !errors.is_empty() && !terms.ignore {
+        return Err(refused(&errors, ""));
+    }
+    complain_of("cluster.conf", &findings);
+    Ok(())
 }
 
 /// Prints the findings of an accepted version on stderr.

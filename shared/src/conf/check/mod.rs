@@ -9,6 +9,7 @@ mod cloud_addresses;
 mod cluster;
 mod connectivity;
 mod copies;
+pub mod data;
 mod databases;
 mod drbd;
 mod fence_methods;
@@ -26,6 +27,7 @@ mod spelling;
 mod watchdog;
 
 pub(super) use databases::check_restores;
+pub use mounts::hides_system_folder;
 
 use std::collections::{BTreeMap, BTreeSet};
 

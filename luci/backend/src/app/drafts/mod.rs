@@ -479,8 +479,10 @@ impl App {
         };
         let loaded = conf::load(&after);
         let differences = self.agent_differences(cluster, &loaded).await?;
-        let mut findings = loaded.findings;
-        conf::drop_known_errors(&conf::load(&base.text).findings, &mut findings);
+        let before = conf::load(&base.text);
+        let mut findings = conf::check::data::check_data(&before, &loaded);
+        findings.extend(loaded.findings);
+        conf::drop_known_errors(&before.findings, &mut findings);
         findings.extend(differences);
         Ok(Review {
             words: changes(&base.text, &after).into_iter().map(|(_, words)| words).collect(),

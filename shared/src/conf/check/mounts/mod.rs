@@ -22,9 +22,42 @@ pub(super) const RULES: &[Rule] = &[
     gfs2::check_exports,
 ];
 
-/// Directories that a node needs to run.
-const SYSTEM_FOLDERS: [&str; 14] =
-    ["/", "/bin", "/boot", "/dev", "/etc", "/lib", "/lib64", "/proc", "/root", "/run", "/sbin", "/sys", "/usr", "/var"];
+/// A node needs these directories, and their parents, to run and to be a member.
+const SYSTEM_FOLDERS: [&str; 28] = [
+    "/bin",
+    "/boot",
+    "/dev/shm",
+    "/etc/cluster/secrets",
+    "/etc/corosync",
+    "/etc/drbd.d",
+    "/etc/lvm",
+    "/etc/systemd/system",
+    "/lib/modules",
+    "/lib/systemd",
+    "/lib64",
+    "/proc",
+    "/root",
+    "/run/cluster",
+    "/sbin",
+    "/sys",
+    "/usr/bin",
+    "/usr/lib/modules",
+    "/usr/lib/ocf",
+    "/usr/lib/systemd",
+    "/usr/lib64",
+    "/usr/libexec/ricci",
+    "/usr/sbin",
+    "/var/lib/cluster",
+    "/var/lib/cluster-folders",
+    "/var/lib/corosync",
+    "/var/lib/ricci",
+    "/var/run/cluster",
+];
+
+/// Whether a mount there would hide files of the operating system or of the cluster.
+pub fn hides_system_folder(path: &str) -> bool {
+    path.starts_with('/') && SYSTEM_FOLDERS.iter().any(|folder| std::path::Path::new(folder).starts_with(path))
+}
 
 fn mount_point(resource: &Resource) -> Option<String> {
     things(resource).into_iter().find_map(|thing| match thing {
@@ -43,7 +76,7 @@ fn elements(ctx: &Context<'_>) -> BTreeMap<(ServiceName, ResourceName), ElementI
 fn check_system_folders(ctx: &mut Context<'_>) {
     let reading = ctx.reading;
     for located in &reading.resources {
-        let Some(path) = mount_point(&located.resource).filter(|path| SYSTEM_FOLDERS.contains(&path.as_str())) else {
+        let Some(path) = mount_point(&located.resource).filter(|path| hides_system_folder(path)) else {
             continue;
         };
         let name = &located.resource.name;

@@ -1,0 +1,116 @@
+//! What a new version of cluster.conf does to the data of services. These are no rules of `load` or `accept_after`:
+//! members of different releases must agree on a version that was offered.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::agents::footprint::{Thing, things};
+use crate::conf::Loaded;
+use crate::conf::document::ElementId;
+use crate::conf::finding::{Finding, Severity};
+use crate::conf::model::{Resource, Service};
+use crate::conf::placement::service_elements;
+use crate::ids::ServiceName;
+use crate::sentence;
+use crate::sentence::Sentence;
+use crate::tree::start_order;
+
+/// The attribute of a service that counts how often its files were moved into a replicated folder or out of one.
+pub const GENERATION: &str = "data_generation";
+/// The rule that the cluster itself enforces. luci and `ccs` of earlier releases break the others with good reason.
+pub const OLDER_DATA: &str = "data-outdated";
+
+/// A file system of a service.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Mount {
+    path: String,
+    device: String,
+    folder: Option<String>,
+}
+
+impl Mount {
+    fn of(resource: &Resource) -> Option<Self> {
+        let is_folder = |device: &str, name: &str| device == format!("/dev/drbd/by-res/{name}/0");
+        let (name, device) = (resource.attributes.get("name")?, resource.attributes.get("device")?);
+        things(resource).into_iter().find_map(|thing| match thing {
+            Thing::MountPoint { path, device: disk } => {
+                Some(Self { path, device: disk, folder: is_folder(device, name).then(|| name.clone()) })
+            }
+            _ => None,
+        })
+    }
+
+    fn describe_unused(&self, service: &Service) -> Sentence {
+        let (service, path) = (service.name.bare(), &self.path);
+        match &self.folder {
+            Some(name) => {
+                sentence!(
+                    "the files of {service} stay in the folder {name}, and are no longer at {path}",
+                    service,
+                    name,
+                    path
+                )
+            }
+            None => {
+                let device = &self.device;
+                sentence!("the files of {service} stay on {device}, and are no longer at {path}", service, device, path)
+            }
+        }
+    }
+}
+
+fn mounts(service: &Service) -> BTreeSet<Mount> {
+    start_order(service).into_iter().filter_map(Mount::of).collect()
+}
+
+/// Where the data of a service stays when the service is deleted.
+pub fn left_behind(service: &Service) -> Vec<Sentence> {
+    mounts(service).iter().map(|mount| mount.describe_unused(service)).collect()
+}
+
+fn generations(loaded: &Loaded) -> BTreeMap<ServiceName, (ElementId, u64)> {
+    let read = |element| loaded.document.attribute(element, GENERATION).and_then(|text| text.trim().parse().ok());
+    service_elements(&loaded.document)
+        .into_iter()
+        .map(|(element, name)| (name, (element, read(element).unwrap_or(0))))
+        .collect()
+}
+
+/// Errors for a service that would run on older files, and warnings for data that loses its service.
+pub fn check_data(old: &Loaded, new: &Loaded) -> Vec<Finding> {
+    let (Some(before), Some(after), Some(root)) = (&old.conf, &new.conf, new.document.root()) else {
+        return Vec::new();
+    };
+    let (earlier, later, mut findings) = (generations(old), generations(new), Vec::new());
+    let used: BTreeSet<String> = after.services.iter().flat_map(mounts).map(|mount| mount.device).collect();
+    for service in &before.services {
+        let successor = after.service_by_instance(service.instance()).or_else(|| after.service(&service.name));
+        let active = earlier.get(&service.name).map_or(0, |(_, number)| *number);
+        let (element, offered) = successor.and_then(|it| later.get(&it.name).copied()).unwrap_or((root, active));
+        if offered > active || successor.is_some_and(|it| it.tree == service.tree) {
+            continue;
+        }
+        let mut report = |rule, severity, text: Sentence, hint: Sentence| {
+            findings.push(Finding::new(rule, severity, new.document.place(element), text, hint));
+        };
+        let (had, has) = (mounts(service), successor.map(mounts).unwrap_or_default());
+        let hint = sentence!(
+            "move them with ccs --addfolder or --rmfolder. If you have moved them yourself, set data_generation=\"{number}\" in the service",
+            number = active.saturating_add(1)
+        );
+        if offered < active && had.symmetric_difference(&has).any(|mount| mount.folder.is_some()) {
+            let name = service.name.bare();
+            let text = sentence!("the files of {name} were moved after this version of the configuration", name);
+            report(OLDER_DATA, Severity::Error, text, hint);
+            continue;
+        }
+        for mount in had.iter().filter(|mount| !used.contains(&mount.device)) {
+            let text = mount.describe_unused(service);
+            if mount.folder.is_some() && successor.is_some() && has.iter().all(|other| other.path != mount.path) {
+                report("folder-dropped", Severity::Error, text, hint.clone());
+            } else {
+                report("data-unused", Severity::Warning, text, sentence!("nothing is deleted; see: ccs --lsstorage"));
+            }
+        }
+    }
+    findings
+}
